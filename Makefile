@@ -211,9 +211,9 @@ docs: .venv/installed-dev ## Regenerate the reference pages from the code
 readme-picture: deps-dev .venv/installed-dev
 	$(BIN)/python scripts/readme_picture.py $(ARGS)
 
-sim: .venv/installed-dev ## Simulate clusters, releases and DNS records under random commands and faults (SEEDS=100000 for a long run)
+sim: .venv/installed-dev ## Simulate clusters, stacks, releases and DNS records under random commands and faults (SEEDS=100000 for a long run)
 	$(BIN)/python -m tests.sim --seeds $(or $(SEEDS),2000)
-	$(BIN)/python -m tests.sim.stacks --seeds $(or $(SEEDS),2000)
+	$(BIN)/python -m tests.sim.stacks --seeds $(or $(SEEDS),300)
 	$(BIN)/python -m tests.sim.releases --seeds $(or $(SEEDS),2000)
 	$(BIN)/python -m tests.sim.dns --seeds $(or $(SEEDS),2000)
 

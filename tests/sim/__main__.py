@@ -6,15 +6,31 @@ import argparse
 import sys
 import time
 from collections import Counter
+from collections.abc import Callable
 
-from tests.sim.history import STEPS_PER_HISTORY, Play, play
+from tests.sim.history import STEPS_PER_HISTORY, Outcome, Play, play
 from tests.sim.pool import Pool
 
 PROGRESS_INTERVAL = 500
 """The number of histories between two progress reports in a long run."""
 
 
-def main(program: str = "tests.sim", play: Play = play, steps: int = STEPS_PER_HISTORY) -> int:
+Explain = Callable[[Outcome, int], str]
+"""Describes the failure of a history with this many steps."""
+Summarize = Callable[[Counter[str]], str]
+
+
+def count_situations(exercised: Counter[str]) -> str:
+    return "\n".join(f"{count:6}  {situation}" for situation, count in sorted(exercised.items()))
+
+
+def main(
+    program: str = "tests.sim",
+    play: Play = play,
+    steps: int = STEPS_PER_HISTORY,
+    explain: Explain = lambda failure, _: failure.failure_report(),
+    summarize: Summarize = count_situations,
+) -> int:
     parser = argparse.ArgumentParser(prog=f"python -m {program}", description=__doc__)
     parser.add_argument("--seeds", type=int, default=100, help="how many histories (default 100)")
     parser.add_argument("--first", type=int, default=0, help="the first seed (default 0)")
@@ -25,13 +41,13 @@ def main(program: str = "tests.sim", play: Play = play, steps: int = STEPS_PER_H
     options = parser.parse_args()
     if options.seed is not None:
         outcome = play(options.seed, options.steps)
-        print(outcome.failure_report() if outcome.error else "\n".join(outcome.log))
+        print(explain(outcome, options.steps) if outcome.error else "\n".join(outcome.log))
         print(f"{outcome.commits} commits in {outcome.seconds:.0f} virtual seconds")
         return 1 if outcome.error else 0
-    return _run_many(options, play)
+    return _run_many(options, play, explain, summarize)
 
 
-def _run_many(options: argparse.Namespace, play: Play) -> int:
+def _run_many(options: argparse.Namespace, play: Play, explain: Explain, summarize: Summarize) -> int:
     seeds = range(options.first, options.first + options.seeds)
     started, commits, failed = time.perf_counter(), 0, 0
     exercised = Counter[str]()
@@ -45,14 +61,14 @@ def _run_many(options: argparse.Namespace, play: Play) -> int:
                 continue
             failed += 1
             print(
-                outcome.failure_report()
+                explain(outcome, options.steps)
                 if not options.keep_going
                 else f"seed {outcome.seed}: {outcome.error}"
             )
             if not options.keep_going:
                 return 1
-    for situation, count in sorted(exercised.items()):
-        print(f"{count:6}  {situation}")
+    if exercised:
+        print(summarize(exercised))
     seconds = time.perf_counter() - started
     print(f"{options.seeds} histories, {commits} commits, {failed} failed, {seconds:.1f} s")
     return 1 if failed else 0

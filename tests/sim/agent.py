@@ -182,17 +182,20 @@ class Agent:
         first = await self._send(dispatcher, lambda: anext(messages))
         for local in self.tasks_by_id.values():
             self._outbox.put(TaskStatusUpdate(task_id=local.task.id, status=local.status))
-        parts = [
-            self._watch(messages),
-            self._send_heartbeats(dispatcher, first.session_id, peer, first.heartbeat_period),
-            self._assignments(dispatcher, first.session_id, peer),
-            self._report(dispatcher, first.session_id, peer),
-        ]
+        parts = [self._watch(messages), *self._session_parts(dispatcher, first, peer)]
         tasks = [asyncio.get_running_loop().create_task(part) for part in parts]
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         finally:
             await cancel_all(tasks)
+
+    def _session_parts(self, dispatcher: Dispatcher, first: SessionMessage, peer: Peer) -> list[Coroutine]:
+        """Return what runs during a session. The first part that ends, ends the session."""
+        return [
+            self._send_heartbeats(dispatcher, first.session_id, peer, first.heartbeat_period),
+            self._assignments(dispatcher, first.session_id, peer),
+            self._report(dispatcher, first.session_id, peer),
+        ]
 
     async def _send(
         self, dispatcher: Dispatcher, call: Callable[[], Awaitable[T]], duplicate: bool = False

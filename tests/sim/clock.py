@@ -11,6 +11,8 @@ import selectors
 from collections.abc import Coroutine, Mapping
 from typing import Any, TypeVar
 
+from tests.inline_executor import InlineExecutor
+
 T = TypeVar("T")
 
 EPOCH = 1_700_000_000.0
@@ -39,6 +41,8 @@ class _VirtualSelector(selectors.SelectSelector):
         if timeout > 1e-9:
             self.now += timeout
             self._iterations = 0
+        elif self._iterations == MAX_ITERATIONS // 10:
+            self.now += 1e-6  # a rounding error can leave a wait that is too short to advance the clock
         elif self._iterations > MAX_ITERATIONS:
             raise Deadlock(f"{MAX_ITERATIONS} turns of the loop, and no time passes")
         return []
@@ -53,6 +57,10 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
     def time(self) -> float:
         return self._virtual.now
+
+    def run_in_executor(self, executor, func, *args):
+        """Run it at once, because virtual time does not wait for a thread."""
+        return super().run_in_executor(InlineExecutor(), func, *args)
 
     def call_exception_handler(self, context: Mapping[str, Any]) -> None:  # Any: asyncio's own
         error = context.get("exception")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import fields, replace
 from typing import TypeVar
 
@@ -192,7 +192,8 @@ class Manager:
                     await self._lead(leadership.fence, leadership.lost())
             await asyncio.sleep(self._cluster.rng.uniform(0.05, 0.3))
 
-    async def _lead(self, fence: Fence, lost: object) -> None:
+    def _assemble(self, fence: Fence) -> tuple[Controller, Dispatcher, Callable[[], Awaitable[None]]]:
+        """Build a leader. The last part runs its workers."""
         cluster = self._cluster
         controller = Controller(
             self.store, State(cluster.ids), all_reconcilers(cluster.use), cluster.clock, fence
@@ -207,12 +208,16 @@ class Manager:
             lambda data: data,
             lambda node_id: "",
         )
-        loop = asyncio.get_running_loop()
+        return controller, dispatcher, lambda: self._copy_volumes(controller)
+
+    async def _lead(self, fence: Fence, lost: object) -> None:
+        cluster, loop = self._cluster, asyncio.get_running_loop()
+        controller, dispatcher, run_workers = self._assemble(fence)
         parts = [
             loop.create_task(controller.run()),
             loop.create_task(self._until_lost(lost)),
             loop.create_task(self._serve(controller, dispatcher)),
-            loop.create_task(self._copy_volumes(controller)),
+            loop.create_task(run_workers()),
         ]
         try:
             done, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED)

@@ -53,31 +53,14 @@ Play = Callable[[int, int], Outcome]
 
 def play(seed: int, steps: int = STEPS_PER_HISTORY) -> Outcome:
     """Run the history of this seed. The result is deterministic."""
-    return run_history(Outcome(seed), SimCluster(seed), STEPS, steps, run_with_lasting_faults)
-
-
-def run_history(
-    outcome: Outcome,
-    sim: Sim,
-    choices: Sequence[tuple[int, Callable[[Sim], Awaitable[None]]]],
-    steps: int,
-    lasting_faults: Callable[[Sim], Awaitable[None]],
-) -> Outcome:
-    """Take random steps from the weighted `choices`, run the phase of lasting faults, and let the cluster converge."""
+    outcome, sim = Outcome(seed), SimCluster(seed)
 
     async def history() -> None:
         try:
             await sim.start()
-            await asyncio.sleep(2.0)
-            weights = [weight for weight, _ in choices]
-            for _ in range(steps):
-                (_, step), *_ = sim.rng.choices(choices, weights)
-                await step(sim)
-                sim.raise_errors()
-                await asyncio.sleep(sim.rng.choice((0.0, 0.3, 2.0, 10.0, 30.0)))
-                sim.raise_errors()
-            await lasting_faults(sim)
-            await _converge(sim)
+            await take_steps(sim, STEPS, steps)
+            await run_with_lasting_faults(sim)
+            await converge(sim)
         finally:
             outcome.commits = sim.server.commits
             outcome.seconds = asyncio.get_running_loop().time()
@@ -96,7 +79,21 @@ def run_history(
     return outcome
 
 
-async def _converge(sim: SimCluster) -> None:
+async def take_steps(
+    sim: Sim, choices: Sequence[tuple[int, Callable[[Sim], Awaitable[None]]]], count: int
+) -> None:
+    """Take random steps from the weighted `choices`, without waiting for their effects."""
+    await asyncio.sleep(2.0)
+    weights = [weight for weight, _ in choices]
+    for _ in range(count):
+        (_, step), *_ = sim.rng.choices(choices, weights)
+        await step(sim)
+        sim.raise_errors()
+        await asyncio.sleep(sim.rng.choice((0.0, 0.3, 2.0, 10.0, 30.0)))
+        sim.raise_errors()
+
+
+async def converge(sim: SimCluster) -> None:
     """End the faults, reactivate all nodes, and check that the cluster converges and stays converged."""
     await asyncio.sleep(1.0)
     sim.end_faults()

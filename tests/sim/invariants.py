@@ -389,7 +389,10 @@ def _check_volume_affinity(old: Task | None, new: Task, before: World, after: Wo
     if not new.slot_volumes or not _newly_assigned(old, new):
         return
     now = _own_volumes(new, after)
-    require(len(now) == len(new.spec.container.mounts), f"the volumes' nodes are not recorded: {show(new)}")
+    require(
+        len(now) == len(new.spec.container.mounts) + len(new.inherited_volumes),
+        f"the volumes' nodes are not recorded: {show(new)}",
+    )
     require(set(now.values()) == {new.node_id}, f"{show(new)}, but its volumes are on {now}")
     service = after.services.get(new.service_id)
     if service is not None and service.spec.volumes_move_after is None:
@@ -405,7 +408,12 @@ def _check_volume_affinity(old: Task | None, new: Task, before: World, after: Wo
             for volume in before.volumes.values()
             if volume.move is not None and volume.move.to == new.node_id
         }
-        left = moved - moved_by_user - migrated
+        failed_over = {
+            volume.spec.name
+            for volume in before.volumes.values()
+            if lost(before, volume.node_id) and any(copy.node_id == new.node_id for copy in volume.copies)
+        }
+        left = moved - moved_by_user - migrated - failed_over
         require(not left, f"{show(new)} left its volumes {sorted(left)}")
 
 
@@ -444,7 +452,13 @@ def _check_task_counts(service: Service, tasks: list[Task], world: World) -> Non
         require(len(busy) <= max(1, mode.max_concurrent), f"{name} runs {len(busy)} at a time")
         done = Counter(t.slot for t in current_tasks if t.status.state == TaskState.COMPLETE and wanted(t))
         require(all(n == 1 for n in done.values()), f"{name} completed a slot twice")
-        require(len(done) <= mode.total_completions, f"{name} completed {len(done)} times")
+        # A change to a scheduled job starts no run, so its last one may have had more replicas.
+        ran_earlier_spec = service.spec.cron and all(
+            t.spec_version < service.spec_version for t in current_tasks
+        )
+        require(
+            ran_earlier_spec or len(done) <= mode.total_completions, f"{name} completed {len(done)} times"
+        )
     old = [t for t in kept if (t.job_iteration or 0) != current]
     cron = service.spec.cron
     require(cron is not None or not old, f"{name} keeps tasks of a previous iteration")

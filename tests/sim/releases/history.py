@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import io
-import logging
 import tempfile
-from collections.abc import Callable, Generator, Sequence
-from contextlib import ExitStack, contextmanager, nullcontext
+from collections.abc import Sequence
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
 from unittest.mock import patch
 
 from deployer import git_job
@@ -18,7 +15,7 @@ from manager.child_process import Finished
 from pyswarm.api import GitJob
 from pyswarm.status import repositories
 from pyswarm.transport.wire import from_bytes, to_bytes
-from tests.sim import clock
+from tests.sim import clock, process
 from tests.sim.history import Outcome
 from tests.sim.releases import invariants
 from tests.sim.releases.model import Request, now
@@ -43,7 +40,7 @@ def play(seed: int, steps: int = STEPS_PER_HISTORY) -> Outcome:
     """Run the history of this seed. The result is deterministic."""
     outcome = Outcome(seed, program="tests.sim.releases")
     try:
-        with tempfile.TemporaryDirectory() as directory, _logged_errors_raised():
+        with tempfile.TemporaryDirectory() as directory, process.logged_errors_raised():
             clock.run(_history(outcome, steps, Path(directory)))
     except Exception as error:
         outcome.error = error
@@ -56,7 +53,9 @@ async def _history(outcome: Outcome, steps: int, directory: Path) -> None:
     with ExitStack() as patches:
         async with asyncio.TaskGroup() as group:
             team = Team(outcome.seed, directory, group, outcome.log)
-            for target, value in (TIMINGS | _fakes(team)).items():
+            fakes = process.fakes(asyncio.get_running_loop(), team.repository, team.cluster.client)
+            fakes["manager.child_process.run"] = partial(_run_git_job, team)
+            for target, value in (TIMINGS | fakes).items():
                 patches.enter_context(patch(target, value))
             try:
                 await team.cluster.start()
@@ -101,23 +100,6 @@ async def _check_end(team: Team) -> None:
         invariants.check_git_status(team.stacks[source.id], status, team.repository, paused=source.paused)
 
 
-def _fakes(team: Team) -> dict[str, object]:
-    """Return the replacements for the product's clock, threads, git program and child process."""
-    return {
-        "pyswarm.clock.SystemClock.now": clock.VirtualClock.now,
-        "pyswarm.clock.SystemClock.monotonic": clock.VirtualClock.monotonic,
-        "asyncio.to_thread": _call_directly,
-        "manager.git.remote.opened": lambda *_: nullcontext(team.repository),
-        "manager.child_process.run": partial(_run_git_job, team),
-        "deployer.git_job.sys": SimpleNamespace(stderr=io.TextIOWrapper(io.BytesIO())),
-        "deployer.git_job.Client": lambda _: team.cluster.client(),
-    }
-
-
-async def _call_directly(function: Callable[..., object], *args: object, **kwargs: object) -> object:
-    return function(*args, **kwargs)
-
-
 async def _run_git_job(team: Team, command: Sequence[str], *, input: bytes, **_: object) -> Finished:
     job = from_bytes(GitJob, input)
     commit = job.source.preparing
@@ -129,25 +111,3 @@ async def _run_git_job(team: Team, command: Sequence[str], *, input: bytes, **_:
         request.result = "disconnected"
     team.record(f"{request.user} {result.outcome} {' '.join(result.error.split())}")
     return Finished(0, to_bytes(result), "")
-
-
-@contextmanager
-def _logged_errors_raised() -> Generator[None]:
-    """Silence the leader's log, but raise the first unexpected exception that it logged and survived."""
-    errors: list[BaseException] = []
-
-    class Collector(logging.Handler):
-        def emit(self, record: logging.LogRecord) -> None:
-            if record.exc_info and record.exc_info[1] is not None:
-                errors.append(record.exc_info[1])
-
-    logger = logging.getLogger("manager")
-    level = logger.level
-    logger.setLevel(logging.ERROR)
-    try:
-        with patch.multiple(logger, handlers=[Collector()], propagate=False):
-            yield
-    finally:
-        logger.setLevel(level)
-        if errors:
-            raise errors[0]

@@ -52,7 +52,8 @@ class Repository:
 class Images:
     """Answers the node commands that build and resolve images."""
 
-    def __init__(self) -> None:
+    def __init__(self, built: str = "web") -> None:
+        self._built = built
         self.published = ["good0"]
         """The images that the registry's tag `latest` has named, oldest first."""
         self._last_built = ""
@@ -62,8 +63,10 @@ class Images:
         if command.verb == "image.resolve":
             await asyncio.sleep(0.07)
             yield _result(pinned=self._resolve(request["reference"]), created=1.0)
-        elif command.verb == "image.inspect":
+        elif command.verb in ("image.inspect", "image.ensure"):
             yield _result()
+        elif command.verb == "image.locate":
+            yield _result(present=request.get("references", []), local=[])
         else:
             assert command.verb.startswith("image.build"), command.verb
             arguments = request["args"]
@@ -73,13 +76,13 @@ class Images:
                 yield NodeReply.of_error(Invalid("syntax error"))
                 return
             self._last_built = digest_of(f"{arguments['CODE']}-{arguments['STAGE']}")
-            yield _result(id=self._last_built, digests={"web:latest": self._last_built})
+            yield _result(id=self._last_built, digests={f"{self._built}:latest": self._last_built})
 
     def _resolve(self, reference: str) -> str:
         if "@" in reference:
             return reference
-        if reference.startswith("web"):
-            return f"web:latest@{self._last_built}"
+        if reference.startswith(self._built):
+            return f"{self._built}:latest@{self._last_built}"
         tag = reference.rpartition(":")[2]
         return f"{reference}@{digest_of(self.published[-1] if tag == 'latest' else tag)}"
 

@@ -1,1 +1,1 @@
-"""Simulates Compose-style stacks on the cluster of `tests.sim`, and checks their lifecycle rules."""
+"""The simulation of all features together, from the command line to the containers and their disks."""

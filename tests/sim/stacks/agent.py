@@ -48,7 +48,7 @@ def image_of(task: Task) -> Image | None:
     return IMAGES.get(task.spec.container.image)
 
 
-class _Assigned:
+class Assigned:
     """Presents a simulated task as a `node_agent.task.assigned.AssignedTask`."""
 
     reported = False
@@ -158,7 +158,7 @@ class StackAgent(Agent):
         if image is None:
             await super()._watch_container(local)
             return
-        assigned, unpaused = _Assigned(self, local), asyncio.Event()
+        assigned, unpaused = Assigned(self, local), asyncio.Event()
         unpaused.set()
         monitor = Monitor(
             SimpleNamespace(clock=self._clock, runtime=self, disk_stalled=_nothing),
@@ -197,5 +197,5 @@ class StackAgent(Agent):
 
     async def _end(self, local: LocalTask, state: TaskState, error: Reason | None = None, **changes) -> None:
         assert terminal(state)
-        await written_volumes.check(_Assigned(self, local), self)
+        await written_volumes.check(Assigned(self, local), self)
         self._update_status(local, state=state, reason=error, err=error.text if error else "", **changes)

@@ -1,209 +1,158 @@
-"""One history of a Compose-style stack: its users' actions, mixed with the faults of `tests.sim.faults`."""
+"""One history with all features: a seed chooses which are on and what happens. A failing history can be shrunk."""
 
 from __future__ import annotations
 
 import asyncio
-import random
-from dataclasses import replace
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from pathlib import Path
+from random import Random
+from unittest.mock import AsyncMock, patch
 
-from manager.changes.desired import create_service, rollback_service, update_service
-from manager.planner import Transaction
-from pyswarm.objects import NodeDescription, Service
-from pyswarm.specs import (
-    STACK_LABEL,
-    ContainerSpec,
-    Dependency,
-    RestartPolicy,
-    ServiceMode,
-    ServiceSpec,
-    TaskSpec,
-    UpdateConfig,
-    with_container,
-)
-from pyswarm.status.restarts import IMPLICIT_LABEL
-from pyswarm.workloads import DEFAULTS_LABEL
-from tests.sim import faults
-from tests.sim.cluster import SimCluster
-from tests.sim.history import STEPS_PER_HISTORY, Outcome, run_history
-from tests.sim.invariants import Violated, lost, require
-from tests.sim.liveness import CHECK_INTERVAL, run_with_lasting_faults
-from tests.sim.stacks.agent import IMAGES, StackAgent
-from tests.sim.stacks.rules import STEP, Rules
+from deployer import git_job
+from manager.child_process import Finished
+from pyswarm.api import GitJob
+from pyswarm.transport.wire import from_bytes, to_bytes
+from tests.sim import process
+from tests.sim.clock import VirtualLoop
+from tests.sim.history import Outcome
+from tests.sim.stacks import actions
+from tests.sim.stacks.cluster import StackCluster
+from tests.sim.stacks.coverage import pair
+from tests.sim.stacks.project import FEATURES
+from tests.sim.stacks.team import Team
+from tests.sim.stacks.terminal import Terminal
 
-LABELS = {DEFAULTS_LABEL: "compose", STACK_LABEL: "shop"}
-SERVERS = ("db", "api", "web")
-"""Each may depend on the one before it."""
-REPLACEMENT_TIMEOUT = 300.0
+STEPS_PER_HISTORY = 8
+TIMINGS = {
+    "pyswarm.remote.releases.POLL": 3.0,
+    "manager.releases.supervisor.PERIOD": 2.0,
+    "pyswarm.status.convergence.wait.TICK": 5.0,
+    "manager.notifications.watcher.PERIOD": 10.0,
+    "web.watch.TEXT_REFRESH": 40.0,
+    "web.watch.PATHS_REFRESH": 600.0,
+    "web.watch.RELEASES_REFRESH": 30.0,
+}
+"""Rarer polls than in production, where waiting would take most of a history's CPU time."""
 
-
-class StackCluster(SimCluster):
-    agents: dict[str, StackAgent]
-
-    def __init__(self, seed: int) -> None:
-        super().__init__(seed)
-        self.rules = Rules(lambda: self.server.world, self.clock.now)
-        self.server.checks.append(self.rules.check_commit)
-
-    async def start(self) -> None:
-        await super().start()
-        await deploy(self)
-
-    def _new_agent(self, id: str, description: NodeDescription) -> StackAgent:
-        wiring = self.leader, self.serves, self.clock, self.rng, self.network, self.fail
-        return StackAgent(self.rules, id, description, *wiring)
-
-    def copied(self, volume: str, source: str, target: str) -> None:
-        super().copied(volume, source, target)
-        self.rules.data.copied(volume, source, target)
+Action = Callable[[Team, Random], bool | None]
 
 
-def _server(rng: random.Random, name: str) -> ServiceSpec:
-    earlier = SERVERS[: SERVERS.index(name)][-1:] if rng.random() < 0.7 else ()
-    update = UpdateConfig(
-        parallelism=rng.choice((0, 1)),
-        order=rng.choice(("stop-first", "start-first")),
-        failure_action=rng.choice(("pause", "rollback", "rollback", "continue")),
-        progress_deadline=60.0,
-    )
-    return ServiceSpec(
-        name=name,
-        labels=LABELS,
-        task=TaskSpec(
-            container=ContainerSpec(image=rng.choice(list(IMAGES))), restart=RestartPolicy(max_delay=30.0)
-        ),
-        mode=ServiceMode(
-            kind="global" if rng.random() < 0.1 else "replicated", replicas=rng.choice((1, 1, 2, 3))
-        ),
-        update=update,
-        rollback=replace(update, failure_action="pause"),
-        depends_on=tuple(Dependency(service=other, condition="service_started") for other in earlier),
-    )
+@dataclass(frozen=True, slots=True)
+class Step:
+    action: Action
+    seed: int = 0
+    """Each step has its own, so that it makes the same choices when other steps are taken out."""
+    fault: Action | None = None
+    """Strikes while the action runs."""
+
+    def __repr__(self) -> str:
+        return f"Step({self.action.__name__}, {self.seed}{f', {self.fault.__name__}' if self.fault else ''})"
 
 
-def _step(rng: random.Random) -> ServiceSpec:
-    task = TaskSpec(
-        container=ContainerSpec(image=rng.choice(("crash:1", "late:1"))),
-        restart=RestartPolicy(condition="on-failure"),
-    )
-    return ServiceSpec(name=STEP, labels={**LABELS, IMPLICIT_LABEL: "true"}, task=task)
+@dataclass(frozen=True, slots=True)
+class History:
+    features: tuple[str, ...]
+    steps: tuple[Step, ...]
+    seed: int = 0
+    """Decides the cluster's timing and ids."""
 
+    @staticmethod
+    def generate(seed: int, length: int = STEPS_PER_HISTORY) -> History:
+        rng = Random(seed)
+        share = rng.choice((0.3, 0.5, 0.8))
+        features = tuple(feature for feature in FEATURES if rng.random() < share)
 
-async def deploy(sim: StackCluster) -> None:
-    """Create the services that the stack lacks."""
-    taken = {service.spec.name for service in sim.server.world.services.values()}
-    specs = [*(_server(sim.rng, name) for name in SERVERS), _step(sim.rng)]
-    specs = [spec for spec in specs if spec.name not in taken]
-    for spec in specs:
-        sim.record(f"create {spec.name} {spec.mode.kind} {spec.task.container.image} x{spec.mode.replicas}")
-    await sim.submit(lambda tx: [create_service(tx, spec) for spec in specs])
+        def choose(weights: dict[Action, float]) -> Action:
+            return rng.choices(list(weights), list(weights.values()))[0]
 
+        def step(action: Action) -> Step:
+            is_struck = action in actions.COMMANDS and rng.random() < 0.25
+            return Step(action, rng.randrange(100), choose(actions.FAULTS) if is_struck else None)
 
-async def _change(sim: StackCluster, what: str, change, names=SERVERS) -> None:
-    name = sim.rng.choice(names)
-    if all(service.spec.name != name for service in sim.server.world.services.values()):
-        await deploy(sim)
-        return
-    sim.record(f"{what} {name}")
+        return History(features, tuple(step(choose(actions.ACTIONS)) for _ in range(length)), seed)
 
-    def mutation(tx: Transaction) -> None:
-        service = tx.view.by_name(Service, name)
-        if service is not None and not service.pending_delete:
-            change(tx, service)
-
-    await sim.submit(mutation)
-
-
-async def change_image(sim: StackCluster) -> None:
-    image = sim.rng.choice((*IMAGES, "crash:1"))
-    await _change(
-        sim, f"image {image}", lambda tx, s: update_service(tx, s, with_container(s.spec, image=image))
-    )
-
-
-async def scale(sim: StackCluster) -> None:
-    count = sim.rng.randint(0, 3)
-
-    def change(tx: Transaction, service: Service) -> None:
-        update_service(tx, service, replace(service.spec, mode=replace(service.spec.mode, replicas=count)))
-
-    await _change(sim, f"scale to {count}", change)
-
-
-async def force_update(sim: StackCluster) -> None:
-    await _change(sim, "force", lambda tx, s: update_service(tx, s, s.spec, force=True), (*SERVERS, STEP))
-
-
-async def roll_back(sim: StackCluster) -> None:
-    def change(tx: Transaction, service: Service) -> None:
-        if service.previous_spec is not None:
-            sim.rules.slow_starts.rolled_back_by_user.add((service.id, service.spec_version))
-            rollback_service(tx, service)
-
-    await _change(sim, "rollback", change)
-
-
-async def remove_stack(sim: StackCluster) -> None:
-    """Remove all services in one request. Sometimes a container then hangs in its stop."""
-    running = [(agent, task) for _, agent in sorted(sim.agents.items()) for task in agent.running()]
-    sim.record("remove the stack")
-    if running and sim.rng.random() < 0.4:
-        agent, task = sim.rng.choice(running)
-        sim.record(f"container of {task.service_name}.{task.slot} on {agent.node_id} hangs")
-        agent.stuck.add(task.id)
-    await sim.submit(lambda tx: [tx.put(replace(s, pending_delete=True)) for s in list(tx.view.services())])
-
-
-async def fail_check(sim: StackCluster) -> None:
-    tasks = [
-        (agent, local) for _, agent in sorted(sim.agents.items()) for local in agent.tasks_by_id.values()
-    ]
-    healthy = [(a, t.task) for a, t in tasks if t.container == "started" and t.status.health == "healthy"]
-    if healthy:
-        agent, task = sim.rng.choice(healthy)
-        sim.record(f"check of {task.service_name}.{task.slot} on {agent.node_id} fails")
-        agent.sick.setdefault(task.id, 0)
-
-
-STEPS = (
-    (3, deploy),
-    (10, change_image),
-    (3, scale),
-    (2, force_update),
-    (2, roll_back),
-    (2, remove_stack),
-    (3, fail_check),
-    (6, faults.change_availability),
-    (5, faults.crash_node),
-    (3, faults.partition_node),
-    (5, faults.kill_container),
-    (2, faults.depose_leader),
-    (1, faults.partition_leader),
-    (1, faults.lose_answer),
-    (1, faults.store_down),
-    (1, faults.degrade_network),
-    (4, faults.do_nothing),
-)
-REQUESTS = (deploy, change_image, scale, force_update, remove_stack, faults.change_availability)
-
-
-async def _lasting_faults(sim: StackCluster) -> None:
-    """Let nodes die for a long time, and check that the replicas that can do without them get other nodes."""
-    await run_with_lasting_faults(sim, REQUESTS)
-    deadline = sim.clock.now() + REPLACEMENT_TIMEOUT
-    while True:
+    def play(self) -> Outcome:
+        """The result is deterministic."""
+        outcome = Outcome(self.seed, program="tests.sim.stacks")
         try:
-            require(all(lost(sim.server.world, id) for id in sim.dead), "a dead node is not marked as down")
-            sim.rules.data.check_replaced(sim.server.world)
-            return
-        except Violated:
-            if sim.clock.now() > deadline:
-                raise
-        await asyncio.sleep(CHECK_INTERVAL)
-        sim.raise_errors()
+            with tempfile.TemporaryDirectory() as directory, process.logged_errors_raised():
+                self._play(outcome, StackCluster(self.seed, Path(directory)))
+        except Exception as error:
+            outcome.error = error
+        return outcome
+
+    def _play(self, outcome: Outcome, cluster: StackCluster) -> None:
+        outcome.log, outcome.exercised = cluster.log, cluster.rules.exercised
+        with ExitStack() as patches, asyncio.Runner(loop_factory=VirtualLoop) as runner:
+            loop = runner.get_loop()
+            team = Team(Terminal(cluster, loop), frozenset(self.features))
+            for target, value in (TIMINGS | _fakes(team)).items():
+                patches.enter_context(patch(target, value))
+            cluster.server.checks.append(team.read_notifications)
+            team.record(f"features {sorted(self.features)}")
+            loop.run_until_complete(cluster.start())
+            browser = loop.create_task(team.views.browse())
+            try:
+                team.terminal.wait(2.0)
+                actions.set_up(team)
+                team.check()
+                for step in self.steps:
+                    _take(step, team, outcome.exercised)
+            finally:
+                outcome.commits, outcome.seconds = cluster.server.commits, loop.time()
+                outcome.exercised |= {f"method: {name}" for name in cluster.called}
+                browser.cancel()
+                loop.run_until_complete(cluster.stop())
+
+    def shrink(self) -> History:
+        """Return a history that violates the same rule, and no longer would without any one of its parts."""
+        smallest, rule = self, _violated_rule(self)
+        while smaller := next((h for h in smallest._reductions() if _violated_rule(h) == rule), None):
+            smallest = smaller
+        return smallest
+
+    def _reductions(self) -> Iterator[History]:
+        for part in ("steps", "features"):
+            items = getattr(self, part)
+            for size in sorted({len(items), len(items) // 2, len(items) // 4, 1} - {0}, reverse=True):
+                for start in reversed(range(0, len(items), size)):
+                    yield replace(self, **{part: items[:start] + items[start + size :]})
+        for struck in filter(lambda step: step.fault, self.steps):
+            yield replace(self, steps=tuple(replace(s, fault=None) if s is struck else s for s in self.steps))
+
+
+def _violated_rule(history: History) -> str:
+    return str(history.play().error).partition(":")[0]
+
+
+def _take(step: Step, team: Team, exercised: set[str]) -> None:
+    def act(action: Action) -> None:
+        features = team.project.features if team.reports else ()
+        if action(team, Random(step.seed)) is not False:
+            exercised.update(pair(feature, action.__name__) for feature in features)
+
+    team.disturbed = step.fault is not None
+    if step.fault is not None:
+        team.terminal.loop.call_later((0.02, 0.5, 1.5, 4.0, 12.0)[step.seed % 5], act, step.fault)
+    act(step.action)
+    team.check()
+
+
+def _fakes(team: Team) -> dict[str, object]:
+    return process.fakes(team.terminal.loop, team.repository, team.cluster.client) | {
+        "manager.child_process.run": _run_git_job,
+        "manager.control.backups.prepare_destination": AsyncMock(return_value=True),
+        "manager.notifications.delivery.send": AsyncMock(return_value="JSON"),
+        "manager.auth.passwords.digest": str.encode,
+    }
+
+
+async def _run_git_job(command: list[str], *, input: bytes, **_: object) -> Finished:
+    return Finished(0, to_bytes(await git_job.run(from_bytes(GitJob, input))), "")
 
 
 def play(seed: int, steps: int = STEPS_PER_HISTORY) -> Outcome:
-    """Run the history of this seed. The result is deterministic."""
-    sim = StackCluster(seed)
-    outcome = Outcome(seed, program="tests.sim.stacks", exercised=sim.rules.exercised)
-    return run_history(outcome, sim, STEPS, steps, _lasting_faults)
+    return History.generate(seed, steps).play()

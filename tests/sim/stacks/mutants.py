@@ -1,6 +1,6 @@
-"""A bug for each lifecycle rule, with the violation that it must cause.
+"""Faults that the product once had, and a bug for each lifecycle rule, with the violation that each must cause.
 
-`python -m tests.sim.stacks.mutants [NAME]` searches for new seeds, after a change has altered the histories."""
+`python -m tests.sim.stacks.mutants [NAME]` searches the random histories for each."""
 
 from __future__ import annotations
 
@@ -10,11 +10,24 @@ from dataclasses import dataclass
 from unittest.mock import patch
 
 from manager import replica_volumes
-from manager.orchestrator import slots, stop_order, tasks, update
+from manager.changes import desired, scaling
+from manager.orchestrator import left_data, slots, stop_order, tasks, update, volume_replication
 from manager.scheduler.scheduler import Scheduler
-from pyswarm.status import restarts, startup
+from pyswarm.status import container_state, jobs, restarts, startup
+from pyswarm.status.convergence import progress
+from tests.sim.stacks.actions import (
+    change_load,
+    cut_power,
+    deploy,
+    name_volume,
+    restore,
+    run_job,
+    scale,
+    suffer_storm,
+    toggle_autoscale,
+)
 from tests.sim.stacks.agent import StackAgent
-from tests.sim.stacks.history import play
+from tests.sim.stacks.history import History, Step
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,12 +37,21 @@ class Mutant:
     value: object
     violation: str
     """Part of the violated invariant's message."""
-    seed: int = 0
-    """A history that finds it."""
+    shortest: History | None = None
+    """A history of a few steps that finds it. Without one, it takes a storm."""
+
+    def is_found_by(self, history: History) -> bool:
+        with patch.object(self.target, self.attribute, self.value):
+            return self.violation in str(history.play().error)
 
     def find_seed(self, seeds: Iterable[int]) -> int | None:
-        with patch.object(self.target, self.attribute, self.value):
-            return next((seed for seed in seeds if self.violation in str(play(seed).error)), None)
+        """Return the first seed whose history has the violation with this fault, and passes without it."""
+        histories = map(History.generate if self.shortest else storm, seeds)
+        return next((h.seed for h in histories if self.is_found_by(h) and h.play().error is None), None)
+
+
+def storm(seed: int) -> History:
+    return History((), (Step(suffer_storm),), seed)
 
 
 def _always(answer):
@@ -42,26 +64,67 @@ async def _always_written(*args):
 
 EMPTY = "starts without the data"
 MUTANTS = {
+    "naming a volume empties the database": Mutant(
+        left_data.LeftData, "keys", _always(()), "data:", History((), (Step(name_volume),))
+    ),
+    "an anonymous volume is restored alone": Mutant(
+        volume_replication,
+        "_services_with",
+        lambda view, name: [s.spec for s in view.services_with_volume(name)],
+        "restore:",
+        History(("cluster backups", "second volume"), (Step(restore, 1),)),
+    ),
+    "a lost run is healthy": Mutant(
+        jobs,
+        "_interrupted",
+        _always(None),
+        "has not finished",
+        History(("nightly",), (Step(run_job, 9, cut_power),)),
+    ),
+    "scaling an autoscaled service does nothing": Mutant(
+        scaling,
+        "scale_by_hand",
+        lambda _, service, spec: (service, spec),
+        "for the replicas",
+        History(("autoscale",), (Step(scale, 1),)),
+    ),
+    "autoscaling starts at its minimum": Mutant(
+        desired,
+        "carried_status",
+        lambda service, *_: service.autoscale_status,
+        "autoscale drops",
+        History((), (Step(toggle_autoscale),)),
+    ),
+    "an overload fails a deploy": Mutant(
+        progress,
+        "excused_slots",
+        _always([]),
+        "a working change fails",
+        History(("autoscale",), (Step(change_load, 1), Step(deploy))),
+    ),
+    "a dead node's containers are up": Mutant(
+        container_state, "is_lost", _always(False), "agreement:", History(("global",), (Step(cut_power),))
+    ),
     "written volumes are not recorded": Mutant(replica_volumes, "new_records", _always(()), EMPTY),
     "a write during shutdown is not passed on": Mutant(slots, "_pass_on_volumes", _always(None), EMPTY),
     "a single replica leaves its data": Mutant(
-        Scheduler, "_may_leave_volumes", _always(True), "gave up its data", seed=4
+        Scheduler, "_may_leave_volumes", _always(True), "gave up its data"
     ),
     "several replicas wait for a lost node": Mutant(
-        Scheduler, "_may_leave_volumes", _always(False), "finds no node", seed=1
+        Scheduler, "_may_leave_volumes", _always(False), "finds no node"
     ),
     "unwritten volumes are kept": Mutant(StackAgent, "keep_if_written", _always_written, "nobody wrote to"),
     "each task has its own host name": Mutant(tasks, "_replica_hostname", _always(""), "new host name"),
     "a check ends a start with data": Mutant(
-        startup, "has_unlimited_start", _always(False), "its check ended", seed=1
+        startup, "has_unlimited_start", _always(False), "its check ended"
     ),
     "a deadline ends a start with data": Mutant(
-        update, "_postpones_rollback", _always(False), "a deadline rolls back", seed=6
+        update, "_postpones_rollback", _always(False), "a deadline rolls back"
     ),
     "unhealthy tasks keep running": Mutant(startup, "outlives_failed_checks", _always(True), "is unhealthy"),
     "a failed step is repeated": Mutant(restarts, "is_given_up", _always(False), "runs again"),
     "a stack stops all at once": Mutant(stop_order, "waits_until", _always(0.0), "is stopped before"),
-    "a removal waits for a stuck dependent": Mutant(stop_order, "KILL_MARGIN", 3600.0, "too late", seed=7),
+    "a removal waits for a stuck dependent": Mutant(stop_order, "KILL_MARGIN", 3600.0, "too late"),
 }
 
 
@@ -69,7 +132,7 @@ def main() -> int:
     survivors = 0
     for name, mutant in MUTANTS.items():
         if all(part in name for part in sys.argv[1:]):
-            seed = mutant.find_seed((mutant.seed, *range(100)))
+            seed = mutant.find_seed(range(300))
             survivors += seed is None
             print(f"{name:45}  {'SURVIVES' if seed is None else seed}", flush=True)
     return 1 if survivors else 0

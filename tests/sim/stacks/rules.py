@@ -7,8 +7,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 
 from pyswarm.objects import Task, TaskState, Volume
+from pyswarm.specs import STACK_LABEL
 from tests.sim.invariants import (
     COMPOSE_STYLE_LABEL,
     OWNER_LABEL,
@@ -25,6 +27,7 @@ from tests.sim.invariants import (
     wanted,
 )
 
+STACK = "shop"
 DATA = "/data"
 STEP = "seed"
 """The name of the service that has no restart policy."""
@@ -35,6 +38,16 @@ LEADERLESS = 25.0
 
 Replica = tuple[str, str]
 """A service's name, and a slot number or a global service's node id."""
+
+
+def own_part(world: World) -> World:
+    """Return the world without the services, tasks and volumes of other stacks."""
+    return replace(
+        world,
+        services={id: s for id, s in world.services.items() if s.spec.labels.get(STACK_LABEL) == STACK},
+        tasks={id: t for id, t in world.tasks.items() if t.service_labels.get(STACK_LABEL) == STACK},
+        volumes={id: v for id, v in world.volumes.items() if v.spec.labels.get(STACK_LABEL) == STACK},
+    )
 
 
 def replica_of(task: Task) -> Replica:
@@ -315,6 +328,7 @@ class Rules:
         self._hostnames: dict[Replica, str] = {}
 
     def check_commit(self, before: World, after: World) -> None:
+        before, after = own_part(before), own_part(after)
         self.data.check_commit(before, after)
         self.slow_starts.check_commit(before, after, self._now())
         self._stop_order.check_commit(before, after, self._now())

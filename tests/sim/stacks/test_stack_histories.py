@@ -1,35 +1,102 @@
-"""Random histories of a Compose-style stack, and a check that each rule's invariant finds a bug."""
+"""Random histories with all features, and checks that they find known faults. `make sim` runs more."""
 
 from __future__ import annotations
 
+from dataclasses import replace
+from unittest.mock import patch
+
 import pytest
 
-from tests.sim.stacks.history import play
-from tests.sim.stacks.mutants import MUTANTS
+from manager.leader_proxy import READS
+from pyswarm.api.methods import of_service
+from tests.sim.stacks import actions, coverage
+from tests.sim.stacks.history import History, Step, play
+from tests.sim.stacks.mutants import MUTANTS, storm
+from tests.sim.stacks.project import FEATURES, Project
 from tests.suites import parameters
 
 BATCHES = range(0, 200, 20)
+REGRESSIONS = {
+    "a restore does not name the replaced data": History(("cluster backups",), (Step(actions.restore, 1),)),
+    "a failover loses writes in silence": History(("named volume", "failover"), (Step(actions.cut_power),)),
+    "a service starts for ever behind its dependency": History(
+        ("depends_on",), (Step(actions.cut_power), Step(actions.remove_stack))
+    ),
+    "a git deploy does not warn of an image's volume": History(
+        ("git", "Swarm's rules"), (Step(actions.restart),)
+    ),
+    "two left volumes have one title": History(("second volume",), (Step(actions.rename, 1),) * 2),
+}
+
+
+def passed(history: History):
+    outcome = history.play()
+    assert outcome.error is None, outcome.failure_report()
+    return outcome
 
 
 def test_a_seed_determines_its_history() -> None:
-    first, second = play(3), play(3)
-    assert first.error is None, first.failure_report()
+    first, second = passed(History.generate(3, 3)), play(3, 3)
     assert first.exercised
     assert (first.log, first.commits, first.exercised) == (second.log, second.commits, second.exercised)
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("first", parameters(BATCHES, extended=BATCHES[1:]))
+@pytest.mark.parametrize("name", REGRESSIONS)
+def test_histories_that_once_failed(name: str) -> None:
+    passed(REGRESSIONS[name])
+
+
+def test_each_compose_key_is_generated_or_has_a_reason() -> None:
+    generated = set(coverage.keys_in(Project(frozenset(FEATURES)).compose()))
+    assert coverage.documented_keys() - generated == coverage.KEYS_LEFT_OUT.keys()
+
+
+@pytest.mark.sim
+def test_each_changing_method_is_called_or_has_a_reason() -> None:
+    steps = (*map(Step, actions.COMMANDS), Step(actions.remove_stack, 1))
+    exercised = passed(History(("cluster backups", "build"), steps)).exercised
+    exercised |= passed(History(("git",), (Step(actions.deploy),))).exercised
+    changing = {method.name for method in of_service("Control") if method not in READS}
+    assert {
+        name for name in changing if f"method: {name}" not in exercised
+    } == coverage.METHODS_LEFT_OUT.keys()
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("first", parameters(BATCHES, extended=BATCHES[2:]))
 def test_many_histories(first: int) -> None:
     for seed in range(first, first + BATCHES.step):
-        outcome = play(seed)
-        assert outcome.error is None, outcome.failure_report()
+        passed(History.generate(seed))
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("first", parameters(range(0, 100, 10), extended=range(10, 100, 10)))
+def test_many_storms(first: int) -> None:
+    for seed in range(first, first + 10):
+        passed(storm(seed))
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if mutant.shortest])
+def test_a_restored_fault_is_found_in_a_few_steps(name: str) -> None:
+    passed(MUTANTS[name].shortest)
+    assert MUTANTS[name].is_found_by(MUTANTS[name].shortest)
+
+
+@pytest.mark.sim
+def test_a_failing_history_shrinks_to_its_cause() -> None:
+    mutant = MUTANTS["scaling an autoscaled service does nothing"]
+    steps = (Step(actions.restart), *mutant.shortest.steps, Step(actions.drain))
+    with patch.object(mutant.target, mutant.attribute, mutant.value):
+        assert (
+            replace(mutant.shortest, features=("job", "autoscale"), steps=steps).shrink() == mutant.shortest
+        )
 
 
 @pytest.mark.sim
 @pytest.mark.extended
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("name", MUTANTS)
-def test_a_bug_violates_its_rule(name: str) -> None:
-    mutant = MUTANTS[name]
-    assert mutant.find_seed((mutant.seed, *range(200))) is not None
+def test_random_histories_find_each_bug(name: str) -> None:
+    assert MUTANTS[name].find_seed(range(300)) is not None

@@ -1,0 +1,391 @@
+"""What the team does to its application, and what happens to it. An action that cannot apply returns False."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from random import Random
+
+from tests.sim import faults
+from tests.sim.stacks import storm
+from tests.sim.stacks.cluster import ADMIN
+from tests.sim.stacks.model import REPORT, WEB, require
+from tests.sim.stacks.project import AUTOSCALE, FILE_FEATURES, POLL, STACK, image
+from tests.sim.stacks.team import Team
+from tests.sim.stacks.terminal import Result
+
+VERSION, REPLICAS = "version of web", "replicas of web"
+
+
+def set_up(team: Team) -> None:
+    features = team.project.features
+    team.must("network create --driver overlay --ingress ingress")
+    team.must("notification add chat json://chat.invalid")
+    team.must("secret create restic -", input="RESTIC_PASSWORD=own")
+    for name, role in (("olga", "operator"), ("vera", "viewer")):
+        team.must(f"user create --password-stdin --role {role}={STACK} {name}", input="a long password")
+    if "cluster backups" in features:
+        team.must("secret create offsite -", input="RESTIC_PASSWORD=cluster")
+        team.must("backup --to sftp:offsite.invalid:/b --secret offsite")
+    _deploy(team, "")
+    assert team.web_versions(), "the first deploy fails"
+    if "operator" in features:
+        team.user = team.peer("olga")
+
+
+# -------------------------------------------------------------------------------------------- releases
+
+
+def _deploy_command(team: Team, flags: str) -> str:
+    project, directory = team.project, team.cluster.directory / "project"
+    name = STACK if "Swarm's rules" in project.features else f"-p {STACK}"
+    if "git" not in project.features:
+        project.write(directory)
+        return f"stack deploy --prune {flags} -c {directory}/compose.yml {name}"
+    team.repository.push(project)
+    if team.cluster.server.get("git", STACK) is None:
+        privileged = "--privileged" * (team.user is ADMIN and "own backups" in project.features)
+        return f"stack deploy --prune {privileged} --git https://git.invalid/a.git --follow --poll {POLL}s {name}"
+    return f"stack git deploy {STACK}"
+
+
+def _release(team: Team, command: str) -> Result:
+    """Run a command that may replace any service."""
+    team.release_promises(VERSION, REPLICAS, "stack")
+    job = team.spec(REPORT)
+    result = team.run(command)
+    if team.spec(REPORT) != job:
+        team.model.job_changed_at = team.now()
+    if job is None:
+        team.release_promises("schedule")
+    return result
+
+
+def _deploy(team: Team, flags: str) -> None:
+    project, before, whole = team.project, team.web_versions(), team.is_whole()
+    old_web = team.spec(WEB)
+    command = _deploy_command(team, flags)
+    result = _release(team, command)
+    works = project.web.startswith("good") and project.migration == "pass"
+    if result.code != 0:
+        all_worked = whole and before and team.model.database() is not None and old_web.mode.replicas <= 3
+        began = re.search(r"revision \d+ .*failed", result.text)
+        require("failure", not (works and all_worked and began), f"a working change fails: {result.text}")
+        if "--atomic" in command and project.web not in before and before and whole:
+            team.promise(VERSION, command, lambda: project.web not in team.web_versions())
+    elif "--detach" not in command and f"{WEB} was already unhealthy" not in result.text:
+        team.promise(VERSION, command, lambda: set(team.web_versions()) <= {project.web})
+        if "autoscale" in project.features:
+            kept = len(team.web_versions()) >= len(before) or team.outside.load < 1 or not whole
+            require("effect", kept, f"a deploy with autoscale drops {before} to {team.web_versions()}")
+        elif "git" not in project.features:  # a commit that changes nothing keeps manual scaling
+            _promise_replicas(team, command, project.replicas)
+
+
+def _promise_replicas(team: Team, command: str, count: int) -> None:
+    def holds() -> bool:
+        running, is_up = len(team.web_versions()), team.model.database() is not None
+        return running == count or (running < count and not (team.is_whole() and is_up))
+
+    team.promise(REPLICAS, command, holds)
+
+
+def _edit(team: Team, rng: Random, **changes: object) -> None:
+    team.project = replace(team.project, **changes)
+    team.record(
+        f"edit {changes}" if "features" not in changes else f"features {sorted(team.project.features)}"
+    )
+    _deploy(team, rng.choice(("", "--atomic")))
+
+
+def _version(rng: Random, *kinds: str) -> str:
+    return f"{rng.choice(kinds)}{rng.randrange(1, 10_000)}"
+
+
+def deploy(team: Team, rng: Random):
+    other = rng.choice(({}, {"db": _version(rng, "good")}, {"replicas": rng.randint(1, 3)}))
+    _edit(team, rng, web=_version(rng, "good"), **other)
+
+
+def deploy_broken(team: Team, rng: Random):
+    """Deploy a fault, and take it out of the files again."""
+    working = team.project
+    _edit(team, rng, web=_version(rng, "crash", "crash", "errors"), migration=rng.choice(("pass", "fail")))
+    team.project = working
+
+
+def toggle_feature(team: Team, rng: Random):
+    _edit(team, rng, features=team.project.features ^ {rng.choice(FILE_FEATURES)})
+
+
+def toggle_autoscale(team: Team, rng: Random):
+    _edit(team, rng, features=team.project.features ^ {"autoscale"})
+
+
+def name_volume(team: Team, rng: Random):
+    """Give the database's volume a name, or take it away."""
+    _edit(team, rng, features=team.project.features ^ {"named volume"})
+
+
+def rename(team: Team, rng: Random):
+    if "second volume" in team.project.features and rng.random() < 0.5:
+        _edit(team, rng, log_volume={"log": "wal", "wal": "log"}[team.project.log_volume])
+    else:
+        _edit(team, rng, db_name={"db": "store", "store": "db"}[team.project.db_name])
+
+
+def cancel(team: Team, rng: Random):
+    team.project = replace(team.project, web=_version(rng, "good"))
+    _deploy(team, "--detach")
+    team.terminal.wait(rng.uniform(0.0, 10.0))
+    _release(team, f"stack cancel {STACK}")
+
+
+def roll_back(team: Team, rng: Random):
+    command = rng.choice((f"stack rollback {STACK}", f"stack rollback {STACK}", f"service rollback {WEB}"))
+    if _release(team, command).code == 0:
+        versions = set(team.web_versions())
+        team.promise(VERSION, command, lambda: len(versions | set(team.web_versions())) <= 1)
+
+
+def edit_outside_files(team: Team, rng: Random):
+    version = _version(rng, "good", "good", "crash")
+    command = f"service update --image {image('web', version)} {WEB}"
+    if _release(team, command).code == 0:
+        team.promise(VERSION, command, lambda: set(team.web_versions()) <= {version})
+
+
+def set_variable(team: Team, rng: Random):
+    team.run(f"stack env set {STACK} GREETING={rng.randrange(100)}")
+    _deploy(team, "")
+
+
+def restart(team: Team, rng: Random):
+    old = [c for c in team.outside.containers if c.serves and (c.volumes or c.service == WEB)]
+    if team.run(f"stack restart {STACK}").code == 0:
+        team.promise("restart", "stack restart", lambda: all(c.is_stopping or not c.serves for c in old))
+
+
+def publish_image(team: Team, rng: Random):
+    team.outside.images.published.append(_version(rng, "good", "crash"))
+    team.record(f"api:latest is {team.outside.images.published[-1]}")
+    team.terminal.wait(POLL + 60)
+    team.outside.images.published.append(_version(rng, "good"))
+
+
+def remove_stack(team: Team, rng: Random):
+    """Remove the stack, or only `web`, and deploy it again."""
+    if rng.random() < 0.3:
+        _release(team, f"service rm {WEB}")
+    elif _release(team, f"stack rm {STACK}").code == 0:
+        team.promise("stack", "stack rm", lambda: not any(c.serves for c in team.outside.containers))
+    team.check()
+    _deploy(team, "")
+
+
+def exceed_role(team: Team, rng: Random):
+    before = team.settings()
+    commands = (f"service scale {WEB}=0", f"stack rollback {STACK}", f"stack rm {STACK}", f"service rm {WEB}")
+    result = team.run(rng.choice(commands), team.peer("vera"))
+    require("role", result.code == 1 and team.settings() == before, f"a viewer got: {result.text}")
+
+
+# -------------------------------------------------------------------------------------------- scaling and jobs
+
+
+def scale(team: Team, rng: Random):
+    count = rng.choice((0, 0, 1, 2, 3, AUTOSCALE[-1] + 1))
+    command = rng.choice((f"service scale {WEB}={count}", f"service update --replicas {count} {WEB}"))
+    team.release_promises(REPLICAS)
+    if team.run(command).code == 0 and (not count or team.outside.load == 1 or not team.spec(WEB).autoscale):
+        _promise_replicas(team, command, count)
+        if count and team.spec(WEB).autoscale:
+            team.release_promises(REPLICAS)
+
+
+def change_load(team: Team, rng: Random):
+    team.outside.load = rng.choice((3.0, 3.0, 1.0, 0.2))
+    team.record(f"the load is {team.outside.load}")
+
+
+def change_job(team: Team, rng: Random):
+    concurrency, version = rng.choice(("forbid", "forbid", "replace")), _version(rng, "good", "crash", "hang")
+    _edit(team, rng, job=version, concurrency=concurrency, job_replicas=rng.choice((1, 1, 1, 0)))
+
+
+def run_job(team: Team, rng: Random):
+    if team.spec(REPORT) is None:
+        return False
+    team.release_promises("schedule")
+    earlier = len(team.outside.containers)
+    if team.run(f"stack run {STACK} report").code == 0:
+        runs = (c for c in team.outside.containers[earlier:] if c.service == REPORT)
+        require("effect", any(run.completed for run in runs), "`stack run` succeeds without a finished run")
+    return True
+
+
+def pause_or_resume(team: Team, rng: Random):
+    if REPORT not in team.reports:
+        return False
+    team.release_promises("schedule")
+    if "Paused until" in team.reports[REPORT].why:
+        team.run(f"service resume {REPORT}")
+        team.model.job_changed_at = team.now()
+    elif team.run(f"service pause {REPORT}").code == 0 and team.is_whole():
+        since, containers = team.now() + 5, team.outside.containers
+        team.promise(
+            "schedule",
+            "service pause",
+            lambda: all(c.started_at < since for c in containers if c.service == REPORT),
+        )
+    return True
+
+
+# -------------------------------------------------------------------------------------------- volumes
+
+
+def _volume(team: Team, rng: Random) -> str:
+    """Choose a volume of the database's newest container."""
+    volumes = next((c.volumes for c in reversed(team.outside.containers) if c.volumes), {"": "none"})
+    return rng.choice(list(volumes.values()))
+
+
+def back_up(team: Team, rng: Random):
+    storage, volume, began = team.outside.storage, _volume(team, rng), team.now()
+    storage.reachable = rng.random() < 0.8
+    result = team.run(f"volume backup {volume}")
+    storage.reachable = True
+    if result.code == 0:
+        made = (snapshot for snapshot in storage.snapshots if snapshot.time >= began)
+        require("effect", any(s.volume == volume and s.rows for s in made), f"{volume} has no new backup")
+
+
+def restore(team: Team, rng: Random):
+    volume, snapshots = _volume(team, rng), team.outside.storage.snapshots
+    if not snapshots:
+        return False
+    node = rng.choice(("", "", f"--node {rng.choice(sorted(team.cluster.agents))}"))
+    result = team.run(f"volume restore {node} {volume}")
+    if result.code == 0 and (chosen := re.search(r"backup ([0-9a-f]{8})", result.text)):
+        moment = next(snapshot.time for snapshot in snapshots if snapshot.id.startswith(chosen[1]))
+        _check_restored(team, {s.volume: s.rows for s in snapshots if s.time == moment})
+    return True
+
+
+def _check_restored(team: Team, expected: dict[str, tuple]) -> None:
+    team.terminal.wait(30.0)
+    if (database := team.model.database()) is not None and not team.disturbed:
+        for volume in expected.keys() & database.volumes.values():
+            rows = database.node.volumes.disk[volume]
+            require(
+                "restore", rows == (expected[volume] or (0,)), f"{volume} has {rows}, not {expected[volume]}"
+            )
+
+
+def copy_left_data(team: Team, rng: Random):
+    """Follow the advice of `why`."""
+    advice = re.search(
+        r"pyswarm (volume copy [^`]+)`", " ".join(report.why for report in team.reports.values())
+    )
+    if advice is None:
+        return False
+    could_run = team.is_whole() and team.model.database() is not None
+    result = team.run(advice[1])
+    require("advice", result.code == 0 or not could_run, f"`why` advises what fails: {result.text}")
+    return True
+
+
+def move_volume(team: Team, rng: Random):
+    volume, node = _volume(team, rng), rng.choice(sorted(team.cluster.agents))
+    if team.run(f"volume move {volume} {node}").code == 0:
+        require("effect", team.outside.storage.disks[node].get(volume), f"{volume} is not on {node}")
+
+
+# -------------------------------------------------------------------------------------------- machines
+
+
+def _busy_node(team: Team, rng: Random) -> str:
+    """Choose a node, most likely that of the database or of a job's run."""
+    busy = [
+        c.node.node_id for c in team.outside.containers if c.serves and (c.volumes or c.service == REPORT)
+    ]
+    return rng.choice((*sorted(team.cluster.agents), *busy * 3))
+
+
+def drain(team: Team, rng: Random):
+    if team.drained_nodes():
+        return repair(team, rng)
+    node = _busy_node(team, rng)
+    command = f"node update --availability drain --wait {node}"
+    if team.run(command, ADMIN).code == 0:
+        agent = team.cluster.agents[node]
+        team.promise("drain", command, lambda: agent.partitioned or not agent.running())
+    return True
+
+
+def cut_power(team: Team, rng: Random):
+    return _lose(team, rng, power=True)
+
+
+def partition(team: Team, rng: Random):
+    return _lose(team, rng, power=False)
+
+
+def _lose(team: Team, rng: Random, power: bool) -> bool:
+    if team.cluster.lost_nodes():  # a second loss would end the managers' quorum
+        return False
+    runs = team.outside.serving(REPORT)
+    node = runs[0].node.node_id if runs else _busy_node(team, rng)
+    team.terminal.loop.call_soon(lambda: team.cluster.lose(node, power=power))
+    return True
+
+
+def change_leader(team: Team, rng: Random):
+    team.terminal.loop.create_task(faults.depose_leader(team.cluster))
+
+
+def kill_container(team: Team, rng: Random):
+    team.terminal.loop.create_task(faults.kill_container(team.cluster))
+
+
+def repair(team: Team, rng: Random):
+    team.record("all nodes are back")
+    team.terminal.loop.call_soon(team.cluster.end_faults)
+    team.release_promises("drain")
+    for node in team.drained_nodes():
+        team.run(f"node update --availability active {node}", ADMIN)
+
+
+def suffer_storm(team: Team, rng: Random):
+    repair(team, rng)
+    team.terminal.loop.run_until_complete(storm.run(team.cluster))
+
+
+COMMANDS = {
+    deploy: 6,
+    deploy_broken: 3,
+    toggle_feature: 3,
+    toggle_autoscale: 2,
+    name_volume: 2,
+    rename: 2,
+    cancel: 1,
+    roll_back: 3,
+    edit_outside_files: 2,
+    set_variable: 1,
+    restart: 1,
+    remove_stack: 1,
+    exceed_role: 1,
+    scale: 4,
+    change_job: 2,
+    run_job: 4,
+    pause_or_resume: 2,
+    copy_left_data: 3,
+    back_up: 2,
+    restore: 4,
+    move_volume: 2,
+    drain: 3,
+}
+FAULTS = {cut_power: 3, partition: 2, change_leader: 2, kill_container: 1}
+"""They also strike while a command runs."""
+ACTIONS = COMMANDS | FAULTS | {change_load: 3, publish_image: 1, repair: 5, suffer_storm: 0.5}
+"""The weight of each action."""

@@ -1,0 +1,145 @@
+"""The simulated cluster with the whole leader: its control API, its authorization and its workers."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from manager.allocator import check_network
+from manager.changes.factory import ObjectFactory
+from manager.control.authorization import Authorizer
+from manager.controller import Controller
+from manager.dispatcher.records import shift_down_times
+from manager.dispatcher.reports import LatestReports
+from manager.leader.api import control_handlers
+from manager.leader.parts import LeaderParts, all_reconcilers
+from manager.leader.workers import workers
+from manager.leader_proxy import LeaderProxy
+from manager.orchestrator.autoscale import Meter
+from manager.state import State
+from manager.store import Fence
+from pyswarm import __version__
+from pyswarm.client import Client
+from pyswarm.errors import Unavailable
+from pyswarm.objects import NodeDescription
+from pyswarm.transport.rpc import Peer
+from tests.servicers import call
+from tests.sim.cluster import Manager, SimCluster
+from tests.sim.stacks.node import Node, Outside
+from tests.sim.stacks.rules import Rules
+from tests.sim.stacks.storage import Storage
+from tests.unit.leader import FACTS
+
+WORKERS = (
+    "volume moves",
+    "volume replicas",
+    "volume backups",
+    "releases",
+    "git",
+    "image updates",
+    "notifications",
+)
+ADMIN = Peer("admin", by="root")
+
+
+class _Manager(Manager):
+    """Manager `m2` runs on node `n2`."""
+
+    _cluster: StackCluster
+
+    def _assemble(self, fence: Fence):
+        cluster, reports = self._cluster, LatestReports()
+        reconcilers = all_reconcilers(Meter(reports.stats), reports.proxies, ())
+        controller = Controller(
+            self.store, State(cluster.ids), reconcilers, cluster.clock, fence, set_forward=shift_down_times
+        )
+        home = str(cluster.directory / self.name)
+        info = replace(
+            FACTS, node_id=f"n{self.name[1:]}", version=__version__, state_dir=home, run_dir=f"{home}-run"
+        )
+        factory = ObjectFactory(check_network, bytes, bytes)
+        parts = LeaderParts(controller, reports, factory, info, cluster.clock, cluster.ids)
+        return controller, parts.dispatcher, lambda: self._run_workers(parts)
+
+    async def _run_workers(self, parts: LeaderParts) -> None:
+        cluster, by_name = self._cluster, workers(parts, {})
+        await parts.controller.submit(lambda tx: None)
+        cluster.api.resigned()
+        cluster.api.leader_is_self(Authorizer(control_handlers(parts), parts.controller, parts.clock))
+        cluster.serving = parts
+        try:
+            async with asyncio.TaskGroup() as group:
+                for name in WORKERS:
+                    group.create_task(by_name[name]())
+        except* Unavailable:
+            pass  # the term ends
+        finally:
+            if cluster.serving is parts:
+                cluster.api.resigned()
+
+
+class StackCluster(SimCluster):
+    agents: dict[str, Node]
+
+    def __init__(self, seed: int, directory: Path) -> None:
+        super().__init__(seed, nodes=3, managers=0)
+        self.managers = [_Manager(f"m{number}", self) for number in (1, 2, 3)]
+        self.directory = directory
+        self.api = LeaderProxy(None)
+        self.serving: LeaderParts | None = None
+        self.called: set[str] = set()
+        """The names of the methods that clients have called."""
+        self.outside = Outside(Storage(self.copied))
+        self.rules = Rules(lambda: self.server.world, self.clock.now)
+        self.server.checks.append(self.rules.check_commit)
+
+    def _new_agent(self, id: str, description: NodeDescription) -> Node:
+        description = replace(
+            description,
+            engine_version=__version__,
+            volume_filesystem="xfs",
+            volume_reflinks=True,
+            project_files=True,
+        )
+        wiring = self.leader, self.serves, self.clock, self.rng, self.network, self.fail
+        return Node(self.outside, self.rules, id, description, *wiring)
+
+    def copied(self, volume: str, source: str, target: str) -> None:
+        super().copied(volume, source, target)
+        self.rules.data.copied(volume, source, target)
+
+    def client(self, peer: Peer = ADMIN) -> Client:
+        return Client("simulated", stub=_Stub(self, peer))
+
+    def lose(self, node_id: str, *, power: bool) -> None:
+        """Cut a machine's power or its network, until `end_faults`."""
+        self.record(f"{node_id} loses {'power' if power else 'its network'}")
+        self.managers[int(node_id[1:]) - 1].store.cut()
+        if power:
+            self.agents[node_id].crash()
+        else:
+            self.agents[node_id].partitioned = True
+
+    def lost_nodes(self) -> list[str]:
+        return [id for id, agent in self.agents.items() if agent.partitioned or not agent.up]
+
+
+@dataclass(frozen=True, slots=True)
+class _Stub:
+    """Stands in for `pyswarm.transport.rpc.Stub`, connected to a manager that stays up."""
+
+    cluster: StackCluster
+    peer: Peer
+
+    def speaking_for(self, caller: Peer) -> _Stub:
+        return replace(self, peer=caller)
+
+    async def close(self) -> None:
+        """There is no channel to close."""
+
+    def unary(self, method, request, timeout=None):
+        self.cluster.called.add(method.name)
+        return call(self.cluster.api, method, request, self.peer)
+
+    stream = duplex = unary

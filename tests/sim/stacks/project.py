@@ -1,0 +1,144 @@
+"""The team's application, as a Compose file that depends on the features that are turned on.
+
+An image's tag, such as `good7`, is its version. Its first word decides how its containers behave (see `node.py`)."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from pathlib import Path
+
+STACK = "app"
+DATA, LOG = "/data", "/log"
+"""The database writes each row to both paths. Its image declares `DATA` as a volume."""
+JOB_PERIOD = 120.0
+JOB_TIMEOUT = 100.0
+FAILOVER = 60.0
+POLL = 30.0
+AUTOSCALE = range(1, 6)
+"""The replicas of an autoscaled `web`. Only three fit."""
+
+FIXED_FEATURES = ("Swarm's rules", "git", "operator", "cluster backups")
+"""They hold for a whole history."""
+FILE_FEATURES = (
+    *("named volume", "second volume", "copies", "failover", "own backups", "per-slot volumes"),
+    *("schedule", "nightly", "job limits", "job", "global"),
+    *(
+        "autoscale",
+        "canary",
+        "pre_deploy",
+        "depends_on",
+        "build",
+        "auto_update",
+        "rebalance",
+        "shipped files",
+    ),
+)
+"""A deploy may turn them on and off."""
+FEATURES = (*FIXED_FEATURES, *FILE_FEATURES)
+
+
+def image(role: str, version: str) -> str:
+    return f"registry.invalid/{role}:{version}"
+
+
+@dataclass(frozen=True, slots=True)
+class Project:
+    features: frozenset[str]
+    web: str = "good0"
+    replicas: int = 2
+    db: str = "good0"
+    db_name: str = "db"
+    log_volume: str = "log"
+    job: str = "good0"
+    job_replicas: int = 1
+    concurrency: str = "forbid"
+    migration: str = "pass"
+
+    def write(self, directory: Path) -> None:
+        (directory / "site").mkdir(exist_ok=True, parents=True)
+        (directory / "site/index.html").write_text(self.web)
+        (directory / "compose.yml").write_text(json.dumps(self.compose()))
+
+    def compose(self) -> dict:
+        services = {"web": self._web(), self.db_name: self._db()}
+        if self.features & {"schedule", "nightly"}:
+            services["report"] = self._report()
+        seed = {"deploy": {"mode": "replicated-job", "replicas": 2}, "x-pyswarm": {"max_concurrent": 1}}
+        services |= self._with("job", seed={"image": image("job", "good0"), **seed})
+        services |= self._with(
+            "global", probe={"image": image("probe", "good0"), "deploy": {"mode": "global"}}
+        )
+        updates = {"auto_update": {"every": f"{POLL}s"}}
+        services |= self._with("auto_update", api={"image": image("api", "latest"), "x-pyswarm": updates})
+        return {"services": services, "volumes": dict.fromkeys(self._volumes().values(), self._volume())}
+
+    def _with(self, feature: str, **keys: object) -> dict:
+        return keys if feature in self.features else {}
+
+    def _web(self) -> dict:
+        autoscale = {"min": AUTOSCALE[0], "max": AUTOSCALE[-1], "cpu": "50%", "cooldown": "60s"}
+        canary = {"for": "20s", "weight": "20%", "max_error_rate": "5%"}
+        arguments = {"CODE": self.web, "STAGE": "", "SECONDS": "2"}
+        site = {"type": "bind", "source": "./site", "target": "/site", "x-pyswarm": {"mode": "files"}}
+        return {
+            "image": image("web", self.web),
+            **self._with(
+                "build", image="app-web", build={"context": "https://git.invalid/w.git", "args": arguments}
+            ),
+            **self._with("depends_on", depends_on=[self.db_name]),
+            **self._with("shipped files", volumes=[{**site, "read_only": True}]),
+            "environment": {"GREETING": "${GREETING:-hello}"},
+            "deploy": {
+                **({} if "autoscale" in self.features else {"replicas": self.replicas}),
+                "placement": {"max_replicas_per_node": 1},
+                "resources": {"limits": {"cpus": "1"}},
+            },
+            "x-pyswarm": {
+                "progress_deadline": "60s",
+                "restart_max_delay": "30s",
+                **self._with("autoscale", autoscale=autoscale),
+                **self._with("canary", domains=[{"host": "app.test", "tls": "off"}], canary=canary),
+                **self._with("pre_deploy", pre_deploy=[self.migration]),
+                **self._with("rebalance", rebalance="gentle", placement_strategy="spread"),
+            },
+        }
+
+    def _volumes(self) -> dict[str, str]:
+        return self._with("named volume", **{DATA: "rows"}) | self._with(
+            "second volume", **{LOG: self.log_volume}
+        )
+
+    def _volume(self) -> dict:
+        return {
+            "x-pyswarm": self._with("copies", copies=2, every="60s")
+            | self._with("failover", copies=2, every="60s", failover=f"{FAILOVER}s")
+            | self._with(
+                "own backups", backup={"to": "sftp:own.invalid:/b", "secret": "restic", "every": "1h"}
+            )
+        }
+
+    def _db(self) -> dict:
+        return {
+            "image": image("db", self.db),
+            "restart": "always",
+            "volumes": [f"{name}:{path}" for path, name in self._volumes().items()],
+            "x-pyswarm": self._with("per-slot volumes", volumes_per_slot=True) if self._volumes() else {},
+        }
+
+    def _report(self) -> dict:
+        cron = "0 3 * * *" if "nightly" in self.features else f"@every {JOB_PERIOD:.0f}s"
+        limits = self._with("job limits", timeout=f"{JOB_TIMEOUT}s", starting_deadline="60s", history=1)
+        return {
+            "image": image("job", self.job),
+            "restart": "no",
+            "deploy": {"replicas": self.job_replicas},
+            "x-pyswarm": {
+                "schedule": {
+                    "cron": cron,
+                    "time_zone": "Europe/Oslo",
+                    "concurrency": self.concurrency,
+                    **limits,
+                }
+            },
+        }
