@@ -105,6 +105,7 @@ MOVED: Mapping[str, str] = {
 
 
 MOVED_NAMES: Mapping[tuple[str, str], str] = {
+    ("cli.machine.initializing", "init"): "cli.machine.init",
     **{
         ("pyswarm.remote.volumes", name): "pyswarm.remote.volume_deletion"
         for name in ("mounted", "prune", "refuse_away", "remove_copies", "remove_volume")

@@ -51,7 +51,7 @@ def restore_cluster(app: App, request: Restore, options: initializing.InitOption
             "replace it"
         )
     # The node is paused, so that no task starts before its image and the file's volumes are there.
-    result = initializing.init(
+    result = initializing.create_cluster(
         replace(options, restore=request.file, passphrase=request.passphrase, availability="pause")
     )
     click.echo(f"Swarm restored: current node ({result.node_id}) is now its manager.")

@@ -250,13 +250,13 @@ def _init_here(
     etcd_client_port: int,
     etcd_peer_port: int,
     join_port: int,
-    force_new_cluster: bool,
     **flags: Any,  # passed to InitOptions unchanged
 ) -> None:
     from pathlib import Path
 
     from cli.commands.trust import UNLOCK_HINT, external_cas
     from cli.machine import initializing
+    from cli.machine.init import init as init_machine
     from pyswarm.host.nodeconfig import Ports
     from pyswarm.specs import RaftSettings
 
@@ -270,12 +270,7 @@ def _init_here(
         ports=Ports(join=join_port, api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port),
         **flags,
     )
-    if force_new_cluster and (options.state_dir / "node.json").exists():
-        from cli.machine import restoring
-
-        result = restoring.force_new_cluster(options)
-    else:
-        result = initializing.init(options)
+    result = init_machine(options)
     click.echo(f"Swarm initialized: current node ({result.node_id}) is now a manager.\n")
     if result.root_replaced:
         click.echo(

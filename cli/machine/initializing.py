@@ -19,7 +19,7 @@ import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from cli.machine import disk, leaving
 from cli.machine.privileges import ALTERNATIVES, missing_privilege
@@ -30,6 +30,7 @@ from pyswarm.host import daemons, manager_findings, nodeconfig, supervisor, tmpf
 from pyswarm.host.addresses import family, is_local, source_towards
 from pyswarm.host.daemons import choose_service_manager, last_log_lines, start, stop
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
+from pyswarm.moved import moved_names
 from pyswarm.specs import ClusterSpec, EncryptionMode, ExternalCA, NodeSpec, RaftSettings
 
 ANY_ADDRESS = "0.0.0.0"
@@ -96,6 +97,7 @@ class InitOptions(NodeOptions):
     data_path_encryption: EncryptionMode = "auto"
     default_addr_pool: tuple[str, ...] = ()
     default_addr_pool_mask_length: int = 24
+    force_new_cluster: bool = False
     task_history_limit: int = 5
     cert_expiry: float = 7_776_000.0
     dispatcher_heartbeat: float = 1.0
@@ -130,7 +132,7 @@ class InitResult:
 # ---------------------------------------------------------------------------------------------- init
 
 
-def init(options: InitOptions) -> InitResult:
+def create_cluster(options: InitOptions) -> InitResult:
     """Make this machine the first manager of a new cluster, and return once it is ready."""
     check_machine()
     check_unused(options.state_dir)
@@ -536,3 +538,6 @@ async def _result_if_ready(config: NodeConfig) -> InitResult | None:
 
 # An alias for the name that 0.1.0 used.
 split_port = hostport.split
+
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__)

@@ -67,7 +67,7 @@ class Cluster:
         )
 
     def init(self) -> None:
-        initializing.init(self.options)
+        initializing.create_cluster(self.options)
 
     def leave(self) -> None:
         leaving.leave(self.state, self.run, force=True, purge=True, abandon=True)

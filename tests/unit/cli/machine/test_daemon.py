@@ -211,11 +211,11 @@ def test_a_failed_init_removes_what_it_created(tmp_path: Path, monkeypatch: pyte
     monkeypatch.setattr(initializing, "start", fails)
     options = InitOptions(advertise_addr="127.0.0.1", state_dir=state, run_dir=tmp_path / "run")
     with pytest.raises(Fatal, match="no etcd"):
-        initializing.init(options)
+        initializing.create_cluster(options)
     assert not state.exists()
     (state / "agent/volumes").mkdir(parents=True)
     with pytest.raises(Fatal, match="no etcd"):
-        initializing.init(options)
+        initializing.create_cluster(options)
     assert [p.name for p in state.rglob("*")] == ["agent", "volumes"], "existing data is kept"
 
 

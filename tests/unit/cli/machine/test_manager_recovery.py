@@ -61,8 +61,8 @@ def write_manager(state: Path, issued_at: float) -> pki.KeyPair:
 def test_repeating_an_interrupted_force_new_cluster_keeps_a_valid_root(tmp_path: Path) -> None:
     """A new root would force every other node to join again."""
     pair = write_manager(tmp_path, time.time())
-    options = InitOptions(state_dir=tmp_path)
-    restoring.force_new_cluster(options)
+    options = InitOptions(state_dir=tmp_path, force_new_cluster=True)
+    initializing.init(options)
     assert not restoring.force_new_cluster(options).root_replaced
     assert (tmp_path / "certs/node.pem").read_bytes() == pair.cert
 
