@@ -271,7 +271,7 @@ async def _scale_one(client: Client, name: str, count: int) -> str:
     else:
         raise Invalid("scale can only be used with replicated or replicated-job mode")
     scaled = await client.update(found, replace(found.spec, mode=mode), resolve_image="never")
-    if not supports(scaled, Feature.MANUAL_SCALING):
+    if isinstance(scaled, Service) and not supports(scaled, Feature.MANUAL_SCALING):
         raise Invalid("the managers are too old to scale an autoscaled service: run `pyswarm upgrade` first")
     return scaled.id
 
