@@ -30,6 +30,7 @@ from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
 from pyswarm.status.convergence.deadline import ProgressDeadline
 from pyswarm.status.convergence.progress import Progress, assess
 from pyswarm.status.convergence.wait import NotConverged, reason_of
+from pyswarm.status.jobs import has_replicas
 from pyswarm.status.tasks import of_service
 from pyswarm.status.up_to_date import Known
 
@@ -112,7 +113,7 @@ class _Watcher:
 
     def __init__(self, client: Client, job: Service) -> None:
         self._client = client
-        self._job = replace(job, spec=replace(job.spec, cron=None))
+        self._job = replace(job, spec=replace(job.spec, cron=None), schedule_paused=0.0)
         self._deadline = ProgressDeadline(current_app().now())
         self._warned = False
 
@@ -141,6 +142,10 @@ class _Watcher:
 
 async def _run_job(client: Client, job: Service) -> int:
     """Start a scheduled job's next run, print its output, and return the exit code of its failed task or else 0."""
+    if not has_replicas(job):
+        raise Invalid(
+            f"job {job.spec.name} cannot run, because it has 0 replicas: deploy it with at least one"
+        )
     job = await client.amend(job, lambda spec: spec, force=True)
     warn(f"Started a run of {job.spec.name}")
     watcher, printer = _Watcher(client, job), _Printer(client)

@@ -19,7 +19,7 @@ from typing import Literal
 from pyswarm.docker import human
 from pyswarm.objects import Reason, Service, Task, TaskState, alive
 from pyswarm.specs import update_config
-from pyswarm.status import startup
+from pyswarm.status import jobs, startup
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.causes import Cause
 from pyswarm.status.failed_releases import rollback_command
@@ -147,8 +147,14 @@ def assess(
     sets `rolling_back`, so that a completed rollback is not a failure. With `every_replica`, no slot is excused."""
     if service.spec.cron is not None:
         return _scheduled(service, [task for task in tasks if task.service_id == service.id])
-    snapshot = _Snapshot(service, now, known, of_service(service, tasks))
-    return _with_verdict(snapshot, _progress(snapshot, every_replica), rolling_back)
+    tasks = of_service(service, tasks)
+    snapshot = _Snapshot(service, now, known, tasks)
+    progress = _with_verdict(snapshot, _progress(snapshot, every_replica), rolling_back)
+    awaits_nothing = progress.verdict == "going" and not progress.lagging and is_job(service)
+    if awaits_nothing and (interrupted := jobs.interrupted_tasks(service, tasks)):
+        failure = jobs.interruption(interrupted[0], known.node(interrupted[0].node_id))
+        return replace(progress, verdict="failed", why=failure.text, failure=failure)
+    return progress
 
 
 def _scheduled(service: Service, tasks: Sequence[Task]) -> Progress:

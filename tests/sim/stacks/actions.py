@@ -218,9 +218,11 @@ def run_job(team: Team, rng: Random):
         return False
     team.release_promises("schedule")
     earlier = len(team.outside.containers)
-    if team.run(f"stack run {STACK} report").code == 0:
-        runs = (c for c in team.outside.containers[earlier:] if c.service == REPORT)
-        require("effect", any(run.completed for run in runs), "`stack run` succeeds without a finished run")
+    result = team.run(f"stack run {STACK} report")
+    runs = [c for c in team.outside.containers[earlier:] if c.service == REPORT]
+    require("effect", result.code or any(run.completed for run in runs), "`stack run` has finished no run")
+    if runs and runs[0].version.startswith("good"):
+        require("end", team.now() - runs[0].started_at < 120, "`stack run` waits for a run that has ended")
     return True
 
 

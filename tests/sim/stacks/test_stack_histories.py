@@ -25,6 +25,10 @@ REGRESSIONS = {
     "a git deploy does not warn of an image's volume": History(
         ("git", "Swarm's rules"), (Step(actions.restart),)
     ),
+    "stack run waits for a lost run": History(("nightly",), (Step(actions.run_job, 9, actions.cut_power),)),
+    "stack run succeeds without replicas": History(
+        ("nightly",), (Step(actions.change_job, 4), Step(actions.run_job))
+    ),
     "two left volumes have one title": History(("second volume",), (Step(actions.rename, 1),) * 2),
 }
 
