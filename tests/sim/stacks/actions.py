@@ -217,6 +217,9 @@ def run_job(team: Team, rng: Random):
     if team.spec(REPORT) is None:
         return False
     team.release_promises("schedule")
+    if rng.random() < 0.4:
+        team.run(f"service update --detach --force {REPORT}")
+        return True
     earlier = len(team.outside.containers)
     result = team.run(f"stack run {STACK} report")
     runs = [c for c in team.outside.containers[earlier:] if c.service == REPORT]

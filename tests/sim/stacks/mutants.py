@@ -79,7 +79,7 @@ MUTANTS = {
         "_interrupted",
         _always(None),
         "has not finished",
-        History(("nightly",), (Step(run_job, 9, cut_power),)),
+        History(("nightly",), (Step(run_job, 4, cut_power),)),
     ),
     "scaling an autoscaled service does nothing": Mutant(
         scaling,
