@@ -108,6 +108,8 @@ class Code(StrEnum):
     RUN_WITHOUT_NODE = auto()
     RUNS_SKIPPED = auto()
     RUN_LOST = auto()
+    RUN_UNREACHABLE = auto()
+    RUN_DRAINED = auto()
     RUN_INTERRUPTED = auto()
     RUN_REPLACED = auto()
     RUN_NOT_STARTED = auto()

@@ -221,9 +221,8 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     held_back = (each for task in tasks for each in obstacles(task, cluster.now))
     reasons = (*state.reasons, _canary(found), task_error(last.status) if last else None)
     if found.spec.cron is not None and progress.running:  # do not advise a run beside the active one
-        reasons = [
-            why for why in reasons if why and not (why.find(Code.RUN_LOST) or why.find(Code.RUN_INTERRUPTED))
-        ]
+        unfinished = (Code.RUN_LOST, Code.RUN_UNREACHABLE, Code.RUN_DRAINED, Code.RUN_INTERRUPTED)
+        reasons = [why for why in reasons if why and not any(map(why.find, unfinished))]
     todo = (
         _REBUILD if image_lost else advice(*reasons, name=name) or advice(*held_back, name=name),
         _dependency_advice(state),

@@ -71,7 +71,7 @@ def of_service(service: Service, tasks: Sequence[Task], progress: Progress, know
     if may_be_lost and (interrupted := jobs.interrupted_tasks(service, tasks)):
         task = interrupted[0]
         failure = reason(Code.LAST_RUN_FAILED, jobs.interruption(task, known.node(task.node_id)))
-        return Health("unhealthy", (failure,), task.meta.updated_at)
+        return Health("unhealthy", (jobs.current_failure(failure, known),), task.meta.updated_at)
     notice = _automatic_rollback(service)
     if progress.verdict == "stable":
         if errors := tuple(filter(None, (task_error(task.status) for task in filter(runs_unhealthy, tasks)))):
@@ -116,7 +116,7 @@ def _of_scheduled_job(service: Service, tasks: Sequence[Task], known: Known) -> 
         missed, notice = None, notice or missed
     unplaced = next((task_error(task.status) for task in tasks if fits_nowhere(task)), None)
     obstacle = unplaced or jobs.cannot_run(service, tasks, known) or missed
-    if reasons := tuple(filter(None, (obstacle, failure))):
+    if reasons := tuple(filter(None, (obstacle, failure and jobs.current_failure(failure, known)))):
         return Health(
             "unhealthy", reasons, min((why.since for why in reasons if why.since), default=0.0), notice
         )

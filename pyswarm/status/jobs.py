@@ -74,9 +74,13 @@ def interrupted_tasks(service: Service, tasks: Iterable[Task]) -> list[Task]:
 
 def interruption(task: Task, node: Node | None) -> Reason:
     """Return why a task did not get to finish."""
+    hostname = node.hostname_or_id if node else ""
     if task.evicted or (task.node_id and lost(node)):
-        return reason(Code.RUN_LOST, node=node.hostname_or_id if node else "")
-    return reason(Code.RUN_REPLACED if task.desired_state == TaskState.REMOVE else Code.RUN_INTERRUPTED)
+        return reason(Code.RUN_LOST, node=hostname)
+    if task.desired_state == TaskState.REMOVE:
+        return reason(Code.RUN_REPLACED)
+    drained = node is not None and node.spec.availability == "drain"
+    return reason(Code.RUN_DRAINED if drained else Code.RUN_INTERRUPTED, node=hostname)
 
 
 def _deciding_task(service: Service, slot: Sequence[Task]) -> Task | None:
@@ -134,6 +138,16 @@ def _failure_times(tasks: Sequence[Task]) -> list[float]:
 def may_still_work(task: Task) -> bool:
     """Return whether the task was told to stop, and its node has not confirmed that it did."""
     return not wanted(task) and holds_resources(task)
+
+
+def current_failure(failure: Reason, known: Known) -> Reason:
+    """Return a run's failure as it stands now: a lost run may still be working for as long as its node is down."""
+    loss = failure.find(Code.RUN_LOST)
+    down = (node.hostname_or_id for node in known.nodes.values() if lost(node))
+    if loss is None or loss.argument("node") not in down:
+        return failure
+    cause = reason(Code.RUN_UNREACHABLE, node=loss.argument("node"))
+    return replace(reason(Code.LAST_RUN_FAILED, cause), since=failure.since)
 
 
 def possible_overlap(service: Service, tasks: Sequence[Task], known: Known) -> Reason | None:

@@ -48,9 +48,8 @@ def summarize_schedule(service: Service, now: float) -> ScheduleSummary | None:
     if is_active(service) and has_replicas(service):
         with suppress(Invalid):  # this machine may not know the time zone
             schedule, start = parse(cron.schedule, cron.time_zone), schedule_start(service, now)
-            next_run = schedule.latest_until(start, now)
-            if next_run is None or cron.is_too_late(next_run, now):
-                next_run = schedule.next_after(next_run or start)
+            due = schedule.latest_until(start, now)
+            next_run = schedule.next_after(due if due and cron.is_too_late(due, now) else start)
     return ScheduleSummary(
         cron=cron.schedule,
         time_zone=cron.time_zone,

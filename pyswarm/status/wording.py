@@ -205,7 +205,9 @@ TEXT: dict[str, Template] = {
     Code.RUN_LOST: lambda fields: (
         f"it was lost with node {fields['node']}" if fields["node"] else "it was lost with a removed node"
     ),
-    Code.RUN_INTERRUPTED: "it was stopped before it had finished",
+    Code.RUN_INTERRUPTED: _with("it was stopped before it had finished", "node", ", on node {node}"),
+    Code.RUN_DRAINED: "it was stopped before it had finished, because node {node} was drained",
+    Code.RUN_UNREACHABLE: "it was lost with node {node}, and may still be working there if the node is only cut off",
     Code.RUN_REPLACED: "the next run replaced it before it had finished",
     Code.RUN_NOT_STARTED: "its run of {due} has not started: {cause}",
     Code.RUN_AWAITS_NODE: "its next run waits until {until}, because the previous run may still be working on "
@@ -407,6 +409,9 @@ def _volume_node_advice(fields: Fields) -> str:
 
 
 _RUN_NOW = "To run it now, use `pyswarm service update --force {name}`."
+_RUN_IF_OFF = (
+    "Bring {node} back. If it is switched off, run the job now with `pyswarm service update --force {name}`."
+)
 _UNPIN = (
     "If the node that the service is pinned to is gone permanently, remove it with `pyswarm node rm`, copy the "
     "directories that the service binds to another node, and run `pyswarm stack deploy` again. If your file sets the "
@@ -575,13 +580,14 @@ ADVICE: Mapping[str, Template] = {
     Code.JOB_WITHOUT_NODE: "Compare its placement constraints, platform and reservations with `pyswarm node ls` "
     "and `pyswarm node inspect`.",
     Code.JOB_WITHOUT_DEPENDENCY: "Deploy {service}, or remove it from `depends_on`.",
-    Code.RUN_AWAITS_NODE: "Bring {node} back. If it is switched off, run the job now with "
-    "`pyswarm service update --force {name}`.",
+    Code.RUN_AWAITS_NODE: _RUN_IF_OFF,
     Code.RUN_MAY_OVERLAP: "Bring {node} back. If it is gone permanently, run `pyswarm node rm {node}`.",
+    Code.RUN_UNREACHABLE: _RUN_IF_OFF,
     Code.RUN_REPLACED: "Schedule the runs further apart, or set `concurrency: forbid`.",
     Code.RUN_TIMED_OUT: "Check `pyswarm logs {name}`, or raise `x-pyswarm.schedule.timeout`.",
     Code.RUN_BLOCKED: "Check `pyswarm logs {name}`. Set `x-pyswarm.schedule.timeout` to stop runs that hang.",
     Code.RUN_TOO_LATE: _RUN_NOW,
+    Code.RUN_DRAINED: _RUN_NOW,
     Code.RUN_LOST: _RUN_NOW,
     Code.RUN_INTERRUPTED: _RUN_NOW,
     Code.COMMAND_NOT_FOUND: _NOT_IN_IMAGE,

@@ -164,3 +164,21 @@ def test_a_manual_run_is_advised_only_while_none_is_active():
     job = Job(HOURLY, "tick 61m", "down n1", "up n1")
     assert "--force" in job.why
     assert "--force" not in job.after("force dump").why
+
+
+@pytest.mark.parametrize("create", [HOURLY, ONCE])
+def test_a_lost_run_may_be_working_while_its_node_is_down(create):
+    job = Job(create, "tick 61m", "down n1")
+    assert "may still be working" in job.why and "If it is switched off" in job.why
+    assert "may still be working" not in job.after("up n1").why and "To run it now" in job.why
+
+
+@pytest.mark.parametrize("create", [HOURLY, ONCE])
+def test_a_drained_run_names_its_node(create):
+    assert "node n1 was drained" in Job(create, "tick 61m", "availability n1 drain").why
+
+
+def test_a_blocked_run_stays_due_since_its_first_time():
+    job = Job(HOURLY, "tick 61m", "tick 1h")
+    due = job.summary.schedule.next_run_at
+    assert job.after("tick 2h").summary.schedule.next_run_at == due
