@@ -127,9 +127,8 @@ def _cluster(scrape: Scrape) -> Iterator[Metric]:
         "swarm_manager_leader", "Whether this manager is the leader", value=info.is_leader
     )
     yield _by_state("swarm_manager_nodes", "nodes", NodeState, (each.status.state for each in scrape.nodes))
-    yield _by_state(
-        "swarm_manager_tasks_total", "tasks", TaskState, (task.status.state for task in scrape.tasks)
-    )
+    states = (TaskState.ORPHANED if is_lost(task.status) else task.status.state for task in scrape.tasks)
+    yield _by_state("swarm_manager_tasks_total", "tasks", TaskState, states)
     managers = GaugeMetricFamily(
         "pyswarm_managers", "Number of managers by reachability", labels=("reachability",)
     )

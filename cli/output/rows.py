@@ -8,6 +8,7 @@ from cli.output.table import Layout, label_method, row
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import Node, Service, Task, TaskState
+from pyswarm.status.container_state import is_lost
 from pyswarm.status.pending_reasons import blocking_reason
 from pyswarm.status.replica_counts import ServiceCounts
 
@@ -78,7 +79,7 @@ def tasks(
     for task in ordered:
         name = task_name(task, resolve)
         node = nodes.get(task.node_id)
-        error = str(blocking_reason(task, now) or "")
+        error = "its node is down" if is_lost(task.status) else str(blocking_reason(task, now) or "")
         shown.append(
             row(
                 ID=human.short(task.id, full),

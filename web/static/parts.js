@@ -19,13 +19,18 @@ export const alive = (task) => !ENDED.has(stateOf(task));
 /** Whether the task is not meant to stop. */
 export const shouldRun = (task) => ["running", "ready", "complete"].includes(desiredStateOf(task));
 
+/** Returns whether the task had not ended when its node went down. */
+export function isLost(task) {
+  const node = cluster.get("node", task.node_id);
+  return Boolean(alive(task) && node && stateOfNode(node) === "down");
+}
+
 /** Returns a task's `{tone, label, reason}`: its colour, its label, and the reason if there is one. */
 export function conditionOf(task) {
   const state = stateOf(task);
   const status = task.status ?? {};
   const reason = task.waiting_for || status.err || "";
-  const node = cluster.get("node", task.node_id);
-  if (alive(task) && node && stateOfNode(node) === "down") return { tone: "idle", label: "unreachable", reason: "its node is down" };
+  if (isLost(task)) return { tone: "idle", label: "unreachable", reason: "its node is down" };
   if (state === "running") {
     if (!shouldRun(task)) return { tone: "idle", label: "stopping", reason };
     if (status.paused) return { tone: "idle", label: "paused", reason };

@@ -7,7 +7,7 @@ import { h } from "./dom.js";
 import { follow, usageOf } from "./usage.js";
 import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, linkTo, nodeLink, plural, problemCard, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, isLost, linkTo, nodeLink, plural, problemCard, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { addressList } from "./summary.js";
@@ -142,7 +142,7 @@ customElements.define(
 
     #usage(service) {
       const used = usageOf("service", service.id);
-      const count = cluster.tasksOf(service.id).filter((task) => stateOf(task) === "running").length;
+      const count = cluster.tasksOf(service.id).filter((task) => stateOf(task) === "running" && !isLost(task)).length;
       const { limits = {}, reservations = {} } = service.spec.task?.resources ?? {};
       return h(
         "section",
