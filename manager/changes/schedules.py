@@ -10,6 +10,7 @@ from manager.state import View
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
 from pyswarm.status.jobs import cannot_run
+from pyswarm.status.revisions import recorded_stack
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.wording import advice
 
@@ -26,6 +27,18 @@ def set_paused(tx: Transaction, service: Service, paused: bool) -> Service:
         service = replace(service, job_status=job)
         tx.put(service)
     return service
+
+
+def ended_pauses(tx: Transaction, stack: str) -> Iterator[str]:
+    """Yield a warning for each paused job of the stack that the staged changes remove."""
+    for before, after in (change.of(Service) for change in tx.changes):
+        if before is None or before.pending_delete or recorded_stack(before.spec) != stack:
+            continue
+        if before.schedule_paused and (after is None or after.pending_delete):
+            yield (
+                f"job {before.spec.name} is removed, and its pause ends: a job that takes its place runs on "
+                "schedule, unless you pause it with `pyswarm service pause`"
+            )
 
 
 def schedule_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:

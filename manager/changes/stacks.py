@@ -20,7 +20,7 @@ from manager.changes.factory import ObjectFactory
 from manager.changes.removal import users_of
 from manager.changes.retry import retry_failed
 from manager.changes.scaling import with_stored_count
-from manager.changes.schedules import schedule_warnings
+from manager.changes.schedules import ended_pauses, schedule_warnings
 from manager.changes.volumes import notes_on_protection, notes_on_volumes, with_new_spec
 from manager.orchestrator.config_gc import base_name, versions
 from manager.planner import Transaction
@@ -112,7 +112,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     changed_specs = (service.spec for service in existing if service.id in changed)
     warnings += database_warnings(changed_specs, list(tx.view.nodes()))
     warnings += limit_warnings(list(tx.view.nodes()), existing)
-    warnings += schedule_warnings(tx.view, existing)
+    warnings += [*schedule_warnings(tx.view, existing), *ended_pauses(tx, request.stack)]
     warnings += plain_text_warnings(tx.view.cluster, tx.view.nodes())
     leftovers.start_after_removed(tx, (service.id for service in existing if service.id in changed))
     left, copied = left_behind(tx, request.stack)

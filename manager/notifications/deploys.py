@@ -8,6 +8,7 @@ from manager.state import View
 from pyswarm.docker import human
 from pyswarm.objects import GitSource, Notice, StackRevision
 from pyswarm.status.failed_releases import advice_for, output_origin, rollback_hint
+from pyswarm.status.jobs import has_replicas
 from pyswarm.status.revisions import author_of, description, in_progress, short_commit
 
 LOG_LINES = 5
@@ -30,7 +31,9 @@ def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, Notice
         if rollback is None or not in_progress(rollback):
             yield (
                 revision,
-                _succeeded(revision) if revision.state == "succeeded" else _failed(view, revision, rollback),
+                _succeeded(view, revision)
+                if revision.state == "succeeded"
+                else _failed(view, revision, rollback),
             )
 
 
@@ -40,7 +43,18 @@ def _summary(revision: StackRevision) -> str:
     return f"{description(revision)}{commit}{f', by {author}' if author else ''}."
 
 
-def _succeeded(revision: StackRevision) -> Notice:
+def _idle_notes(view: View, revision: StackRevision) -> Iterator[str]:
+    for service in filter(None, map(view.service_named, revision.changed)):
+        spec = service.spec
+        if service.pending_delete:
+            continue
+        if spec.stopped or service.schedule_paused:
+            yield f"{spec.name} does not run: it is {'stopped' if spec.stopped else 'paused'}."
+        elif spec.mode.replicas == 0 if spec.mode.kind == "replicated" else not has_replicas(service):
+            yield f"{spec.name} does not run: it has 0 replicas."
+
+
+def _succeeded(view: View, revision: StackRevision) -> Notice:
     took = human.duration(revision.finished_at - revision.started_at).lower()
     changed = f"It changed {', '.join(revision.changed)}" if revision.changed else "It changed no service"
     return Notice(
@@ -48,7 +62,7 @@ def _succeeded(revision: StackRevision) -> Notice:
         stack=revision.stack,
         level="success",
         title=f"{revision.stack}: revision {revision.number} is live",
-        body=f"{_summary(revision)}\n{changed}, and took {took}.",
+        body="\n".join((_summary(revision), f"{changed}, and took {took}.", *_idle_notes(view, revision))),
     )
 
 

@@ -42,3 +42,12 @@ def test_a_pause_is_refused_if_a_manager_would_ignore_it(swarm, project):
     manager = swarm.objects(lambda view: next(node for node in view.nodes() if node.role == "manager"))
     swarm.note(manager, description=replace(manager.description, engine_version="0.5.0"))
     assert "pyswarm upgrade" in swarm("service", "pause", "shop_dump", code=1).stderr
+
+
+def test_a_release_that_removes_a_paused_job_warns(swarm, project):
+    deploy(swarm, project, 1)
+    swarm("service", "pause", "shop_dump")
+    write(project, {"export": {**service(1, deploy={}), **YEARLY}})
+    assert "shop_dump is removed, and its pause" in swarm("stack", "deploy", "--prune", "shop").output
+    swarm("service", "pause", "shop_export")
+    assert "shop_export is removed, and its pause" in swarm("stack", "rollback", "shop").output

@@ -318,3 +318,11 @@ def test_an_expiring_context_is_reported_until_it_is_renewed(swarm):
     assert title.startswith("Context prod of ci expires on")
     export(90)
     assert told(swarm) == [title, f"Resolved: {title}"]
+
+
+def test_a_deploy_names_the_changed_services_that_do_not_run(swarm, project):
+    add(swarm)
+    write(project, {"web": service(1), "idle": service(1, deploy={"replicas": 0})})
+    swarm("stack", "deploy", "--atomic", "shop")
+    assert told(swarm) == ["shop: revision 1 is live"]
+    assert channel(swarm).outbox[0].body.splitlines()[2:] == ["shop_idle does not run: it has 0 replicas."]
