@@ -50,16 +50,21 @@ def join_hint(role: str, token: str, address: str) -> str:
 
 _agent_options = option_set(
     click.option(
-        "--cgroup-parent", default="/pyswarm", show_default=True, help="Parent cgroup of all containers."
+        "--cgroup-parent",
+        envvar="PYSWARM_CGROUP_PARENT",
+        default="/pyswarm",
+        show_default=True,
+        help="Parent cgroup of all containers.",
     ),
     click.option(
         "--cgroup-driver",
+        envvar="PYSWARM_CGROUP_DRIVER",
         type=click.Choice(("auto", "cgroupfs", "systemd")),
         default="auto",
         show_default=True,
         help="Cgroup driver for containers.",
     ),
-    click.option("--link-prefix", default="ps", hidden=True),
+    click.option("--link-prefix", envvar="PYSWARM_LINK_PREFIX", default="ps", hidden=True),
     click.option(
         "--insecure-registry",
         "insecure_registries",

@@ -158,9 +158,11 @@ def _row(found: Lab, machine: Machine) -> Any:
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 def exec_command(name: str, directory: Path | None, machine: str, command: tuple[str, ...]) -> None:
     """Run a command on a machine, for example `pyswarm lab exec w1 pyswarm leave`."""
+    from cli.machine.lab import isolation_defaults
+
     found = _load(name, directory).machine(machine)
     argv = found.argv(command)
-    os.execvpe(argv[0], argv, found.environment)
+    os.execvpe(argv[0], argv, found.environment | isolation_defaults(found))
 
 
 @lab.command(cls=GoCommand)

@@ -62,9 +62,13 @@ if TYPE_CHECKING:
 @click.option("--etcd-client-port", type=click.IntRange(1, 65535), default=2379, show_default=True)
 @click.option("--etcd-peer-port", type=click.IntRange(1, 65535), default=2380, show_default=True)
 @click.option(
-    "--cgroup-parent", default="/pyswarm", show_default=True, help="Parent cgroup of all containers."
+    "--cgroup-parent",
+    envvar="PYSWARM_CGROUP_PARENT",
+    default="/pyswarm",
+    show_default=True,
+    help="Parent cgroup of all containers.",
 )
-@click.option("--link-prefix", default="ps", hidden=True)
+@click.option("--link-prefix", envvar="PYSWARM_LINK_PREFIX", default="ps", hidden=True)
 @click.option(
     "--insecure-registry",
     "insecure_registries",

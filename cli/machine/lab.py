@@ -281,6 +281,13 @@ def isolation_flags(machine: Machine) -> list[str]:
     return [*driver, "--cgroup-parent", machine.cgroup, "--link-prefix", machine.link.replace("-", "")]
 
 
+def isolation_defaults(machine: Machine) -> dict[str, str]:
+    """Return the environment variables that make `isolation_flags` the defaults."""
+    flags = isolation_flags(machine)
+    names = (f"PYSWARM_{flag.removeprefix('--').replace('-', '_').upper()}" for flag in flags[::2])
+    return dict(zip(names, flags[1::2], strict=True))
+
+
 _START = """
 import sys
 from pathlib import Path

@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from cli.machine.lab import Lab
+from cli.commands.cluster import init, join
+from cli.commands.restore import restore
+from cli.machine.lab import Lab, isolation_defaults
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.host import daemons
 
@@ -95,3 +97,11 @@ def test_a_machine_does_not_use_the_systemd_of_its_host(
     (machine,) = Lab(name="lab", directory=tmp_path, subnet="198.18.0.0/24", managers=1, workers=0).machines
     monkeypatch.setattr("os.environ", machine.environment)
     assert daemons.choose_service_manager() == "supervisor"
+
+
+@pytest.mark.parametrize("command", [init, join, restore])
+def test_a_machine_that_is_set_up_by_hand_keeps_its_own_cgroup(command, monkeypatch) -> None:
+    for name, value in isolation_defaults(LAB.machines[0]).items():
+        monkeypatch.setenv(name, value)
+    options = command.make_context(command.name, [], resilient_parsing=True).params
+    assert (options["cgroup_parent"], options["link_prefix"]) == ("/lab-m1", "labm1")
