@@ -46,8 +46,18 @@ class Mutant:
 
     def find_seed(self, seeds: Iterable[int]) -> int | None:
         """Return the first seed whose history has the violation with this fault, and passes without it."""
-        histories = map(History.generate if self.shortest else storm, seeds)
+        histories = (
+            filter(self._is_promising, map(History.generate, seeds)) if self.shortest else map(storm, seeds)
+        )
         return next((h.seed for h in histories if self.is_found_by(h) and h.play().error is None), None)
+
+    def _is_promising(self, history: History) -> bool:
+        """Whether the history has the features and the actions of the shortest one. Playing all would take long."""
+
+        def parts(of: History) -> set[object]:
+            return {*of.features, *((step.action, step.fault) for step in of.steps)}
+
+        return parts(self.shortest) <= parts(history)
 
 
 def storm(seed: int) -> History:
