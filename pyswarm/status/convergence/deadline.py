@@ -48,6 +48,9 @@ class ProgressDeadline:
     """The last time at which a service got closer to convergence than it had been before during this wait."""
     _unblocked_at: float = field(init=False)
     """The last time at which a task or an update could proceed without the user's help."""
+    _converged: bool = field(init=False, default=False)
+    _relapsed: bool = field(init=False, default=False)
+    """Whether the services have converged and failed again. The next short run of a crash loop is then no progress."""
 
     def __post_init__(self) -> None:
         self._progressed_at = self._unblocked_at = self.began
@@ -71,7 +74,9 @@ class ProgressDeadline:
         return NO_PROGRESS.format(limit) if limit and now - self._progressed_at >= limit else ""
 
     def _made_progress(self, in_progress: Collection[Progress]) -> bool:
-        progressed = not in_progress
+        progressed = not in_progress and not self._relapsed
+        self._relapsed |= self._converged and bool(in_progress)
+        self._converged = not in_progress
         for each in in_progress:
             score = (each.running, -len(each.lagging))
             if each.works or score > self._best.get(each.name, (-1, 0)):

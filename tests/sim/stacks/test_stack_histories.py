@@ -29,6 +29,9 @@ REGRESSIONS = {
     "stack run succeeds without replicas": History(
         ("nightly",), (Step(actions.change_job, 4), Step(actions.run_job))
     ),
+    "a command waits for ever for a crash loop": History(
+        (), (Step(actions.scale, 1), Step(actions.edit_outside_files, 5), Step(actions.scale, 7))
+    ),
     "two left volumes have one title": History(("second volume",), (Step(actions.rename, 1),) * 2),
 }
 
