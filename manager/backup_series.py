@@ -6,11 +6,11 @@ from dataclasses import replace
 
 from manager.planner import Transaction
 from manager.state import View
+from pyswarm.backups.reference import BackupReference
+from pyswarm.backups.series import copy_of, descends_from, is_copy, same_writer, taken_over
+from pyswarm.backups.volume_rules import backup_settings, in_data_repository
 from pyswarm.errors import Conflict
 from pyswarm.objects import Cluster, Object, Verification, Volume, VolumeBackups, VolumeMove
-from pyswarm.status.backup_reference import BackupReference
-from pyswarm.status.backup_series import copy_of, descends_from, is_copy, same_writer, taken_over
-from pyswarm.status.backups import backup_settings, in_data_repository
 
 
 def series_of(volume: Volume) -> str:

@@ -22,6 +22,8 @@ import grpc
 import grpc.aio
 
 from manager import bootstrap, gc_tuning
+from manager.backups import files as backup_files
+from manager.backups.keeper import BackupKeeper
 from manager.control.manager_info import ManagerInfo
 from manager.engine_sockets import EngineSockets
 from manager.keys.ca import Authority
@@ -43,8 +45,6 @@ from manager.startup import recovery
 from manager.startup.locked import inner_socket, local_server, not_locked, unlocked, vault_service
 from manager.startup.repair import Repair
 from manager.startup.voting import etcd_config, has_others, joined, manager_caller, other_managers
-from manager.state_backups import files as backup_files
-from manager.state_backups.keeper import BackupKeeper
 from manager.store import Compacted, Put, StaleWrite
 from manager.store.etcd import EtcdStore
 from manager.store.layout import in_parts

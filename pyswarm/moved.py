@@ -88,6 +88,7 @@ MOVED: Mapping[str, str] = {
     "pyswarm.signals": "pyswarm.validation.signals",
     "pyswarm.spans": "pyswarm.host.spans",
     "pyswarm.stacks": "pyswarm.validation.stacks",
+    "pyswarm.status.backups": "pyswarm.backups.volume_rules",
     "pyswarm.supervisor": "pyswarm.host.supervisor",
     "pyswarm.system_paths": "pyswarm.validation.system_paths",
     "pyswarm.tasks": "pyswarm.status.tasks",

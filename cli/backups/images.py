@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 
 from cli.app import warn
 from pyswarm.api.node_commands import Answer, LoadImages, NodeRequest, RestoreImage, SaveImages
+from pyswarm.backups import image_snapshots
+from pyswarm.backups.image_rules import images_of, service_images, snapshot_to_restore
+from pyswarm.backups.restic import Repository, is_missing
+from pyswarm.backups.volume_rules import data_location, data_secret
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
-from pyswarm.host import image_snapshots
-from pyswarm.host.restic import Repository, is_missing
 from pyswarm.remote import node_client
 from pyswarm.remote.image_sources import ImageSources, find_sources
-from pyswarm.status.backups import data_location, data_secret
-from pyswarm.status.image_backups import images_of, service_images, snapshot_to_restore
 
 if TYPE_CHECKING:
     from manager.store.backup_images import Writer

@@ -16,10 +16,10 @@ from cli.commands.backup import request_state_backup
 from cli.machine import initializing
 from manager.store.backup import Backup, is_encrypted
 from manager.store.backup_images import archives
+from pyswarm.backups.restic import Repository
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict
-from pyswarm.host.restic import Repository
 from pyswarm.objects import Node, NodeState
 from pyswarm.status import rehearsal
 

@@ -15,17 +15,17 @@ from manager.orchestrator.volume_replication import restore_group
 from manager.store.backup import Backup
 from pyswarm.api.node_commands import Backup as VolumeBackup
 from pyswarm.api.node_commands import ListBackups
+from pyswarm.backups.reference import BackupReference
+from pyswarm.backups.restic import Repository
+from pyswarm.backups.volume_rules import backup_settings, choose_backup, choose_group
 from pyswarm.client import Client
 from pyswarm.docker import human
 from pyswarm.errors import Conflict, PyswarmError
-from pyswarm.host.restic import Repository
 from pyswarm.objects import Cluster, Node, Secret, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import arrived
 from pyswarm.specs import ClusterSpec, SecretSpec
 from pyswarm.status import diagnosis
-from pyswarm.status.backup_reference import BackupReference
-from pyswarm.status.backups import backup_settings, choose_backup, choose_group
 from pyswarm.status.domains import utc
 from pyswarm.status.held_volumes import services_needing
 from pyswarm.volume_owners import display_name

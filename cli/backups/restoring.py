@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 from cli.app import current_app, warn
 from cli.backups.volumes import cluster_view
 from pyswarm.api.node_commands import ListBackups
+from pyswarm.backups.reference import BackupReference
+from pyswarm.backups.volume_rules import choose_group
 from pyswarm.docker import human
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import SLOT_OF_LABEL, Volume
 from pyswarm.remote import node_client
-from pyswarm.status.backup_reference import BackupReference
-from pyswarm.status.backups import choose_group
 from pyswarm.status.domains import utc
 from pyswarm.volume_owners import display_name
 

@@ -6,6 +6,7 @@ import asyncio
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+from pyswarm.backups.image_rules import images_of
 from pyswarm.client import Client
 from pyswarm.clock import Clock
 from pyswarm.objects import Node, Service
@@ -14,7 +15,6 @@ from pyswarm.status.codes import Code
 from pyswarm.status.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.status.convergence.progress import Progress, assess
 from pyswarm.status.data_loss import bound_paths, device_paths
-from pyswarm.status.image_backups import images_of
 from pyswarm.status.node_paths import only_node
 from pyswarm.status.reasons import task_error
 from pyswarm.status.unsaved_data import node_paths

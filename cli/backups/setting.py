@@ -18,15 +18,15 @@ from cli.backups import volumes as volume_backup
 from compose.units import format_duration
 from pyswarm.api import SetUpBackupsRequest
 from pyswarm.api.node_commands import ListBackups
+from pyswarm.backups.image_rules import pending_images
+from pyswarm.backups.reference import LATEST
+from pyswarm.backups.series import same_writer
+from pyswarm.backups.volume_rules import Exclusion, as_used_by, backup_settings, choose_backup, exclusion
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.remote import node_client
 from pyswarm.specs import KEEP, BackupSpec, ClusterSpec, DataBackupSpec
-from pyswarm.status.backup_reference import LATEST
-from pyswarm.status.backup_series import same_writer
-from pyswarm.status.backups import Exclusion, as_used_by, backup_settings, choose_backup, exclusion
 from pyswarm.status.domains import utc
-from pyswarm.status.image_backups import pending_images
 from pyswarm.validation.volume_groups import users_by_volume
 from pyswarm.volume_owners import display_name
 

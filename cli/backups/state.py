@@ -9,8 +9,8 @@ from pathlib import Path
 import click
 
 from cli.output.table import aligned
+from manager.backups import files
 from manager.keys.sealer import Sealer
-from manager.state_backups import files
 from manager.store import backup
 from manager.store.backup import Backup
 from pyswarm.clock import SystemClock

@@ -127,7 +127,7 @@ def backup(
     if encrypt and not passphrase:
         passphrase = click.prompt("Passphrase", hide_input=True, confirmation_prompt=True, err=True)
     if current_app().uses_ssh:
-        from cli.ssh import backup as over_ssh
+        from cli.backups import over_ssh
         from cli.ssh.options import given_flags
 
         over_ssh.fetch(current_app(), file, passphrase, given_flags(without=("encrypt", "passphrase_file")))
@@ -180,7 +180,7 @@ def _manager_config() -> NodeConfig:
 
 def _show_list() -> None:
     if current_app().uses_ssh:
-        from cli.ssh import backup as over_ssh
+        from cli.backups import over_ssh
 
         over_ssh.show_list(current_app())
     else:

@@ -18,7 +18,7 @@ from cli.ssh.remote_command import on_selected_machine
 from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
-    from pyswarm.host.restic import Repository
+    from pyswarm.backups.restic import Repository
 
 
 @click.command(cls=GoCommand)
@@ -103,9 +103,9 @@ def restore(
     is read from standard input."""
     from cli.backups.new_machine import Restore, restore_cluster
     from cli.machine import initializing, restoring
+    from pyswarm.backups.restic import Repository
     from pyswarm.host import nodeconfig
     from pyswarm.host.nodeconfig import Ports
-    from pyswarm.host.restic import Repository
 
     if bool(file) == bool(source) or bool(source) != bool(secret_file) or (snapshot and not source):
         raise click.UsageError("specify either FILE, or --from with --secret-file")
@@ -164,7 +164,7 @@ def _download(repository: Repository, snapshot: str, at: int | None) -> Path:
     """Fetch a backup from a destination into a directory that lasts until the command ends."""
     import tempfile
 
-    from manager.state_backups import destination
+    from manager.backups import destination
 
     scratch = tempfile.TemporaryDirectory(prefix="pyswarm-restore.", dir="/var/tmp")
     directory = Path(click.get_current_context().with_resource(scratch))

@@ -17,9 +17,9 @@ from cli.output.screen import allows_colour
 from cli.output.status import cluster_screen, stack_screen
 from cli.project import given_project, project_option, stack_argument
 from cli.summaries import entrance, fetch_snapshot, fetch_summary
+from pyswarm.backups.protection import protection
 from pyswarm.errors import NoSuchObject
 from pyswarm.status.overview import summarize_cluster
-from pyswarm.status.protection import protection
 from pyswarm.validation.stacks import check_name
 
 if TYPE_CHECKING:

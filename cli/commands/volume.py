@@ -35,6 +35,9 @@ from cli.parsing import values
 from cli.project import VOLUME, NameArgument, name_argument
 from engine_api import structs
 from pyswarm.api.node_commands import Backup, ListBackups, VerifyBackup
+from pyswarm.backups.reference import LATEST
+from pyswarm.backups.series import is_copy, same_writer
+from pyswarm.backups.volume_rules import choose_backup
 from pyswarm.clock import RandomIds, rfc3339
 from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
@@ -45,9 +48,6 @@ from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
 from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of, replaced_data
 from pyswarm.specs import Driver, VolumeSpec
-from pyswarm.status.backup_reference import LATEST
-from pyswarm.status.backup_series import is_copy, same_writer
-from pyswarm.status.backups import choose_backup
 from pyswarm.status.data_loss import second_writer_warning
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
 from pyswarm.volume_owners import answers_to, display_name

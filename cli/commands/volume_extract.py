@@ -20,13 +20,13 @@ from cli.lazy import GoCommand
 from cli.project import VOLUME, name_argument
 from deployer.binds.deployed import PATH_LABEL
 from pyswarm.api.node_commands import ExtractBackup, Extracted
+from pyswarm.backups.reference import LATEST
 from pyswarm.bundles import CONTENT
 from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, NoSuchObject
 from pyswarm.host import durable
 from pyswarm.objects import Volume
 from pyswarm.remote import node_client
-from pyswarm.status.backup_reference import LATEST
 
 
 @click.command(cls=GoCommand)

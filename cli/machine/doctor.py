@@ -19,12 +19,12 @@ from cli.output.peer_paths import overview
 from cli.output.wrap import paragraph
 from pyswarm import hostport, node_addresses
 from pyswarm.api.node_commands import Examine, Way
+from pyswarm.backups.fetch_protection import fetch_protection
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.host.tested_versions import UNTESTED
 from pyswarm.objects import Cluster, Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
-from pyswarm.remote.protection import fetch_protection
 from pyswarm.remote.status import fetch_dns
 from pyswarm.status import dns, domains, rehearsal
 from pyswarm.status.domains import has_domains
@@ -32,8 +32,8 @@ from pyswarm.status.encryption import plain_text_finding
 from pyswarm.status.wording import advice
 
 if TYPE_CHECKING:
+    from pyswarm.backups.protection import Protection
     from pyswarm.client import Client
-    from pyswarm.status.protection import Protection
 
 Report = Mapping[str, Sequence[Finding]]
 """Findings by heading, which is usually a node's name."""

@@ -8,9 +8,9 @@ from dataclasses import replace
 from manager import replica_volumes
 from manager.backup_series import destination_of
 from manager.state import View
+from pyswarm.backups.reference import BackupReference
 from pyswarm.objects import Volume, VolumeBackups
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.backup_reference import BackupReference
 from pyswarm.volume_owners import display_name
 
 

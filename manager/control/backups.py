@@ -9,6 +9,8 @@ from pathlib import Path
 
 from manager.auth import reserved_secrets
 from manager.auth.redaction import has_password
+from manager.backups.checks import Candidate, prepare_destination, shares_disk
+from manager.backups.cluster_verifier import with_failures_due
 from manager.changes import desired
 from manager.changes.factory import ObjectFactory
 from manager.changes.setting_secrets import BACKUP_SECRET, secret_with
@@ -19,16 +21,14 @@ from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.planner import Transaction
 from manager.state import View
-from manager.state_backups.checks import Candidate, prepare_destination, shares_disk
-from manager.state_backups.verification import with_failures_due
 from pyswarm.api import Empty, SetUpBackupsRequest, SetUpBackupsResponse
+from pyswarm.backups.image_rules import final_outcomes
+from pyswarm.backups.restic import Repository
+from pyswarm.backups.volume_rules import data_location, in_data_repository
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.host.restic import Repository
 from pyswarm.objects import Secret
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec
-from pyswarm.status.backups import data_location, in_data_repository
-from pyswarm.status.image_backups import final_outcomes
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
 

@@ -31,11 +31,11 @@ from pyswarm.api import (
     UnlockKeyRequest,
     UnlockKeyResponse,
 )
+from pyswarm.backups.image_rules import service_images
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
 from pyswarm.objects import Cluster, User
 from pyswarm.status import context_expiry
 from pyswarm.status.container_state import is_up
-from pyswarm.status.image_backups import service_images
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
 

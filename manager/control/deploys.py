@@ -8,6 +8,7 @@ from functools import partial
 from typing import TypeVar
 
 from manager.auth import authors
+from manager.backups.volume_scheduler import notes_on_existing_backups
 from manager.bundles.references import claim_bundles
 from manager.changes import stacks
 from manager.changes.factory import ObjectFactory
@@ -21,7 +22,6 @@ from manager.git import sources as git_sources
 from manager.planner import Transaction
 from manager.releases import deploys, order
 from manager.releases.supervisor import RevisionSupervisor
-from manager.volumes.backups import notes_on_existing_backups
 from pyswarm.api import AbandonDeployRequest, DeployRequest, DeployResponse, Empty, RemoveStackRequest
 from pyswarm.clock import Clock
 from pyswarm.status import rehearsal

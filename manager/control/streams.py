@@ -7,6 +7,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.auth import command_permissions
+from manager.backups.volume_scheduler import REPOSITORY_VERBS, with_repository
+from manager.backups.volume_verifier import record_manual_verification
 from manager.changes.factory import ObjectFactory
 from manager.control.builds import BuildTracker
 from manager.control.history import HistoryService
@@ -17,8 +19,6 @@ from manager.dispatcher.logs import stream_logs
 from manager.git import builds as git_builds
 from manager.releases import reading
 from manager.state import View
-from manager.volumes.backups import REPOSITORY_VERBS, with_repository
-from manager.volumes.verification import record_manual_verification
 from pyswarm.api import (
     AnswerInput,
     Demand,

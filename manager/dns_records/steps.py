@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 
 from manager.dns_records.zone import ADDRESS_TYPES, Change, Record, Zone
+from pyswarm.backups.series import descends_from
 from pyswarm.objects import DnsName, Reason
-from pyswarm.status.backup_series import descends_from
 from pyswarm.status.codes import Code
 from pyswarm.status.dns import record_type
 from pyswarm.status.reasons import reason

@@ -8,6 +8,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine, Mapping
 
+from manager.backups.cluster_verifier import ClusterVerifier
+from manager.backups.image_uploader import ImageBackups
+from manager.backups.volume_scheduler import BackupScheduler
+from manager.backups.volume_verifier import BackupVerifier
 from manager.certificates.worker import CertificateWorker
 from manager.dispatcher.image_prefetch import ImagePrefetch
 from manager.dispatcher.machines import MachineProber
@@ -17,14 +21,10 @@ from manager.leader.parts import LeaderParts
 from manager.notifications.delivery import Delivery
 from manager.notifications.watcher import Watcher
 from manager.raft.liveness import responding_hosts
-from manager.release_images.backups import ImageBackups
 from manager.releases.auto_update import ImageUpdater
-from manager.state_backups.verification import ClusterVerifier
-from manager.volumes.backups import BackupScheduler
 from manager.volumes.copy import Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.replicator import VolumeReplicator
-from manager.volumes.verification import BackupVerifier
 from pyswarm.status.rehearsal import is_rehearsal
 
 Worker = Callable[[], Coroutine[None, None, None]]

@@ -12,6 +12,7 @@ from manager.certificates import status as certificates
 from manager.routing.reachability import UNREACHABLE
 from manager.state import View
 from pyswarm.api import Domain, StateBackup
+from pyswarm.backups.protection import Status, protection
 from pyswarm.objects import (
     DnsName,
     GitSource,
@@ -33,7 +34,6 @@ from pyswarm.status.codes import Code
 from pyswarm.status.diagnosis import Answer, Cluster
 from pyswarm.status.dns_providers import stop_reason
 from pyswarm.status.peer_paths import PathMap
-from pyswarm.status.protection import Status, protection
 from pyswarm.status.restarts import STABLE
 from pyswarm.status.revisions import current, in_progress, recorded_stack
 from pyswarm.status.tasks import (

@@ -21,6 +21,7 @@ from manager.orchestrator.volume_migration import eligible_targets, users
 from manager.scheduler.filters import node_reason
 from manager.scheduler.usage import volumes_of
 from manager.state import Changed, Key, Plan, View
+from pyswarm.backups.volume_rules import backup_settings
 from pyswarm.objects import (
     Node,
     NodeState,
@@ -33,7 +34,6 @@ from pyswarm.objects import (
     VolumeCopy,
 )
 from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
-from pyswarm.status.backups import backup_settings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason, same, with_copy_failure
 from pyswarm.status.tasks import holds_resources, lost

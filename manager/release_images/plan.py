@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterable, Mapping
 
 from manager.state import Changed, View
 from pyswarm.api.node_commands import CollectImages
+from pyswarm.backups.image_rules import images_of
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Service, StackRevision, alive
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.image_backups import images_of
 from pyswarm.status.revisions import current, in_progress, last_good, recorded_stack, rollback_target
 
 COPIES = 2

@@ -12,10 +12,10 @@ import shlex
 import shutil
 from contextlib import suppress
 
+from manager.backups import files
 from manager.keys.sealer import Sealer
 from manager.raft import joining
 from manager.startup.voting import etcd_config, has_others, manager_caller
-from manager.state_backups import files
 from pyswarm.api import JoinRaftRequest, methods
 from pyswarm.docker import human
 from pyswarm.errors import PyswarmError

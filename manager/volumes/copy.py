@@ -25,6 +25,7 @@ from pyswarm.api.node_commands import (
     DigestVolume,
     DiscardVolume,
     EnsureImage,
+    ListBackups,
     MakeSpace,
     MeasureVolume,
     NodeRequest,
@@ -35,14 +36,8 @@ from pyswarm.api.node_commands import (
     SettleVolume,
     Still,
 )
-from pyswarm.compatibility import Feature, supports
-from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.docker.labels import KEPT_OF
-from pyswarm.errors import Conflict, Invalid, Unavailable
-from pyswarm.host.restic import Repository
-from pyswarm.objects import Secret, Task, Volume
-from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
-from pyswarm.status.backups import (
+from pyswarm.backups.restic import Repository
+from pyswarm.backups.volume_rules import (
     OPTED_OUT,
     backup_settings,
     data_location,
@@ -50,6 +45,12 @@ from pyswarm.status.backups import (
     exclusion,
     in_data_repository,
 )
+from pyswarm.compatibility import Feature, supports
+from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.docker.labels import KEPT_OF
+from pyswarm.errors import Conflict, Invalid, Unavailable
+from pyswarm.objects import Secret, Task, Volume
+from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
 
 CAUSE_WAIT = 2.0
 """Seconds to wait, after a volume transfer broke, for the source node to report the cause."""
@@ -108,6 +109,13 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
         shared=shared,
         stack=volume.spec.labels.get(STACK_LABEL, "") if shared else "",
     )
+
+
+def list_request(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> ListBackups:
+    """Return the node command that lists the volume's backups. Raises Invalid if the volume has no backup repository or
+    its secret is missing."""
+    backup = backup_of(view, volume, unseal)
+    return ListBackups(name=backup.name, to=backup.to, secret=backup.secret, stack=backup.stack)
 
 
 def _own_secret(view: View, volume: Volume, backup: BackupSpec, unseal: Callable[[bytes], bytes]) -> str:

@@ -21,16 +21,15 @@ from manager.orchestrator.volume_migration import users
 from manager.orchestrator.volume_replication import copy_on
 from manager.planner import Transaction
 from manager.state import Changed, View
-from manager.volumes.backups import list_request
-from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, kept_volume
+from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, kept_volume, list_request
 from manager.volumes.work import VolumeWork
 from pyswarm.api.node_commands import KeepReplica, ListBackups
+from pyswarm.backups.reference import LATEST, BackupReference
+from pyswarm.backups.volume_rules import choose_group
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background, within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Volume, VolumeMove
-from pyswarm.status.backup_reference import LATEST, BackupReference
-from pyswarm.status.backups import choose_group
 
 log = logging.getLogger(__name__)
 

@@ -20,10 +20,10 @@ from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.store import LocalVolume
 from node_agent.volumes.uses import VolumeUse
 from pyswarm.api import node_commands as ask
+from pyswarm.backups.restic import Repository, check_repository, is_missing
 from pyswarm.clock import SystemClock, rfc3339
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.host.restic import Repository, check_repository, is_missing
 from pyswarm.objects import Task
 from pyswarm.status.tasks import running
 

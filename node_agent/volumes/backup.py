@@ -24,14 +24,14 @@ from node_agent.volumes.programs import shell
 from node_agent.volumes.store import remove_tree
 from node_agent.volumes.trash import Trash
 from pyswarm.api.node_commands import Backup, Extracted, Verified
+from pyswarm.backups.restic import Repository, prepare_repository, run_restic, stream_restic
+from pyswarm.backups.series import own_ids
+from pyswarm.backups.volume_rules import choose_backup
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import run_concurrently
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.host.restic import Repository, prepare_repository, run_restic, stream_restic
 from pyswarm.specs import KEEP
-from pyswarm.status.backup_series import own_ids
-from pyswarm.status.backups import choose_backup
 
 _FULL_ID = re.compile("[0-9a-f]{64}")
 _SERIES = "pyswarm:series="

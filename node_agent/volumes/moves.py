@@ -48,12 +48,12 @@ from node_agent.volumes.copy import (
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, is_empty, remove_tree
 from node_agent.volumes.trash import Trash
+from pyswarm.backups.restic import Repository
 from pyswarm.clock import Clock, RandomIds
 from pyswarm.concurrency import run_concurrently, unbroken, until_first
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.host import durable
-from pyswarm.host.restic import Repository
 
 log = logging.getLogger(__name__)
 

@@ -76,7 +76,7 @@ class VolumeBackups(Message):
     reason: Reason | None = None
     """Why the last backup failed."""
     series: str = ""
-    """The id of the backup series that only this volume writes (see `pyswarm.status.backup_series`). The retention
+    """The id of the backup series that only this volume writes (see `pyswarm.backups.series`). The retention
     rules (`BackupSpec.keep`) prune only this series, so its backups cannot displace those of another volume with the
     same name. "" until the first backup or restore."""
     provisional_until: float = 0.0

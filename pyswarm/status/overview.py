@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
+from pyswarm.backups.protection import Protection
 from pyswarm.docker import human
 from pyswarm.objects import Task
 from pyswarm.specs import STACK_LABEL
@@ -13,7 +14,6 @@ from pyswarm.status import diagnosis, stacks
 from pyswarm.status.addresses import Entrance
 from pyswarm.status.diagnosis import Cluster
 from pyswarm.status.health import Level
-from pyswarm.status.protection import Protection
 from pyswarm.status.stacks import Problem, ServiceSummary, StackSummary, problem_of
 from pyswarm.workloads import ONE_OFF, RUN, workload_of
 

@@ -5,8 +5,8 @@ accounts, and the original may still run. So it uses none of them, except when a
 
 from __future__ import annotations
 
+from pyswarm.backups.series import is_copy
 from pyswarm.objects import Cluster, Finding
-from pyswarm.status.backup_series import is_copy
 
 PAUSED = (
     "this cluster is a restored copy, whose backups stay apart from the original's. Its notifications, heartbeats, "

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from pyswarm.backups.volume_rules import backup_settings
 from pyswarm.objects import Cluster, Node, Reason, Volume, VolumeMove
 from pyswarm.specs import COPY_EVERY
-from pyswarm.status.backups import backup_settings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason
 

@@ -16,8 +16,8 @@ from pathlib import Path
 import pytest
 
 from cli.machine.lab import Machine, isolation_flags
-from pyswarm.host.restic import Repository
-from pyswarm.status.backups import data_location, data_secret
+from pyswarm.backups.restic import Repository
+from pyswarm.backups.volume_rules import data_location, data_secret
 from tests.e2e import backup_servers
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, fetch

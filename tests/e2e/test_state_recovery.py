@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from manager.backups import files
 from manager.keys.sealer import Sealer
-from manager.state_backups import files
 from manager.store import backup
 from pyswarm.host import nodeconfig
 from pyswarm.objects import NodeState, kind_of, unique_name

@@ -7,18 +7,18 @@ from pathlib import Path
 
 import pytest
 
+from manager.backups import destination, files
+from manager.backups.keeper import BackupKeeper, Destination
 from manager.keys.sealer import Sealer, new_key
-from manager.state_backups import destination, files
-from manager.state_backups.keeper import BackupKeeper, Destination
 from manager.store import Put
 from node_agent.health.report import HealthMonitor
+from pyswarm.backups.image_rules import state_tag
+from pyswarm.backups.restic import Repository
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
-from pyswarm.host.restic import Repository
 from pyswarm.objects import ChunkSummary, Cluster, ImageBackup, Secret, StoredBundle, StoredChunk
 from pyswarm.specs import BackupSpec, ClusterSpec, ContainerSpec, SecretSpec
-from pyswarm.status.image_backups import state_tag
 from tests.etcd_rig import Member, new_root
 from tests.unit import rounds
 

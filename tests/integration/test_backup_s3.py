@@ -8,9 +8,9 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
+from pyswarm.backups.restic import STALL_TIMEOUT, Repository, prepare_repository
 from pyswarm.errors import Invalid
 from pyswarm.host import node_proxy
-from pyswarm.host.restic import STALL_TIMEOUT, Repository, prepare_repository
 
 pytestmark = pytest.mark.needs("restic")
 SECRET = "RESTIC_PASSWORD=1\nAWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\n"

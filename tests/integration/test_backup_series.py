@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from manager.state_backups import destination
+from manager.backups import destination
 from node_agent.volumes.backup import BackupJob, VolumeBackups
+from pyswarm.backups.restic import Repository, run_restic
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host.nodeconfig import SEAL_KEY
-from pyswarm.host.restic import Repository, run_restic
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
 

@@ -14,14 +14,14 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from manager.volumes.backups import list_request
+from manager.volumes.copy import list_request
 from node_agent.commands.volumes import VolumeCommands
 from node_agent.volumes.backup import VolumeBackups
 from pyswarm.api import AnswerMessage, NodeReply
 from pyswarm.api import node_commands as ask
+from pyswarm.backups.restic import Repository, is_missing, run_once, run_restic
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.host.restic import Repository, is_missing, run_once, run_restic
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus, Secret, Volume
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 from tests.unit.cli_manager import NODE, CliManager

@@ -8,24 +8,24 @@ from dataclasses import replace
 
 import pytest
 
-from manager.controller import Controller
-from manager.dispatcher.broker import LogBroker
-from manager.state import State
-from manager.volumes.copy import Locks
-from manager.volumes.verification import (
+from manager.backups.volume_verifier import (
     BackupVerifier,
     record_manual_verification,
     verification_time,
     with_outcome,
 )
+from manager.controller import Controller
+from manager.dispatcher.broker import LogBroker
+from manager.state import State
+from manager.volumes.copy import Locks
 from node_agent.volumes.backup import BackupJob, VolumeBackups
 from pyswarm import objects
 from pyswarm.api import NodeReply
 from pyswarm.api.node_commands import VerifyBackup
+from pyswarm.backups.restic import Repository
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, NoSpace, Unavailable, named
-from pyswarm.host.restic import Repository
 from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, Secret, Verification, Volume
 from pyswarm.specs import BackupSpec, SecretSpec, VolumeSpec
 from pyswarm.status.codes import Code
@@ -98,8 +98,8 @@ async def test_the_schedule_finds_a_damaged_backup(tmp_path, monkeypatch):
         given = Repository(to=request.to, secret=request.secret, volume=request.name, series=request.series)
         return await backups.verify(given, request.snapshot)
 
-    monkeypatch.setattr("manager.volumes.verification.ask_node", agent)
-    monkeypatch.setattr("manager.volumes.verification.FIRST_DELAY", 0.0)
+    monkeypatch.setattr("manager.backups.volume_verifier.ask_node", agent)
+    monkeypatch.setattr("manager.backups.volume_verifier.FIRST_DELAY", 0.0)
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
     verifier = BackupVerifier(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)

@@ -51,11 +51,11 @@ from node_agent.volumes.docker_volumes import DockerVolumes
 from node_agent.volumes.programs import jailed, wait_for_success
 from node_agent.volumes.trash import Trash
 from pyswarm.api import node_commands as ask
+from pyswarm.backups.restic import Repository, run_restic
 from pyswarm.bundle_format import Entry
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.host import durable
-from pyswarm.host.restic import Repository, run_restic
 from pyswarm.specs import Mount
 from tests.recorded_docker import serving
 from tests.volume_moves import volume_moves

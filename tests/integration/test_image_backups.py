@@ -13,21 +13,21 @@ from unittest.mock import AsyncMock
 import pytest
 
 from cli.backups import images as cli_images
-from manager.release_images import backups
-from manager.state_backups import destination
+from manager.backups import destination
+from manager.backups import image_uploader as backups
 from manager.volumes.copy import Locks
 from pyswarm.api import Empty
 from pyswarm.api.node_commands import BuildImage, LoadImages, PushImage
+from pyswarm.backups import image_snapshots
+from pyswarm.backups.image_rules import pending_images, state_tags
+from pyswarm.backups.restic import Repository, run_restic
+from pyswarm.backups.volume_rules import data_location, data_secret
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError
-from pyswarm.host import image_snapshots
-from pyswarm.host.restic import Repository, run_restic
 from pyswarm.objects import Cluster, Secret
 from pyswarm.remote import node_client
 from pyswarm.specs import BackupSpec, ClusterSpec, ContainerSpec, DataBackupSpec, SecretSpec
-from pyswarm.status.backups import data_location, data_secret
-from pyswarm.status.image_backups import pending_images, state_tags
 from pyswarm.transport.rpc import Peer
 from tests.integration.image_lab import build_from_client, images, lab, link_to, registry
 from tests.integration.test_image_transfer import another

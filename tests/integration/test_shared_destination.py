@@ -10,15 +10,15 @@ from pathlib import Path
 import pytest
 
 from manager.backup_series import after_restore, as_copy, request_state_backup, series_of, take_over_volume
+from manager.backups import destination
 from manager.orchestrator.volume_replication import next_backup
-from manager.state_backups import destination
 from node_agent.volumes.backup import BackupJob, VolumeBackups
+from pyswarm.backups.restic import Repository, run_restic
+from pyswarm.backups.series import is_copy, own_ids
+from pyswarm.backups.volume_rules import choose_backup
 from pyswarm.host.nodeconfig import SEAL_KEY
-from pyswarm.host.restic import Repository, run_restic
 from pyswarm.objects import Cluster, Volume, VolumeMove
 from pyswarm.specs import VolumeSpec
-from pyswarm.status.backup_series import is_copy, own_ids
-from pyswarm.status.backups import choose_backup
 from tests.golden.stage import Stage
 
 

@@ -10,23 +10,23 @@ from types import SimpleNamespace
 
 import pytest
 
+from manager.backups import destination, files
+from manager.backups.cluster_verifier import ClusterVerifier
+from manager.backups.keeper import BackupKeeper
+from manager.backups.volume_verifier import VERIFY_PERIOD
 from manager.keys.sealer import Sealer, new_key
-from manager.state_backups import destination, files
-from manager.state_backups.keeper import BackupKeeper
-from manager.state_backups.verification import ClusterVerifier
 from manager.store import Put
 from manager.volumes.copy import Locks
-from manager.volumes.verification import VERIFY_PERIOD
 from pyswarm.api import Empty
+from pyswarm.backups import image_snapshots
+from pyswarm.backups.protection import protection
+from pyswarm.backups.restic import Repository, run_restic
+from pyswarm.backups.volume_rules import data_location, data_secret
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid
-from pyswarm.host import image_snapshots
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
-from pyswarm.host.restic import Repository, run_restic
 from pyswarm.objects import Cluster, ImageBackup, Secret
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec
-from pyswarm.status.backups import data_location, data_secret
-from pyswarm.status.protection import protection
 from pyswarm.transport.rpc import Peer
 from tests.etcd_rig import Member, new_root
 from tests.unit.leader import SEAL, leading, unseal

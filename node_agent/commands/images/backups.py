@@ -17,8 +17,8 @@ from node_agent.images.transfer.pull import Pulls
 from node_agent.images.transfer.wire_format import Download, read_manifests, write_manifests
 from node_agent.threads import in_thread
 from pyswarm.api import node_commands as ask
-from pyswarm.host import image_snapshots
-from pyswarm.host.restic import Repository
+from pyswarm.backups import image_snapshots
+from pyswarm.backups.restic import Repository
 from pyswarm.images.references import parse
 
 

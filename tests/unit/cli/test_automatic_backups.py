@@ -5,8 +5,8 @@ from pathlib import Path
 from click.testing import CliRunner
 
 from cli.backups import state
+from manager.backups import files
 from manager.keys.sealer import Sealer, new_key
-from manager.state_backups import files
 from pyswarm.host.nodeconfig import SEAL_KEY
 from tests.unit.cli_manager import Program
 

@@ -17,11 +17,11 @@ from manager.bootstrap import disconnected
 from manager.keys.sealer import Sealer
 from manager.orchestrator.volume_replication import backups_due
 from manager.store.backup import Backup
-from manager.volumes.backups import list_request
+from manager.volumes.copy import list_request
+from pyswarm.backups.restic import Repository
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.host.nodeconfig import NodeConfig
-from pyswarm.host.restic import Repository
 from pyswarm.objects import (
     Cluster,
     ManagerStatus,

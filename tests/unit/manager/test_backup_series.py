@@ -9,11 +9,11 @@ from manager.backup_series import as_copy, expects_repository, request_state_bac
 from manager.changes.desired import update_cluster
 from manager.changes.volumes import request_backup
 from manager.orchestrator.volume_replication import next_backup
+from pyswarm.backups.series import latest_series
+from pyswarm.backups.volume_rules import choose_backup, choose_group
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Secret, Volume, VolumeBackups, VolumeMove
 from pyswarm.specs import BackupSpec, SecretSpec
-from pyswarm.status.backup_series import latest_series
-from pyswarm.status.backups import choose_backup, choose_group
 from tests.golden.stage import Stage
 
 BACKUP = BackupSpec(to="/backups", secret="key")

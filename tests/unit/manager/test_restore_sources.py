@@ -5,8 +5,9 @@ from dataclasses import replace
 import pytest
 
 from manager.backup_series import after_restore
-from manager.state_backups import destination
+from manager.backups import destination
 from pyswarm.api import UpdateRequest
+from pyswarm.backups.volume_rules import choose_backup, choose_group
 from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import (
@@ -20,7 +21,6 @@ from pyswarm.objects import (
     VolumeBackups,
 )
 from pyswarm.specs import STACK_LABEL, BackupSpec, ContainerSpec, Mount, ServiceSpec, TaskSpec, VolumeSpec
-from pyswarm.status.backups import choose_backup, choose_group
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader import leading, node
 

@@ -3,11 +3,11 @@
 from pathlib import Path
 
 from manager.auth.redaction import redacted
+from manager.backups import files
+from manager.backups.keeper import needs_backup
 from manager.keys.sealer import Sealer, new_key
 from manager.raft.membership import MemberState
 from manager.raft.roles import Joiner, Remove, next_step
-from manager.state_backups import files
-from manager.state_backups.keeper import needs_backup
 from manager.store import Batch, Event
 from pyswarm.objects import Channel, Cluster, Node
 from pyswarm.specs import BackupSpec, ClusterSpec, NodeSpec

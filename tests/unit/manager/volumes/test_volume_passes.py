@@ -8,10 +8,10 @@ from dataclasses import replace
 
 import pytest
 
+from manager.backups.volume_scheduler import BackupScheduler
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.state import Changed, State
-from manager.volumes.backups import BackupScheduler
 from manager.volumes.copy import Copy, Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.replicator import VolumeReplicator
@@ -204,7 +204,7 @@ async def test_backups_continue_after_a_move_interrupted_one(monkeypatch: pytest
         begun.release()
         await asyncio.Event().wait()
 
-    monkeypatch.setattr("manager.volumes.backups.ask_node", endless)
+    monkeypatch.setattr("manager.backups.volume_scheduler.ask_node", endless)
     spec = VolumeSpec(name="data", backup=BackupSpec(to="/backups", secret="key", every=3600.0))
     volume = Volume(id="v", spec=spec, node_id="n1")
     home, key = (
@@ -258,8 +258,8 @@ async def test_a_hanging_backup_holds_up_no_replica_and_no_other_backup(
         replicas.release()
         raise Invalid("this is far enough")
 
-    monkeypatch.setattr("manager.volumes.backups.ask_node", hang)
-    monkeypatch.setattr("manager.volumes.backups.SLOT_TIMEOUT", 0.01)
+    monkeypatch.setattr("manager.backups.volume_scheduler.ask_node", hang)
+    monkeypatch.setattr("manager.backups.volume_scheduler.SLOT_TIMEOUT", 0.01)
     monkeypatch.setattr("manager.volumes.group_copy.GroupCopy.run", replicate)
     home = Node(id="n1", status=NodeStatus(state=NodeState.READY))
     specs = [

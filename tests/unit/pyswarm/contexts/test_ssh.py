@@ -336,7 +336,7 @@ def load(group):
         if isinstance(command := group.get_command(ctx, name), click.Group):
             load(command)
 load(cli)
-for name in ("cli.ssh.provisioning", "pyswarm.contexts.ssh.tunnel", "cli.ssh.backup",
+for name in ("cli.ssh.provisioning", "pyswarm.contexts.ssh.tunnel", "cli.backups.over_ssh",
              "deployer.builds.submit", "web.app"):
     importlib.import_module(name)
 host, file = sys.argv[1:]

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
+from pyswarm.backups.volume_rules import backup_settings, data_location, data_secret
 from pyswarm.errors import Invalid
 from pyswarm.objects import Volume
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, Driver, VolumeSpec
-from pyswarm.status.backups import backup_settings, data_location, data_secret
 
 STATE_ONLY = ClusterSpec(backup=BackupSpec(to="/mnt/b", secret="restic"))
 EVERYTHING = replace(STATE_ONLY, data_backup=DataBackupSpec(every=3600, keep={"daily": "7"}))

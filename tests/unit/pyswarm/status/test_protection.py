@@ -8,6 +8,7 @@ import pytest
 
 from manager.notifications import problems
 from pyswarm.api import StateBackup
+from pyswarm.backups.protection import protection
 from pyswarm.objects import Cluster, ImageBackup, Meta, Service, Verification, Volume, VolumeBackups
 from pyswarm.specs import (
     BackupSpec,
@@ -21,7 +22,6 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 from pyswarm.status.codes import Code
-from pyswarm.status.protection import protection
 from pyswarm.status.reasons import reason
 from tests.unit.cli_manager import CliManager
 

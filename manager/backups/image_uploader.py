@@ -10,25 +10,15 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from manager.backups import destination
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.release_images.plan import affects_images
 from manager.state import Changed, View
-from manager.state_backups import destination
 from manager.volumes.copy import Locks, data_repository
 from pyswarm.api.node_commands import BackUpImage, InspectImage
-from pyswarm.clock import Clock
-from pyswarm.compatibility import Feature, supports
-from pyswarm.concurrency import within
-from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.host import image_snapshots
-from pyswarm.host.restic import Repository, is_missing
-from pyswarm.objects import Cluster, ImageBackup, Node, Secret, Service
-from pyswarm.remote.image_sources import SURVEY_TIMEOUT, Ask, find_sources
-from pyswarm.specs import ServiceSpec
-from pyswarm.status.backups import data_settings
-from pyswarm.status.codes import Code
-from pyswarm.status.image_backups import (
+from pyswarm.backups import image_snapshots
+from pyswarm.backups.image_rules import (
     ImageSnapshot,
     expired_snapshots,
     final_outcomes,
@@ -38,6 +28,16 @@ from pyswarm.status.image_backups import (
     snapshot_to_restore,
     state_tag,
 )
+from pyswarm.backups.restic import Repository, is_missing
+from pyswarm.backups.volume_rules import data_settings
+from pyswarm.clock import Clock
+from pyswarm.compatibility import Feature, supports
+from pyswarm.concurrency import within
+from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.objects import Cluster, ImageBackup, Node, Secret, Service
+from pyswarm.remote.image_sources import SURVEY_TIMEOUT, Ask, find_sources
+from pyswarm.specs import ServiceSpec
+from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, started
 
 log = logging.getLogger(__name__)

@@ -10,13 +10,13 @@ from enum import StrEnum
 from typing import Literal
 
 from pyswarm.api import StateBackup
+from pyswarm.backups.image_rules import pending_images, verification_of
+from pyswarm.backups.volume_rules import Exclusion, as_used_by, data_settings, exclusion
 from pyswarm.docker.human import natural
 from pyswarm.images.access import without_password
 from pyswarm.objects import Cluster, Reason, Service, Volume
 from pyswarm.specs import BackupSpec, ServiceSpec
-from pyswarm.status.backups import Exclusion, as_used_by, data_settings, exclusion
 from pyswarm.status.codes import Code
-from pyswarm.status.image_backups import pending_images, verification_of
 from pyswarm.status.unsaved_data import writable_binds
 from pyswarm.status.volume_state import failures, late, with_settings
 from pyswarm.validation.volume_groups import users_by_volume

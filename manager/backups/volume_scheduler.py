@@ -17,7 +17,7 @@ from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.orchestrator.volume_replication import backups_due, next_backup
 from manager.state import View
-from manager.volumes.copy import ask_node, backup_of
+from manager.volumes.copy import ask_node, backup_of, list_request
 from manager.volumes.work import ScheduledWork
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import (
@@ -29,12 +29,12 @@ from pyswarm.api.node_commands import (
     VerifyBackup,
     read,
 )
+from pyswarm.backups.reference import LATEST
+from pyswarm.backups.volume_rules import choose_backup
 from pyswarm.clock import rfc3339
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import NoSuchObject, NotFound, PyswarmError
 from pyswarm.objects import Volume, VolumeBackups
-from pyswarm.status.backup_reference import LATEST
-from pyswarm.status.backups import choose_backup
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_backup_failure
 
@@ -140,13 +140,6 @@ class BackupScheduler(ScheduledWork):
         finally:
             timer.cancel()
             release()
-
-
-def list_request(view: View, volume: Volume, unseal: Unseal) -> ListBackups:
-    """Return the node command that lists the volume's backups. Raises Invalid if the volume has no backup repository or
-    its secret is missing."""
-    backup = backup_of(view, volume, unseal)
-    return ListBackups(name=backup.name, to=backup.to, secret=backup.secret, stack=backup.stack)
 
 
 def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCommand:

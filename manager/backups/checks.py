@@ -14,9 +14,9 @@ from pathlib import Path
 from manager.dispatcher.broker import LogBroker
 from manager.volumes.copy import ask_node
 from pyswarm.api.node_commands import CheckRepository
+from pyswarm.backups.restic import Repository, check_repository, is_missing, run_once
+from pyswarm.backups.volume_rules import data_location, data_secret
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.host.restic import Repository, check_repository, is_missing, run_once
-from pyswarm.status.backups import data_location, data_secret
 
 MAX_CONCURRENT = 8
 """Nodes that connect at once. By default, sshd starts to refuse logins at ten."""

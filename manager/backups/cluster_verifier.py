@@ -9,17 +9,17 @@ import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 
+from manager.backups.volume_verifier import FIRST_DELAY, after_attempt, next_time
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.volumes.copy import Locks, data_repository
-from manager.volumes.verification import FIRST_DELAY, after_attempt, next_time
 from manager.volumes.work import POLL
 from pyswarm.api import StateBackup
+from pyswarm.backups.image_rules import verification_of
+from pyswarm.backups.restic import read_snapshot
 from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
-from pyswarm.host.restic import read_snapshot
 from pyswarm.objects import Cluster, ImageVerification, Verification
-from pyswarm.status.image_backups import verification_of
 
 log = logging.getLogger(__name__)
 

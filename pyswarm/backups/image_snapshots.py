@@ -7,9 +7,9 @@ from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from pyswarm.backups.image_rules import ImageSnapshot
+from pyswarm.backups.restic import Repository, run_restic
 from pyswarm.docker.time_parsing import parse_rfc3339
-from pyswarm.host.restic import Repository, run_restic
-from pyswarm.status.image_backups import ImageSnapshot
 
 _HOST = "--host=pyswarm-images"
 _SERIES, _REFERENCE, _IMAGE_ID = "pyswarm:series=", "pyswarm:reference=", "pyswarm:id="

@@ -6,9 +6,9 @@ import hashlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from pyswarm.backups.series import descends_from, own_ids, same_writer
 from pyswarm.objects import Cluster, ImageBackup, Service, Verification
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.backup_series import descends_from, own_ids, same_writer
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

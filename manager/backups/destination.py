@@ -12,15 +12,15 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from manager.backups import files
 from manager.keys.sealer import Sealer
-from manager.state_backups import files
+from pyswarm.backups.restic import Repository, prepare_repository, read_snapshot, run_restic
+from pyswarm.backups.series import is_copy, latest_series, own_ids, series_at, times_by_series
 from pyswarm.clock import rfc3339
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Fatal, Invalid, NotFound
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import SEAL_KEY
-from pyswarm.host.restic import Repository, prepare_repository, read_snapshot, run_restic
-from pyswarm.status.backup_series import is_copy, latest_series, own_ids, series_at, times_by_series
 
 _HOST = "--host=pyswarm-state"
 """Separates these snapshots from those of volumes in the same repository. Their first tag is their series."""

@@ -12,21 +12,21 @@ from dataclasses import dataclass, replace
 from itertools import accumulate
 from pathlib import Path
 
+from manager.backups import destination, files
 from manager.keys.sealer import Sealer
-from manager.state_backups import destination, files
 from manager.store import Batch, Compacted, Put, Records, backup
 from manager.store.etcd import EtcdStore
 from pyswarm.api import StateBackup
+from pyswarm.backups.image_rules import state_tags
+from pyswarm.backups.restic import Repository
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Fatal, NotFound, PyswarmError, Unavailable
 from pyswarm.host import durable, full_disk, manager_findings
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
-from pyswarm.host.restic import Repository
 from pyswarm.images.access import without_password
 from pyswarm.objects import Channel, Cluster, Kind, Secret, Service, StoredChunk, Verification
 from pyswarm.specs import BackupSpec
-from pyswarm.status.image_backups import state_tags
 from pyswarm.status.volume_state import BACKUP_GRACE
 from pyswarm.transport.wire import decode
 

@@ -9,14 +9,14 @@ from functools import lru_cache
 from typing import Literal
 
 from pyswarm.api.node_commands import Backup
+from pyswarm.backups.reference import LATEST, BackupReference
+from pyswarm.backups.series import is_copy, latest_series, same_writer, series_at, times_by_series
 from pyswarm.changed_files import holds_changed_file
 from pyswarm.clock import rfc3339
 from pyswarm.docker.labels import BACKUP_LABEL, KEPT_OF
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Volume
 from pyswarm.specs import BackupSpec, ClusterSpec, ServiceSpec
-from pyswarm.status.backup_reference import LATEST, BackupReference
-from pyswarm.status.backup_series import is_copy, latest_series, same_writer, series_at, times_by_series
 
 Exclusion = Literal["opted-out", "per-node", "external", "kept"]
 """Why the cluster's backups leave a volume out. An `external` volume has the driver option `type` or `device`."""

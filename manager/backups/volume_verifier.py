@@ -11,19 +11,19 @@ import math
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from manager.backups.volume_scheduler import with_repository
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.state import View
-from manager.volumes.backups import with_repository
 from manager.volumes.copy import ask_node
 from manager.volumes.work import ScheduledWork
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import VerifyBackup, read
+from pyswarm.backups.volume_rules import LATEST, backup_settings
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict, Fatal, NoSpace, PyswarmError, Unavailable
 from pyswarm.objects import Verification, Volume
 from pyswarm.specs import BackupSpec
-from pyswarm.status.backups import LATEST, backup_settings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, started
 

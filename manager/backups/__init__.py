@@ -1,0 +1,1 @@
+"""The workers that back up and verify the cluster's state, volumes and images."""
