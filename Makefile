@@ -21,6 +21,11 @@ deps:
 deps-test deps-dev deps-migrate deps-machines:
 	@scripts/install-deps.sh --$(@:deps-%=%)
 
+deps-dev: deps-s3
+
+deps-s3:
+	@scripts/install-seaweedfs.sh
+
 # An interrupted run can leave a .venv without pip.
 CREATE_VENV = $(BIN)/python -m pip --version > /dev/null 2>&1 || $(PYTHON) -m venv --clear .venv
 
@@ -93,16 +98,16 @@ test-haproxy: deps-dev .venv/installed-dev
 test-gitops: deps-dev .venv/installed-dev
 	$(BIN)/python -m pytest -q tests/e2e/test_gitops.py tests/e2e/test_followed_sources.py $(ARGS)
 
-# Test volume backups to S3 against SeaweedFS; needs `weed` in PATH (as root)
+# Test backups to SeaweedFS and to sshd (as root)
 test-s3: deps-dev .venv/installed-dev
-	PYSWARM_S3=1 $(BIN)/python -m pytest -q tests/e2e/test_backup_targets.py $(ARGS)
+	$(BIN)/python -m pytest -q tests/e2e/test_backup_targets.py $(ARGS)
 
 RECOVERY_TESTS := $(BIN)/python -m pytest -q -s tests/e2e/test_cluster_recovery.py
 
-# Restore a destroyed cluster from S3 and SFTP, with the restic of Debian 12 and of 13; needs `weed` in PATH (as root)
+# Restore a destroyed cluster from S3 and SFTP, with the restic of Debian 12 and of 13 (as root)
 test-recovery: deps-dev .venv/installed-dev
-	PYSWARM_S3=1 scripts/with-debian-program.sh restic bookworm $(RECOVERY_TESTS) $(ARGS)
-	PYSWARM_S3=1 scripts/with-debian-program.sh restic trixie $(RECOVERY_TESTS) $(ARGS)
+	scripts/with-debian-program.sh restic bookworm $(RECOVERY_TESTS) $(ARGS)
+	scripts/with-debian-program.sh restic trixie $(RECOVERY_TESTS) $(ARGS)
 
 # Migrate from a real three-node Docker Swarm and from Compose, and back (as root)
 test-migrate: deps-dev deps-migrate .venv/installed-dev

@@ -7,11 +7,13 @@ import json
 import shutil
 import socket
 import subprocess
+import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
 from tests.e2e.cluster import until
+from tests.no_route_out import only_loopback
 
 HOST = "127.0.0.1"
 
@@ -50,9 +52,10 @@ def sftp(directory: Path, host: str = HOST) -> Iterator[str]:
 
 @contextmanager
 def s3(directory: Path, host: str = HOST) -> Iterator[tuple[str, str]]:
-    """Run SeaweedFS, and yield an S3 repository on it and the credentials for the backup secret."""
-    program = shutil.which("weed")
-    assert program, "weed is not installed: get SeaweedFS from conda-forge or from its own releases"
+    """Run SeaweedFS, and yield an S3 repository on it and the credentials for the backup secret.
+
+    The server has no route out: connections to `host` are relayed into its network namespace. Mark the test with
+    `needs("weed")`."""
     directory.mkdir()
     user = {
         "name": "backups",
@@ -60,21 +63,46 @@ def s3(directory: Path, host: str = HOST) -> Iterator[tuple[str, str]]:
         "actions": ["Admin", "Read", "Write", "List"],
     }
     (directory / "users").write_text(json.dumps({"identities": [user]}))
-    kinds = ("master.port", "volume.port", "filer.port", "s3.port", "s3.port.iceberg")
-    ports = dict(zip([*kinds, *(f"{kind}.grpc" for kind in kinds[:4])], _free_ports(9, host), strict=True))
+    # Its Unix sockets in /tmp are named after its ports, so servers that run at once need different ones.
+    kinds = [f"{part}.port{api}" for part in ("master", "volume", "filer", "s3") for api in ("", ".grpc")]
+    ports = dict(zip(kinds, _free_ports(len(kinds)), strict=True))
+    port = ports["s3.port"]
     command = [
-        *(program, "server", f"-dir={directory}", f"-ip={host}", f"-ip.bind={host}", "-s3"),
-        *(
-            "-master.volumeSizeLimitMB=64",
-            "-volume.max=20",
-            "-master.telemetry=false",
-            f"-s3.config={directory}/users",
-        ),
-        *(f"-{kind}={port}" for kind, port in ports.items()),
+        *("weed", "server", f"-dir={directory}", f"-ip={HOST}", "-master.telemetry=false"),
+        *("-master.volumeSizeLimitMB=64", "-volume.max=100", "-volume.minFreeSpace=0"),
+        *("-s3", f"-s3.config={directory}/users"),
+        *(f"-{kind}={number}" for kind, number in ports.items()),
     ]
-    with _running(command, ports["s3.port"], directory / "weed.log", host):
+    with socket.create_server((host, 0)) as listener, contextlib.ExitStack() as stack:
+        with only_loopback():
+            stack.enter_context(_running(command, port, directory / "weed.log"))
+            threading.Thread(target=_accept, args=(listener, port), daemon=True).start()
+        stack.callback(listener.shutdown, socket.SHUT_RDWR)
         secret = "AWS_ACCESS_KEY_ID=backups\nAWS_SECRET_ACCESS_KEY=open sesame\n"
-        yield f"s3:http://{host}:{ports['s3.port']}/backups", secret
+        yield f"s3:http://{host}:{listener.getsockname()[1]}/backups", secret
+
+
+def _accept(listener: socket.socket, port: int) -> None:
+    with contextlib.suppress(OSError):
+        while True:
+            threading.Thread(target=_relay, args=(listener.accept()[0], port), daemon=True).start()
+
+
+def _relay(client: socket.socket, port: int) -> None:
+    with client, contextlib.suppress(OSError), socket.create_connection((HOST, port)) as server:
+        requests = threading.Thread(target=_copy, args=(client, server), daemon=True)
+        requests.start()
+        _copy(server, client)
+        requests.join()
+
+
+def _copy(source: socket.socket, target: socket.socket) -> None:
+    with contextlib.suppress(OSError):
+        target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        while chunk := source.recv(1 << 20):
+            target.sendall(chunk)
+    with contextlib.suppress(OSError):
+        target.shutdown(socket.SHUT_WR)
 
 
 @contextmanager
@@ -85,7 +113,7 @@ def _running(command: Sequence[str], port: int, log: Path, host: str = HOST) -> 
             assert server.poll() is None, log.read_text()
             yield
         finally:
-            server.terminate()
+            server.kill()
 
 
 def _answers(host: str, port: int) -> bool:

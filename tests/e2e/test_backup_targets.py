@@ -1,8 +1,7 @@
-"""`volume backup` and `restore` with real servers. The S3 server is not in Debian; `make test-s3` covers it."""
+"""`volume backup` and `restore` with real servers."""
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 import pytest
@@ -29,7 +28,7 @@ def test_backups_at_an_sftp_server(shared: Cluster, tmp_path: Path) -> None:
         back_up_and_restore(shared, tmp_path, "sftp", to, "")
 
 
-@pytest.mark.skipif("PYSWARM_S3" not in os.environ, reason="make test-s3")
+@pytest.mark.needs("weed")
 def test_backups_at_an_s3_server(shared: Cluster, tmp_path: Path) -> None:
     with backup_servers.s3(tmp_path / "server") as (to, secret):
         back_up_and_restore(shared, tmp_path, "s3", to, secret)

@@ -5,7 +5,6 @@ The test uses the restic in PATH, and prints the figures of docs/reference/bench
 from __future__ import annotations
 
 import json
-import os
 import random
 import shutil
 import subprocess
@@ -68,9 +67,7 @@ def swarm() -> Iterator[LabCluster]:
 @pytest.fixture(
     params=[
         "sftp",
-        pytest.param(
-            "s3", marks=pytest.mark.skipif("PYSWARM_S3" not in os.environ, reason="make test-recovery")
-        ),
+        pytest.param("s3", marks=pytest.mark.needs("weed")),
     ]
 )
 def destination(request: pytest.FixtureRequest, swarm: LabCluster, tmp_path: Path) -> Iterator[Repository]:
