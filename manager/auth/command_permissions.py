@@ -129,6 +129,7 @@ RULES: Mapping[str, Rule] = {
     "volume.backups": _volume,
     "volume.verify": _volume,
     "volume.extract": _volume,
+    "volume.progress": _volume,
     "volume.rm": _volume,
     "volume.prune": _role_in_cluster("operator"),
     "trash.ls": _role_in_cluster("viewer"),

@@ -71,7 +71,7 @@ class BackupScheduler(ScheduledWork):
         repositories = await self._controller.read(lambda view: [destination_of(view, v) for v in volumes])
         # Two processes that create a repository at the same time corrupt it, and pruning needs exclusive access.
         try:
-            async with self._locked(repositories), self._concurrency_slot():
+            async with self._queued(volumes, self._locked(repositories), self._concurrency_slot()):
                 at = self._clock.now()
                 done = await self._request_backup(volumes, status, at)
             failure = reason(Code.PRUNE_FAILED, detail=done["prune_error"]) if done["prune_error"] else None

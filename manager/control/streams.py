@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import AsyncIterator, Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from manager.auth import command_permissions
@@ -29,7 +30,16 @@ from pyswarm.api import (
     NodeCommand,
     NodeReply,
 )
-from pyswarm.api.node_commands import BuildImage, LoadImages, PruneImages, RemoveImages, VerifyBackup
+from pyswarm.api.node_commands import (
+    BuildImage,
+    LoadImages,
+    PruneImages,
+    RemoveImages,
+    Transfer,
+    TransferProgress,
+    VerifyBackup,
+    read,
+)
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Object, Task, TaskState
@@ -52,6 +62,8 @@ class AgentStreams:
     builds: BuildTracker
     node_id: str
     on_images_changed: Callable[[], None]
+    waiting_volumes: set[str] = field(default_factory=set[str])
+    """The volumes whose backup or restore the workers hold back, so that no node knows of it yet."""
 
     async def logs(self, request: LogsRequest, peer: Peer) -> AsyncIterator[LogMessage]:
         def visible(view: View) -> Callable[[Object], bool]:
@@ -90,6 +102,12 @@ class AgentStreams:
         first = await anext(messages, None)
         if first is None or not first.verb:
             raise Invalid("a node command must start with a message that names the command")
+        if (
+            first.verb == TransferProgress.verb
+            and read(TransferProgress, first.args).name in self.waiting_volumes
+        ):
+            yield NodeReply(kind="result", text=json.dumps(Transfer(phase="waiting", done=0, total=0)))
+            return
         if first.verb in REPOSITORY_VERBS:
             first = await self.controller.read(
                 partial(with_repository, command=first, unseal=self.factory.unseal)

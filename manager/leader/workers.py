@@ -36,7 +36,7 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
     """Return the workers by name, in the order in which they start. `writers` are those of the manager process."""
     controller, dispatcher, factory, clock = parts.controller, parts.dispatcher, parts.factory, parts.clock
     broker, proxies, peers = dispatcher.broker, dispatcher.proxies, dispatcher.peers
-    locks, info = Locks(asyncio.Lock), parts.info
+    locks, waiting, info = Locks(asyncio.Lock), parts.streams.waiting_volumes, parts.info
 
     def unless_rehearsal(worker: Worker) -> Worker:
         """Delay a worker until the takeover. A running cluster never becomes a rehearsal."""
@@ -52,9 +52,11 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
         "image prefetch": ImagePrefetch(controller, broker).run,
         "machine probes": MachineProber(controller, responding_hosts, peers.reaches).run,
         "encryption switch": parts.data_path.run,
-        "volume moves": VolumeMover(controller, broker, clock, parts.ids, locks, factory.unseal).run,
+        "volume moves": VolumeMover(controller, broker, clock, parts.ids, locks, factory.unseal, waiting).run,
         "volume replicas": VolumeReplicator(controller, broker, clock, parts.ids, locks, factory.unseal).run,
-        "volume backups": BackupScheduler(controller, broker, clock, parts.ids, locks, factory.unseal).run,
+        "volume backups": BackupScheduler(
+            controller, broker, clock, parts.ids, locks, factory.unseal, waiting
+        ).run,
         "backup verification": BackupVerifier(
             controller, broker, clock, parts.ids, locks, factory.unseal
         ).run,

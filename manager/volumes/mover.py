@@ -114,7 +114,7 @@ class VolumeMover(VolumeWork):
         copy = await self._controller.read(lambda view: copy_between(view, self._broker, volume, move.to))
         try:
             async with (
-                self._repository_lock(volume) if move.snapshot else self._turns,
+                self._queued([volume], self._repository_lock(volume)) if move.snapshot else self._turns,
                 self._locks[volume.id],
             ):
                 if move.phase == "copying":

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
 from manager.controller import Controller
@@ -35,6 +35,8 @@ class VolumeWork:
     _ids: IdSource
     _locks: Locks
     _unseal: Callable[[bytes], bytes]
+    _waiting: set[str] = field(default_factory=set[str])
+    """The names of the volumes whose work waits for its turn. Clients see this as their progress."""
     _turns: asyncio.Semaphore = field(init=False, default_factory=lambda: asyncio.Semaphore(MAX_CONCURRENT))
     _wakeup: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _working: dict[str, asyncio.Task[None]] = field(
@@ -57,6 +59,21 @@ class VolumeWork:
 
     def _idle(self, volumes: Sequence[Volume]) -> bool:
         return not any(volume.id in self._working for volume in volumes)
+
+    @asynccontextmanager
+    async def _queued(
+        self, volumes: Sequence[Volume], *locks: AbstractAsyncContextManager[object]
+    ) -> AsyncGenerator[None]:
+        """Hold the locks. The volumes count as waiting until all are acquired."""
+        names = {volume.spec.name for volume in volumes}
+        async with AsyncExitStack() as stack:
+            self._waiting |= names
+            try:
+                for lock in locks:
+                    await stack.enter_async_context(lock)
+            finally:
+                self._waiting -= names
+            yield
 
     @asynccontextmanager
     async def _locked(self, keys: Iterable[str]) -> AsyncGenerator[None]:

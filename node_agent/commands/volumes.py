@@ -71,6 +71,7 @@ class VolumeCommands:
             **on(ask.BackUpVolume, self._back_up),
             **on(ask.BackUpVolumes, self._back_up_group),
             **on(ask.ListBackups, self._list_backups),
+            **on(ask.TransferProgress, self._progress),
             **on(ask.VerifyBackup, self._verify),
             **on(ask.ExtractBackup, self._extract),
             **on(ask.RestoreVolume, self._restore),
@@ -245,7 +246,8 @@ class VolumeCommands:
         freeze = self._moves.hold(
             {volume.name: _freeze_hooks(volume.still) for volume in volumes}, freezes.append
         )
-        snapshots, errors = await self._moves.backups.save(jobs, freeze), list[str]()
+        with self._moves.backups.metering(*(volume.name for volume in volumes)) as meter:
+            snapshots, errors = await self._moves.backups.save(jobs, freeze, meter), list[str]()
         for job in jobs:  # Prune last: the previous backups must stay until all volumes have a newer one.
             try:
                 await self._moves.backups.prune(job)
@@ -266,6 +268,9 @@ class VolumeCommands:
 
     async def _check_repository(self, request: ask.CheckRepository, exchange: Exchange) -> str:
         return await check_repository(Repository(to=request.to, secret=request.secret))
+
+    async def _progress(self, request: ask.TransferProgress, exchange: Exchange) -> ask.Transfer | None:
+        return self._moves.backups.progress(request.name)
 
     async def _verify(self, request: ask.VerifyBackup, exchange: Exchange) -> ask.Verified:
         repository = Repository(

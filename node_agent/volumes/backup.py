@@ -10,8 +10,8 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
-from contextlib import AsyncExitStack, aclosing, asynccontextmanager
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping, Sequence
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path, PurePosixPath
@@ -23,7 +23,8 @@ from node_agent.volumes.copy import MIRROR, Freeze, VolumeSender, mirror
 from node_agent.volumes.programs import shell
 from node_agent.volumes.store import remove_tree
 from node_agent.volumes.trash import Trash
-from pyswarm.api.node_commands import Backup, Extracted, Verified
+from pyswarm.api.node_commands import Backup, Extracted, Transfer, Verified
+from pyswarm.backups.meter import Meter
 from pyswarm.backups.restic import Repository, prepare_repository, run_restic, stream_restic
 from pyswarm.backups.series import own_ids
 from pyswarm.backups.volume_rules import choose_backup
@@ -84,8 +85,24 @@ class VolumeBackups:
         """Create the backup service. `root` is the directory of the node's volumes."""
         self._root = root
         self._trash = trash
+        self._meters: dict[str, Meter] = {}
 
-    async def save(self, jobs: Sequence[BackupJob], freeze: Freeze) -> Sequence[str]:
+    def progress(self, name: str) -> Transfer | None:
+        return meter.read() if (meter := self._meters.get(name)) else None
+
+    @contextmanager
+    def metering(self, *names: str) -> Generator[Meter]:
+        """Provide a meter that `progress` reads for these volumes."""
+        meter = Meter()
+        self._meters |= dict.fromkeys(names, meter)
+        try:
+            yield meter
+        finally:
+            self._meters = {name: other for name, other in self._meters.items() if other is not meter}
+
+    async def save(
+        self, jobs: Sequence[BackupJob], freeze: Freeze, meter: Meter | None = None
+    ) -> Sequence[str]:
         """Back up the volumes from one snapshot, and return the backup ids.
 
         The backups get the same timestamp, which identifies them as a group.
@@ -105,7 +122,8 @@ class VolumeBackups:
             )
             timestamp = datetime.now(UTC)
             return [
-                await self._upload(job, each, timestamp) for job, each in zip(jobs, directories, strict=True)
+                await self._upload(job, each, timestamp, meter or Meter())
+                for job, each in zip(jobs, directories, strict=True)
             ]
 
     async def _mirror(self, volumes: Sequence[tuple[Path, Path]], freeze: Freeze) -> None:
@@ -116,7 +134,7 @@ class VolumeBackups:
             )
         await mirror(volumes, freeze)
 
-    async def _upload(self, job: BackupJob, directory: Path, timestamp: datetime) -> str:
+    async def _upload(self, job: BackupJob, directory: Path, timestamp: datetime, meter: Meter) -> str:
         repository = job.repository
         tags = ["--tag", _CHECKSUM + await _checksum(directory / MIRROR)]
         if repository.stack:
@@ -131,7 +149,8 @@ class VolumeBackups:
             *_selection(repository.volume, [repository.series]),
             *tags,
         )
-        output = await self._run(repository, directory, "backup", *options, MIRROR)
+        meter.phase = "uploading"
+        output = await self._run(repository, directory, "backup", *options, MIRROR, meter=meter)
         return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
 
     async def prune(self, job: BackupJob) -> None:
@@ -158,14 +177,16 @@ class VolumeBackups:
                     async for _, piece in pieces:
                         yield name, piece
 
-    async def load(self, repository: Repository, snapshot: str, target: Path) -> str:
+    async def load(
+        self, repository: Repository, snapshot: str, target: Path, meter: Meter | None = None
+    ) -> str:
         """Restore the backup `snapshot`, which may be `latest`, to the directory `target`. Raises NotFound if there is
         no such backup.
 
         Returns the backup's series id. All backups of one volume share this id, which tells them apart from those of an
         earlier volume with the same name.
         """
-        async with self._restored(repository, snapshot) as (backup, tree, _):
+        async with self._restored(repository, snapshot, meter) as (backup, tree, _):
             await asyncio.to_thread(remove_tree, target)
             await in_thread(target.parent.mkdir, parents=True, exist_ok=True)
             await in_thread(tree.rename, target)
@@ -221,13 +242,23 @@ class VolumeBackups:
 
     @asynccontextmanager
     async def _restored(
-        self, repository: Repository, snapshot: str
+        self, repository: Repository, snapshot: str, meter: Meter | None = None
     ) -> AsyncGenerator[tuple[Backup, Path, int]]:
         backup, size = await self._choose_and_measure(repository, snapshot)
         async with self._scratch(1) as (directory,):
             await disk.make_space(directory, size, f"the restore of backup {backup['id'][:8]}", self._trash)
+            if meter:
+                meter.phase, meter.total = "downloading", size
             await self._run(
-                repository, directory, "restore", "--no-lock", backup["id"], "--target", ".", "--verify"
+                repository,
+                directory,
+                "restore",
+                "--no-lock",
+                backup["id"],
+                "--target",
+                ".",
+                "--verify",
+                meter=meter,
             )
             if not await in_thread(_is_real_directory, directory / MIRROR):
                 raise NotFound(f"backup {snapshot!r} does not contain volume {repository.volume}")
@@ -268,8 +299,10 @@ class VolumeBackups:
                 await in_thread(directory.mkdir, mode=0o700, parents=True)
             yield directories
 
-    async def _run(self, repository: Repository, directory: Path, *arguments: str) -> str:
-        return await run_restic(repository, self._root.parent / "restic", directory, *arguments)
+    async def _run(
+        self, repository: Repository, directory: Path, *arguments: str, meter: Meter | None = None
+    ) -> str:
+        return await run_restic(repository, self._root.parent / "restic", directory, *arguments, meter=meter)
 
 
 def _is_real_directory(path: Path) -> bool:

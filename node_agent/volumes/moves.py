@@ -196,7 +196,8 @@ class VolumeMoves:
             if number and (previous := await in_thread(_read_mark, received)).startswith(mark):
                 return previous.removeprefix(mark)
             await asyncio.to_thread(durable.remove, received)
-            series = await self.backups.load(repository, snapshot, home / "arriving")
+            with self.backups.metering(name) as meter:
+                series = await self.backups.load(repository, snapshot, home / "arriving", meter)
             await flush(self._root)
             await unbroken(asyncio.to_thread(durable.write, received, (mark + series).encode()))
             return series

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
+from pyswarm.backups.meter import Meter, io_counters
 from pyswarm.concurrency import both, first_result, run_concurrently, unbroken, within
 from pyswarm.errors import Invalid, MissingProgram
 from pyswarm.host import node_proxy
@@ -89,13 +90,20 @@ class Repository:
 
 
 async def run_restic(
-    repository: Repository, cache: Path, directory: Path, *arguments: str, retry: bool = True
+    repository: Repository,
+    cache: Path,
+    directory: Path,
+    *arguments: str,
+    retry: bool = True,
+    meter: Meter | None = None,
 ) -> str:
     """Run restic and return its standard output. Raises Invalid if restic fails or stops making progress, and without
     `retry` as soon as one of its requests fails."""
     errors = bytearray()
-    async with _spawn(repository, cache, directory, arguments) as process:
-        output = await first_result(_communicate(process, errors, retry), _until_stalled(process.pid))
+    async with _spawn(repository, cache, directory, arguments, meter is not None) as process:
+        output = await first_result(
+            _communicate(process, errors, retry, meter), _until_stalled(process.pid, meter)
+        )
     if output is None or process.returncode:
         raise _failure(errors, None if output is None else process.returncode)
     return output.decode(errors="replace")
@@ -124,12 +132,14 @@ async def read_snapshot(repository: Repository, snapshot: str) -> None:
 
 @asynccontextmanager
 async def _spawn(
-    repository: Repository, cache: Path, directory: Path, arguments: Sequence[str]
+    repository: Repository, cache: Path, directory: Path, arguments: Sequence[str], metered: bool = False
 ) -> AsyncGenerator[asyncio.subprocess.Process]:
     program = shutil.which("restic")
     if program is None:
         raise MissingProgram("restic", "restic", "pyswarm needs it for backups")
     environment = repository.environment(cache)
+    if metered:  # status lines in spite of --quiet
+        environment = {**environment, "RESTIC_PROGRESS_FPS": "1"}
     async with spawn(program, "--quiet", *arguments, cwd=directory, env=environment) as process:
         try:
             yield process
@@ -156,7 +166,9 @@ def _failure(errors: bytes | bytearray, code: int | None) -> Invalid:
     return Invalid(f"restic: {text}")
 
 
-async def _communicate(process: asyncio.subprocess.Process, errors: bytearray, retry: bool) -> bytes:
+async def _communicate(
+    process: asyncio.subprocess.Process, errors: bytearray, retry: bool, meter: Meter | None
+) -> bytes:
     """Return restic's output once it has exited. Its error messages are added to `errors` as they arrive."""
     stdout, stderr = process.stdout, process.stderr
     assert stdout is not None and stderr is not None, "both are pipes"
@@ -167,7 +179,7 @@ async def _communicate(process: asyncio.subprocess.Process, errors: bytearray, r
             if not retry and (warning := _RETRY.search(errors)):
                 raise Invalid(f"restic: {warning[1].decode(errors='replace')}")
 
-    output, _ = await both(stdout.read(), read_errors())
+    output, _ = await both(meter.follow(process.pid, stdout) if meter else stdout.read(), read_errors())
     await process.wait()
     return output
 
@@ -224,13 +236,13 @@ def is_missing(error: Exception) -> bool:
     return "Is there a repository" in text or "The specified bucket does not exist" in text
 
 
-async def _until_stalled(pid: int) -> None:
+async def _until_stalled(pid: int, meter: Meter | None = None) -> None:
     before = 0
     while True:
         await asyncio.sleep(STALL_TIMEOUT)
         with suppress(OSError):  # the kernel has no I/O accounting, or restic has just exited
-            counters = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
-            moved = int(counters["rchar"]) + int(counters["wchar"])
+            counters = io_counters(pid)
+            moved = counters["rchar"] + counters["wchar"] - (meter.printed if meter else 0)
             if moved - before < _PROGRESS:
                 return
             before = moved

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import field
-from typing import TypedDict
+from typing import Literal, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
 from pyswarm.transport.message import dataclass
@@ -132,6 +132,25 @@ class ExtractBackup(NodeRequest[Extracted]):
     secret: str = ""
     series: str = ""
     stack: str = ""
+
+
+TransferPhase = Literal["waiting", "preparing", "uploading", "downloading"]
+"""`waiting`: the leader holds the work back until other backups or restores have ended."""
+
+
+class Transfer(TypedDict):
+    phase: TransferPhase
+    done: int
+    total: int
+    """Bytes, like `done`; 0 if unknown."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TransferProgress(NodeRequest[Transfer | None]):
+    """Return the progress of a volume's backup or restore, or None if none runs. Requires agent version 0.6.0."""
+
+    verb = "volume.progress"
+    name: str
 
 
 class Restored(TypedDict):

@@ -205,6 +205,7 @@ VERBS = (
     Verb("- + - + + - -", "volume.backups", VOLUME, fails="no `backup` setting"),
     Verb("- + - + + - -", "volume.verify", VOLUME, fails="no `backup` setting"),
     Verb("- + - + + - -", "volume.extract", VOLUME | {"path": "f"}, fails="no `backup` setting"),
+    Verb("- + - + + - -", "volume.progress", VOLUME),
     Verb("- + - + + - -", "volume.rm", VOLUME),
     Verb("- - - + + - -", "volume.prune"),
     Verb("+ - - + + - -", "trash.ls"),

@@ -1,0 +1,41 @@
+"""Asks for the progress of volume backups and restores. It is kept in memory, and never in the store."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from pyswarm.api.node_commands import TransferProgress
+from pyswarm.backups.events import Transferring
+from pyswarm.errors import PyswarmError
+from pyswarm.remote import node_client
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+    from pyswarm.objects import Volume
+
+POLL = 1.0
+TIMEOUT = 5.0
+
+
+async def transfer_of(client: Client, volume: Volume) -> Transferring | None:
+    """Return the progress of the volume's backup or restore, or None if none runs or its node does not say."""
+    node = volume.move.to if volume.move else volume.node_id
+    with suppress(PyswarmError, TimeoutError):  # agents before 0.6.0 lack the command
+        async with asyncio.timeout(TIMEOUT):
+            if transfer := await node_client.ask(client, TransferProgress(name=volume.spec.name), node=node):
+                return Transferring(volume, transfer["phase"], transfer["done"], transfer["total"])
+    return None
+
+
+async def follow_group(
+    client: Client, group: Sequence[Volume], on_event: Callable[[Transferring], object]
+) -> None:
+    """Report every second on one volume of the group, until cancelled. One that moves data comes first."""
+    while True:
+        await asyncio.sleep(POLL)
+        answers = await asyncio.gather(*(transfer_of(client, volume) for volume in group))
+        if transfers := list(filter(None, answers)):
+            on_event(max(transfers, key=lambda transfer: (transfer.total, transfer.phase != "waiting")))
