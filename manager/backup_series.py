@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
 
 from manager.planner import Transaction
@@ -88,6 +89,21 @@ def request_state_backup(
         cluster = replace(cluster, backup_series=taken_over(cluster.backup_series))
     tx.put(cluster)
     return cluster
+
+
+def end_restore(tx: Transaction, cluster: Cluster, service_ids: Collection[str]) -> Cluster:
+    """Let a restored cluster start these services, and make its own backups."""
+    remaining = {service.id for service in tx.view.services()}.difference(service_ids)
+    held = tuple(id for id in cluster.unrestored_services if id in remaining)
+    cluster = replace(cluster, restoring=False, unrestored_services=held)
+    tx.put(cluster)
+    return cluster
+
+
+def withholds_state(cluster: Cluster) -> bool:
+    """Return whether the cluster must not send its state by itself, because it is an incomplete copy. A further
+    recovery would have to choose between that and the original."""
+    return cluster.restoring or (bool(cluster.unrestored_services) and is_copy(cluster.backup_series))
 
 
 def with_destination(volume: Volume) -> Volume:

@@ -31,6 +31,7 @@ from pyswarm.objects import (
     NodeState,
     NodeStatus,
     Object,
+    Service,
     Volume,
     kind_of,
 )
@@ -81,6 +82,8 @@ def prepare_restored(config: NodeConfig, backup: Backup, node_spec: NodeSpec, cl
     node = _first_node(config, node_spec, now)
     pair = Authority(sealer, clock).issue_node(cluster, node)
     node = trust.issued(node, pki.identity(pair.cert), now)
+    services = tuple(obj.id for obj in backup.objects if isinstance(obj, Service))
+    cluster = replace(cluster, restoring=True, unrestored_services=services)
     records = [
         obj if obj.id == node.id else as_copy(disconnected(obj, now), config.node_id)
         for obj in _restored_records(backup, cluster, node, now)

@@ -513,6 +513,11 @@ class Client:
         )
         await self._stub.unary(methods.UPDATE, request)
 
+    async def end_restore(self, cluster_id: str, service_ids: Sequence[str]) -> None:
+        """Declare that a restored cluster has the images and volumes of these services, so that they start."""
+        request = UpdateRequest(kind="cluster", id=cluster_id, restored_services=tuple(service_ids))
+        await self._stub.unary(methods.UPDATE, request)
+
     async def restore(self, volume: Volume, snapshot: str, node: str = "", *, only: bool = False) -> Volume:
         """Start restoring a volume from a backup, on `node` or else on the volume's home node. The other volumes of its
         consistency group are restored too, unless `only` is set. `Volume.move` shows the progress."""

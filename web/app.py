@@ -200,7 +200,7 @@ async def _session(call: Call) -> web.StreamResponse:
                 "id": info.cluster.id if info.cluster else "",
                 "name": info.cluster.spec.name if info.cluster else "",
                 "ui_domain": info.cluster.spec.ui_domain if info.cluster else None,
-                "rehearsal": rehearsal.WARNING if rehearsal.is_rehearsal(info.cluster) else "",
+                "rehearsal": rehearsal.warning(info.cluster),
             },
             "node": info.node_id,
             "version": info.version,

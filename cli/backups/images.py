@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from cli.app import warn
+from cli.backups.restore_events import Loading, LoadingEnded, OnEvent
 from pyswarm.api.node_commands import Answer, LoadImages, NodeRequest, RestoreImage, SaveImages
 from pyswarm.backups import image_snapshots
-from pyswarm.backups.image_rules import images_of, service_images, snapshot_to_restore
+from pyswarm.backups.image_rules import ImageSnapshot, images_of, service_images, snapshot_to_restore
 from pyswarm.backups.restic import Repository, is_missing
 from pyswarm.backups.volume_rules import data_location, data_secret
-from pyswarm.errors import Invalid, PyswarmError, Unavailable
+from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.objects import Service
 from pyswarm.remote import node_client
 from pyswarm.remote.image_sources import ImageSources, find_sources
 
@@ -22,6 +26,9 @@ if TYPE_CHECKING:
     from manager.store.backup_images import Writer
     from pyswarm.client import Client
     from pyswarm.specs import ServiceSpec
+
+AT_ONCE = 3
+"""The number of images that are downloaded concurrently."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,37 +63,61 @@ async def load(client: Client, archive: Iterator[bytes]) -> Sequence[str]:
     return (await node_client.ask(client, LoadImages(), data=chunks(archive)))["loaded"]
 
 
-async def fetch(client: Client, state: Repository) -> RestoredImages:
+async def fetch(
+    client: Client, state: Repository, services: Sequence[Service], on_event: OnEvent
+) -> RestoredImages:
     """Load the images that the restored services need onto the manager's node, from which the other nodes get them.
     `state` is the repository that the state came from. An image that cannot be restored does not stop the others."""
-    services, cluster = await client.services(), await client.cluster()
+    cluster = await client.cluster()
     needed, no_backup = service_images(services), "it is in no backup"
     repository = Repository(to=data_location(state.to), secret="")
     try:
         repository = replace(repository, secret=data_secret(state.secret))
         snapshots = await image_snapshots.listed(repository)
-    except Invalid as error:
+    except PyswarmError as error:
         snapshots = ()
         if not is_missing(error):  # a destination of the state alone has no data repository
             no_backup = f"the backups of images cannot be read ({error})"
-    loaded: list[str] = []
-    failures: dict[str, str] = {}
-    for image in needed:
-        if snapshot := snapshot_to_restore(snapshots, image, cluster.series):
-            request = RestoreImage(
-                reference=image, to=repository.to, secret=repository.secret, snapshot=snapshot.id
-            )
-            try:
-                await node_client.ask(client, request)
-                loaded.append(image)
-            except PyswarmError as error:
-                failures[image] = f"its backup {snapshot.id[:8]} cannot be restored ({error})"
+    chosen = {
+        image: snapshot
+        for image in needed
+        if (snapshot := snapshot_to_restore(snapshots, image, cluster.series))
+    }
+    failures = await _download(client, repository, chosen, on_event)
+    loaded = [image for image in chosen if image not in failures]
     settled = {*loaded, *(backup.reference for backup in cluster.image_backups if backup.in_registry)}
     others = {image: each.spec for each in services for image in sorted(images_of(each.spec) - settled)}
     missing = (await _sources(client, others)).missing
     return RestoredImages(
         loaded, {image: f"{failures.get(image, no_backup)}; {cause}" for image, cause in missing.items()}
     )
+
+
+async def _download(
+    client: Client, repository: Repository, snapshots: Mapping[str, ImageSnapshot], on_event: OnEvent
+) -> Mapping[str, str]:
+    """Load several images at once, and return the cause of each failure.
+
+    Versions with one name keep their order, because the first gets the tag. Equal images are downloaded once."""
+    turns, locks = asyncio.Semaphore(AT_ONCE), defaultdict[str, asyncio.Lock](asyncio.Lock)
+    failures: dict[str, str] = {}
+
+    async def download(image: str) -> None:
+        snapshot = snapshots[image]
+        request = RestoreImage(
+            reference=image, to=repository.to, secret=repository.secret, snapshot=snapshot.id
+        )
+        async with locks[f"name {image.partition('@')[0]}"], locks[snapshot.image_id], turns:
+            on_event(Loading(image))
+            try:
+                await node_client.ask(client, request)
+            except PyswarmError as error:
+                failures[image] = f"its backup {snapshot.id[:8]} cannot be restored ({error})"
+            on_event(LoadingEnded(image))
+
+    async with run_concurrently(*map(download, snapshots)) as downloads:
+        await asyncio.gather(*downloads)
+    return failures
 
 
 async def _sources(client: Client, images: Mapping[str, ServiceSpec]) -> ImageSources:

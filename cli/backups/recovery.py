@@ -1,13 +1,15 @@
-"""Gives a cluster that was restored on a new machine its data back, and reports where each volume's data came from."""
+"""Gives a cluster that was restored on a new machine its volumes back, from the best source of each."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable, Mapping, Sequence
+import hmac
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
-from cli.app import warn
+from cli.backups import volumes as volume_backup
+from cli.backups.restore_events import Loading, LoadingEnded, OnEvent
 from cli.backups.survivors import Survey
 from cli.backups.volumes import cluster_view
 from manager.keys.sealer import Sealer
@@ -15,25 +17,28 @@ from manager.orchestrator.volume_replication import restore_group
 from manager.store.backup import Backup
 from pyswarm.api.node_commands import Backup as VolumeBackup
 from pyswarm.api.node_commands import ListBackups
+from pyswarm.backups.events import Notice, Transferring
+from pyswarm.backups.progress import follow_group
 from pyswarm.backups.reference import BackupReference
 from pyswarm.backups.restic import Repository
 from pyswarm.backups.volume_rules import backup_settings, choose_backup, choose_group
 from pyswarm.client import Client
-from pyswarm.docker import human
-from pyswarm.errors import Conflict, PyswarmError
-from pyswarm.objects import Cluster, Node, Secret, Volume
+from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.objects import Cluster, Node, Secret, Service, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import arrived
-from pyswarm.specs import ClusterSpec, SecretSpec
-from pyswarm.status import diagnosis
-from pyswarm.status.domains import utc
+from pyswarm.specs import STACK_LABEL, ClusterSpec, SecretSpec
 from pyswarm.status.held_volumes import services_needing
 from pyswarm.volume_owners import display_name
+
+AT_ONCE = 4
+"""The number of groups that are downloaded concurrently."""
 
 
 @dataclass(slots=True, kw_only=True)
 class VolumeRecovery:
-    """The source of each volume's data, by volume name. `plan` fills in the first three fields."""
+    """The source of each volume's data, by volume name."""
 
     needed: dict[str, Volume] = field(default_factory=dict[str, Volume])
     """The volumes that need a backup, as they were before the restore."""
@@ -45,25 +50,64 @@ class VolumeRecovery:
     """The Unix time of each restored volume's backup; 0 if unknown."""
     lost: dict[str, str] = field(default_factory=dict[str, str])
     """Why each of the other volumes was not restored."""
+    failed: bool = False
+    """Whether a download has failed, which a further attempt may complete."""
     display_names: dict[str, str] = field(default_factory=dict[str, str])
 
     def shown(self, name: str) -> str:
         return self.display_names.get(name, name)
 
-    def is_held(self, name: str) -> bool:
-        return any(volume.spec.name == name for volumes in self.held.values() for volume in volumes)
+
+def in_stacks(obj: Service | Volume, stacks: Collection[str]) -> bool:
+    return not stacks or obj.spec.labels.get(STACK_LABEL) in stacks
 
 
-def plan(groups: Iterable[Sequence[Volume]], local: Node, survey: Survey) -> VolumeRecovery:
-    """Choose the source of each group's data. Data on a machine wins over a backup, unless it was declared lost."""
+async def remaining_groups(
+    client: Client, backup: Backup, stacks: Collection[str]
+) -> tuple[list[list[Volume]], set[str]]:
+    """Return the groups of the backup's volumes that the stacks need, and the names of the volumes that may have been
+    written since the restore began. A volume that has moved to another node meanwhile is left out."""
+    cluster, local = await client.cluster(), await client.get(Node, "self")
+    services, tasks = await client.services(), await client.tasks()
+    homes = {obj.id: (obj.node_id, local.id) for obj in backup.objects if isinstance(obj, Volume)}
+    selected = {service.spec.name for service in services if in_stacks(service, stacks)}
+    held = {service.spec.name for service in services if service.id in cluster.unrestored_services}
+    groups: list[list[Volume]] = []
+    used: set[str] = set()
+    for group in await volume_backup.groups(client):
+        users = {name for volume in group for name in services_needing(volume, services, tasks)}
+        if users & selected or any(in_stacks(volume, stacks) for volume in group):
+            groups.append([volume for volume in group if volume.node_id in homes.get(volume.id, ())])
+        if users - held or not (users or cluster.restoring):
+            used.update(volume.spec.name for volume in group)
+    return list(filter(None, groups)), used
+
+
+def plan(
+    groups: Iterable[Sequence[Volume]],
+    local: Node,
+    survey: Survey,
+    requested: Mapping[str, float],
+    used: Collection[str],
+) -> VolumeRecovery:
+    """Choose the source of each group's data. Data on a machine wins over a backup, unless it was declared lost and
+    has not been `used` since. `requested` has the times of the backups that earlier attempts chose."""
     recovery, survivors = VolumeRecovery(), {node.id for node in survey.survivors}
     former_ids = local.description.inherited_volumes
     for group in groups:
         holder = _replica_holder(group, survivors)
         for volume in group:
-            recovery.display_names[volume.spec.name] = display_name(volume)
-            if volume.node_id == local.id and former_ids.get(volume.spec.name) not in survey.declared.lost:
-                recovery.local.append(volume.spec.name)
+            name = volume.spec.name
+            recovery.display_names[name] = display_name(volume)
+            if volume.node_id == local.id and (
+                name in used or former_ids.get(name) not in survey.declared.lost
+            ):
+                if name in requested:
+                    recovery.restored[name] = requested[name]
+                else:
+                    recovery.local.append(name)
+            elif name in used and volume.node_id in survey.returned:
+                recovery.held.setdefault(volume.node_id, []).append(volume)
             elif survivor := volume.node_id if volume.node_id in survivors else holder:
                 recovery.held.setdefault(survivor, []).append(volume)
             else:
@@ -78,93 +122,169 @@ def _replica_holder(group: Sequence[Volume], survivors: Collection[str]) -> str:
     return max(holders, key=lambda node_id: min(copies[node_id] for copies in times), default="")
 
 
-def stored_secret(backup: Backup) -> str:
+def _stored_secret(backup: Backup) -> str:
     """Return the content of the secret with which the backed-up cluster reached its destination, or ""."""
     names = {obj.spec.backup.secret for obj in backup.objects if isinstance(obj, Cluster) and obj.spec.backup}
     secret = next((obj for obj in backup.objects if isinstance(obj, Secret) and obj.spec.name in names), None)
     return Sealer(*backup.seal_keys).open(secret.spec.data).decode(errors="replace") if secret else ""
 
 
-async def use_destination(client: Client, source: Repository | None, stored: str) -> ClusterSpec:
-    """Give the cluster the address and credentials with which its state was fetched, and return its settings.
+async def use_destination(client: Client, source: Repository, state: Backup, on_event: OnEvent) -> None:
+    """Give the cluster the address and credentials with which its state was fetched.
 
-    The destination may have moved, and a lost server's credentials are often revoked. `stored` is `stored_secret`."""
+    The destination may have moved, and a lost server's credentials are often revoked."""
     cluster = await client.cluster()
     backup = cluster.spec.backup
-    if source is None or backup is None or not backup.to:
-        return cluster.spec
+    if backup is None or not backup.to:
+        return
     if backup.to.rstrip("/") != source.to.rstrip("/"):
-        warn(f"The cluster's backup destination is now {source.to}, instead of {backup.to}")
+        on_event(Notice(f"The cluster's backup destination is now {source.to}, instead of {backup.to}"))
         backup = replace(backup, to=source.to)
-    if _variables(source.secret) != _variables(stored):
-        name = f"backup-{(await client.get(Node, 'self')).id[:12]}"
-        await client.create(SecretSpec(name=name, data=source.secret.encode()))
-        warn(
-            f"The cluster's backups now use the secret {name}, because --secret-file differs from {backup.secret}"
+    if (variables := _variables(source.secret)) != _variables(_stored_secret(state)):
+        # The name is the same when the command is repeated. The key keeps it from revealing the content.
+        name = (
+            f"backup-{hmac.digest(state.seal_keys[0], repr(sorted(variables)).encode(), 'sha256').hex()[:12]}"
         )
+        if not any(secret.spec.name == name for secret in await client.secrets()):
+            await client.create(SecretSpec(name=name, data=source.secret.encode()))
+        if name != backup.secret:
+            on_event(
+                Notice(
+                    f"The cluster's backups now use the secret {name}, because --secret-file "
+                    f"differs from {backup.secret}"
+                )
+            )
         backup = replace(backup, secret=name)
-    spec = replace(cluster.spec, backup=backup)
-    if spec != cluster.spec:
-        await client.update(cluster, spec)
-    return spec
+    if backup != cluster.spec.backup:
+        await client.update(cluster, replace(cluster.spec, backup=backup))
 
 
 def _variables(secret: str) -> set[str]:
     return {line for line in map(str.strip, secret.splitlines()) if line and not line.startswith("#")}
 
 
-async def activate(client: Client) -> None:
-    """Let this node run tasks. If its machine was a node of the cluster, it gets that node's labels back."""
+async def restore_labels(client: Client) -> None:
+    """If this machine was a node of the cluster, give it that node's labels back."""
     local = await client.get(Node, "self")
     former_ids = set(local.description.inherited_volumes.values())
     former = (node for node in await client.nodes() if node.id in former_ids)
     labels = {key: value for node in former for key, value in node.spec.labels.items()}
-    await client.update(
-        local, replace(local.spec, availability="active", labels={**labels, **local.spec.labels})
-    )
+    if labels.keys() - local.spec.labels.keys():
+        await client.update(local, replace(local.spec, labels={**labels, **local.spec.labels}))
 
 
-async def fetch(
-    client: Client, recovery: VolumeRecovery, group: Sequence[Volume], cluster: ClusterSpec, at: int | None
-) -> None:
-    """Restore a group's needed volumes that the backup file did not have to this node, from their repositories.
-    Backups after the Unix time `at` are ignored."""
-    local, wanted = await client.get(Node, "self"), BackupReference(at=at)
-    backed_up = [volume for volume in group if backup_settings(volume, cluster) is not None]
-    missing = [v for v in group if v.spec.name in recovery.needed and v.spec.name not in recovery.restored]
-    recovery.lost.update({v.spec.name: "it has no backup" for v in missing if v not in backed_up})
-    pending = {volume.spec.name: volume for volume in missing if volume in backed_up}
-    if not pending:
-        return
-    view = await cluster_view(client)
-    listings = await asyncio.gather(*(_earlier_backups(client, volume) for volume in pending.values()))
-    backups = dict(zip(pending, listings, strict=True))
-    while pending:
-        first = next(iter(pending.values()))
-        names = [v.spec.name for v in restore_group(view, first) if backup_settings(v, cluster) is not None]
-        # Restoring a whole group must not replace data that has come from elsewhere.
-        only = not pending.keys() >= set(names)
-        moment = 0.0 if only else _backup_time(first, {name: backups[name] for name in names}, wanted)
-        if not only and not moment and len(names) > 1 and all(backups[name] is not None for name in names):
-            only = True
-            warn(
-                f"volumes {', '.join(map(recovery.shown, names))} have no backup from one moment: restoring each alone"
+@dataclass(frozen=True)
+class Downloads:
+    """Restores volumes from their repositories to this node. The leader does the work, so it outlasts the command."""
+
+    client: Client
+    at: int | None
+    """The Unix time after which backups are ignored."""
+    record: Callable[[Mapping[str, float]], None]
+    """Gets the times of the chosen backups by volume name, before they are requested."""
+    on_event: OnEvent
+
+    async def wait_for_earlier(self) -> None:
+        """Wait for the downloads that an interrupted attempt has started. `fetch` repeats those that fail."""
+        for volume in await self.client.volumes():
+            if volume.move is not None and volume.move.snapshot:
+                with suppress(Conflict):
+                    await self._follow(volume, [volume])
+
+    async def fetch(self, recovery: VolumeRecovery, groups: Iterable[Sequence[Volume]]) -> None:
+        """Restore the needed volumes that the backup file did not have, and note each outcome in `recovery`."""
+        turns, settings = asyncio.Semaphore(AT_ONCE), (await self.client.cluster()).spec
+
+        async def fetch_in_turn(group: Sequence[Volume]) -> None:
+            async with turns:
+                await self._fetch_group(recovery, group, settings)
+
+        async with run_concurrently(*map(fetch_in_turn, groups)) as downloads:
+            await asyncio.gather(*downloads)
+
+    async def _fetch_group(
+        self, recovery: VolumeRecovery, group: Sequence[Volume], cluster: ClusterSpec
+    ) -> None:
+        wanted = BackupReference(at=self.at)
+        backed_up = [volume for volume in group if backup_settings(volume, cluster) is not None]
+        missing = [
+            v for v in group if v.spec.name in recovery.needed and v.spec.name not in recovery.restored
+        ]
+        recovery.lost.update({v.spec.name: "it has no backup" for v in missing if v not in backed_up})
+        pending = {volume.spec.name: volume for volume in missing if volume in backed_up}
+        if not pending:
+            return
+        view = await cluster_view(self.client)
+        listings = await asyncio.gather(
+            *(_earlier_backups(self.client, volume) for volume in pending.values())
+        )
+        backups = dict(zip(pending, listings, strict=True))
+        while pending:
+            first = next(iter(pending.values()))
+            names = [
+                v.spec.name for v in restore_group(view, first) if backup_settings(v, cluster) is not None
+            ]
+            # Restoring a whole group must not replace data that has come from elsewhere.
+            only = not pending.keys() >= set(names)
+            moment = (
+                0.0
+                if only
+                else _backup_time(first, {name: backups[name] for name in names}, wanted, self.on_event)
             )
-        if only:
-            names = [first.spec.name]
-            moment = _backup_time(first, {names[0]: backups[names[0]]}, wanted)
-        volumes = [pending.pop(name) for name in names]
+            if (
+                not only
+                and not moment
+                and len(names) > 1
+                and all(backups[name] is not None for name in names)
+            ):
+                only, shown = True, ", ".join(map(recovery.shown, names))
+                self.on_event(Notice(f"volumes {shown} have no backup from one moment: restoring each alone"))
+            if only:
+                names = [first.spec.name]
+                moment = _backup_time(first, {names[0]: backups[names[0]]}, wanted, self.on_event)
+            await self._restore(recovery, first, [pending.pop(name) for name in names], moment, only=only)
+
+    async def _restore(
+        self, recovery: VolumeRecovery, first: Volume, group: Sequence[Volume], moment: float, *, only: bool
+    ) -> None:
+        local, names = await self.client.get(Node, "self"), [volume.spec.name for volume in group]
+        self.record(dict.fromkeys(names, moment))
         try:
-            await arrived(client, await client.restore(first, str(wanted), local.id, only=only))
-            for volume in volumes:
-                stored = await client.get(Volume, volume.id)
+            await self._follow(
+                await self.client.restore(first, str(BackupReference(at=self.at)), local.id, only=only), group
+            )
+            for volume in group:
+                stored = await self.client.get(Volume, volume.id)
                 if stored.node_id != local.id or stored.move or stored.trouble:
                     raise Conflict(stored.trouble or "it did not arrive with its group")
                 recovery.restored[volume.spec.name] = moment
+        except Unavailable:  # the manager has gone, so the outcome is unknown
+            raise
         except PyswarmError as error:
-            flags = f"--node {local.id}" + ("" if at is None else f" --at {at}") + " --only" * only
+            recovery.failed = True
+            flags = ("" if self.at is None else f"--at {self.at} ") + "--only " * only
             for name in (name for name in names if name not in recovery.restored):
-                recovery.lost[name] = f"{error}. To try again, run `pyswarm volume restore {flags} {name}`"
+                # A repeated command keeps the data that is on this machine.
+                again = (
+                    f"run `pyswarm volume restore {flags}{name}`"
+                    if first.node_id == local.id
+                    else "repeat this command"
+                )
+                recovery.lost[name] = f"{error}. To try again, {again}"
+
+    async def _follow(self, volume: Volume, group: Sequence[Volume]) -> None:
+        """Wait for the volume's restore, and report the bytes of each volume in its group."""
+
+        def report(transfer: Transferring) -> None:
+            self.on_event(Loading(display_name(transfer.volume), transfer.done, transfer.total))
+
+        moving = [replace(member, move=volume.move) for member in group]
+        try:
+            async with run_concurrently(*(follow_group(self.client, [member], report) for member in moving)):
+                await arrived(self.client, volume)
+        finally:
+            for member in group:
+                self.on_event(LoadingEnded(display_name(member)))
 
 
 async def _earlier_backups(client: Client, volume: Volume) -> Sequence[VolumeBackup] | None:
@@ -176,7 +296,10 @@ async def _earlier_backups(client: Client, volume: Volume) -> Sequence[VolumeBac
 
 
 def _backup_time(
-    volume: Volume, group: Mapping[str, Sequence[VolumeBackup] | None], wanted: BackupReference
+    volume: Volume,
+    group: Mapping[str, Sequence[VolumeBackup] | None],
+    wanted: BackupReference,
+    on_event: OnEvent,
 ) -> float:
     """Return the moment to which the volume is restored, given its group's backups by name, or 0 if there is none.
 
@@ -187,82 +310,12 @@ def _backup_time(
         restored = choose_group(backups, name, str(wanted), volume.backups.series)[name]
         newer = [b for b in backups[name] if b["time"] > latest["time"] and not b["provisional"]]
         if newer and wanted.at is None:
-            warn(
-                f"volume {name} has the data of its latest backup, but another volume of this name made a newer one: "
-                f"`pyswarm volume restore --snapshot {newer[-1]['id'][:8]} {name}` restores that instead"
+            on_event(
+                Notice(
+                    f"volume {name} has the data of its latest backup, "
+                    "but another volume of this name made a newer one: "
+                    f"`pyswarm volume restore --snapshot {newer[-1]['id'][:8]} {name}` restores that instead"
+                )
             )
         return restored["time"]
     return 0.0
-
-
-def age(moment: float, now: float) -> str:
-    return f"{utc(moment)} ({human.ago(moment, now).lower()})" if moment else "an unknown time"
-
-
-def restored_lines(recovery: VolumeRecovery, now: float) -> list[str]:
-    """Return the lines that say how old the data on this node is."""
-    lines = (
-        [f"Loaded volumes: {', '.join(map(recovery.shown, recovery.restored))}"] if recovery.restored else []
-    )
-    lines += [
-        f"  {recovery.shown(name)}: data from {age(moment, now)}"
-        for name, moment in recovery.restored.items()
-    ]
-    if recovery.local:
-        kept = ", ".join(map(recovery.shown, recovery.local))
-        lines.append(f"Kept this machine's data, which is newer than a backup: {kept}")
-    return lines
-
-
-def lost_lines(recovery: VolumeRecovery, local: Node, cluster: diagnosis.Cluster) -> list[str]:
-    services = list(cluster.known.services.values())
-    unused = {v.spec.name for v in cluster.volumes if not services_needing(v, services, cluster.tasks)}
-    return [
-        f"volume {recovery.shown(name)}: {why}. No service uses it"
-        if name in unused
-        else f"volume {recovery.shown(name)}: {why}. Its services wait; "
-        f"`pyswarm volume update --node {local.id} {name}` starts them with an empty volume"
-        for name, why in recovery.lost.items()
-    ]
-
-
-def survivor_lines(
-    recovery: VolumeRecovery, survey: Survey, local: Node, ready: Collection[str]
-) -> list[str]:
-    """Return the lines that say which old nodes hold data, and how to reconnect them or give them up.
-
-    The nodes in `ready` have reconnected, as workers do if the manager has its old address."""
-    lines: list[str] = []
-    api = local.manager_status.api if local.manager_status is not None else local.status.addr
-    for node in survey.survivors:
-        name, held = node.hostname_or_id, recovery.held.get(node.id, [])
-        data = ", ".join(map(display_name, held))
-        data = f", and has newer data than a backup: {data}. Their services wait for it" if held else ""
-        if node.id in ready:
-            lines.append(f"Node {name} has reconnected, with its labels and data.")
-        elif node.manager_status is None and node.spec.role != "manager":
-            lines.append(f"Node {name} ({node.status.addr}) may still be running{data}.")
-            lines.append(f"  To reconnect it with its labels and data, run on {name}: pyswarm rejoin {api}")
-        else:
-            lines.append(f"Node {name} ({node.status.addr}) may still be running{data}.")
-            lines.append(
-                f"  It was a manager. To reconnect it with its data, run `pyswarm leave --force` on {name}, and join "
-                "with `pyswarm join-token worker`."
-            )
-            if labels := " ".join(f"--label-add {key}={value}" for key, value in node.spec.labels.items()):
-                lines.append(f"  Then restore its labels: pyswarm node update {labels} NEW_ID")
-        lines += [
-            f"  Then start from its replica: pyswarm volume update --node {name} {volume.spec.name}"
-            for volume in held
-            if volume.node_id != node.id
-        ]
-        if held and node.id not in ready:
-            lines.append(
-                f"  To use the backups instead, run `pyswarm leave --force` here, and restore with `--lost {name}`."
-            )
-    homes = {volume.node_id for volume in recovery.needed.values()}
-    if silent := [
-        f"{node.hostname_or_id} ({node.status.addr})" for node in survey.silent if node.id in homes
-    ]:
-        lines.append(f"Treated as lost, because they do not answer: {', '.join(silent)}.")
-    return lines

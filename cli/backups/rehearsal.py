@@ -12,5 +12,5 @@ if TYPE_CHECKING:
 
 
 async def warn_if_rehearsal(client: Client) -> None:
-    if rehearsal.is_rehearsal((await client.info()).cluster):
-        warn(f"warning: {rehearsal.WARNING}")
+    if warning := rehearsal.warning((await client.info()).cluster):
+        warn(f"warning: {warning}")

@@ -21,15 +21,17 @@ from pyswarm.status.unsaved_data import node_paths
 from pyswarm.status.up_to_date import Known
 from pyswarm.validation.constraints import NODE_LABEL, node_matches, parse
 
-POLL = 0.5
-SETTLE = 2.0
+POLL = 0.25
+RUNNING_SETTLE, SETTLE = 1.0, 2.0
 """Seconds for which the services must stay running or blocked, so that a task's passing state does not end the wait."""
 
 
 async def snapshot(client: Client, now: float) -> diagnosis.Cluster:
+    """Return the cluster's state without the services that the restore has left out."""
+    skipped = (await client.cluster()).unrestored_services
     known = Known(
         nodes={node.id: node for node in await client.nodes()},
-        services={service.id: service for service in await client.services()},
+        services={service.id: service for service in await client.services() if service.id not in skipped},
     )
     return diagnosis.Cluster(known=known, tasks=await client.tasks(), now=now, volumes=await client.volumes())
 
@@ -77,6 +79,8 @@ async def wait(client: Client, clock: Clock, local: Node, timeout: float) -> dia
         seconds = patience(cluster, missing_images(cluster, local.id))
         if seconds is None:
             active = now
+        elif not unconverged(cluster):
+            seconds = RUNNING_SETTLE
         if now - started >= timeout or (seconds is not None and now - active >= seconds):
             return cluster
         await asyncio.sleep(POLL)

@@ -54,6 +54,14 @@ def keep_replaced(state: Path, sealer: Sealer, restored: Path) -> Path | None:
 
 
 def load(file: Path, passphrase: str, sealer: Sealer | None = None) -> Backup:
+    """Like `read`, and warn of missing project files."""
+    state = read(file, passphrase, sealer)
+    if warning := missing_files(file, state):
+        click.echo(warning, err=True)
+    return state
+
+
+def read(file: Path, passphrase: str, sealer: Sealer | None = None) -> Backup:
     """Read any backup. An automatic one needs `sealer`, or the key file of the manager's directory that it is in."""
     if not files.is_automatic(file):
         return backup.load(file, passphrase)
@@ -63,14 +71,16 @@ def load(file: Path, passphrase: str, sealer: Sealer | None = None) -> Backup:
             f"{file} is an automatic backup, which needs its manager's key in {key}: restore it on that manager, "
             "or run `pyswarm backup FILE` there for a file that works anywhere"
         )
-    state = files.load(file, sealer or Sealer.load(key))
+    return files.load(file, sealer or Sealer.load(key))
+
+
+def missing_files(file: Path, state: Backup) -> str:
+    """Return a warning if an automatic backup lacks project files, or ""."""
     bundles = (obj for obj in state.objects if isinstance(obj, StoredBundle))
-    if stacks := sorted({b.stack for b in bundles if not all(chunk.stored for chunk in b.chunks)}):
-        click.echo(
-            f"The backup lacks some project files of these stacks, so deploy them again: {', '.join(stacks)}",
-            err=True,
-        )
-    return state
+    stacks = sorted({b.stack for b in bundles if not all(chunk.stored for chunk in b.chunks)})
+    if not stacks or not files.is_automatic(file):
+        return ""
+    return f"The backup lacks some project files of these stacks, so deploy them again: {', '.join(stacks)}"
 
 
 def copy_chunks(file: Path, loaded: Backup, state: Path) -> None:

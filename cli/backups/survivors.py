@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from manager.data_path.addressing import probe_address
 from manager.keys.trust import trust_of
@@ -15,7 +15,8 @@ from pyswarm import hostport
 from pyswarm.errors import Invalid
 from pyswarm.host import addresses, tls_probe
 from pyswarm.host.nodeconfig import Ports
-from pyswarm.objects import Cluster, Node, Object
+from pyswarm.objects import Cluster, Node, NodeState, Object
+from pyswarm.status.codes import Code
 
 ALL = "all"
 PROBE_ROUNDS = 3
@@ -42,6 +43,52 @@ class Survey:
     declared: Declared = field(default_factory=Declared)
     original_runs: bool = False
     """Whether most of the managers still serve the cluster. Its nodes then stay with it, so none is a survivor."""
+    returned: frozenset[str] = frozenset()
+    """The ids of the nodes that have connected to the restored cluster."""
+
+
+@dataclass(frozen=True, slots=True)
+class Verdicts:
+    """A survey by node ids, as the journal records it."""
+
+    flags: tuple[tuple[str, ...], tuple[str, ...]]
+    """The values of --lost and of --alive."""
+    survivors: tuple[str, ...]
+    silent: tuple[str, ...]
+    original_runs: bool
+
+    @staticmethod
+    def of(survey: Survey, flags: tuple[tuple[str, ...], tuple[str, ...]]) -> Verdicts:
+        survivors, silent = (tuple(node.id for node in nodes) for nodes in (survey.survivors, survey.silent))
+        return Verdicts(flags, survivors, silent, survey.original_runs)
+
+    def survey(self, objects: Sequence[Object]) -> Survey:
+        nodes = [obj for obj in objects if isinstance(obj, Node)]
+        return Survey(
+            survivors=[node for node in nodes if node.id in self.survivors],
+            silent=[node for node in nodes if node.id in self.silent],
+            declared=declare(nodes, *self.flags),
+            original_runs=self.original_runs,
+        )
+
+
+def with_returned(survey: Survey, objects: Sequence[Object], nodes: Sequence[Node]) -> Survey:
+    """Count the silent nodes as survivors that have connected to the restored cluster since, even if they are down
+    again. `objects` are those of the backup, and `nodes` the current ones."""
+    down_since = {obj.id: obj.status.since for obj in objects if isinstance(obj, Node)}
+
+    def has_returned(node: Node) -> bool:
+        status = node.status
+        never_seen = status.reason is not None and status.reason.code == Code.NOT_REJOINED
+        return status.state == NodeState.READY or not (never_seen or status.since == down_since.get(node.id))
+
+    returned = frozenset(node.id for node in nodes if has_returned(node))
+    return replace(
+        survey,
+        survivors=[*survey.survivors, *(node for node in survey.silent if node.id in returned)],
+        silent=[node for node in survey.silent if node.id not in returned],
+        returned=returned,
+    )
 
 
 def declare(nodes: Sequence[Node], lost: Sequence[str], alive: Sequence[str]) -> Declared:

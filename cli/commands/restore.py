@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from contextlib import closing
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -16,9 +17,6 @@ from cli.lazy import GoCommand
 from cli.parsing.parameters import DURATION
 from cli.ssh.remote_command import on_selected_machine
 from pyswarm.errors import Invalid
-
-if TYPE_CHECKING:
-    from pyswarm.backups.restic import Repository
 
 
 @click.command(cls=GoCommand)
@@ -52,6 +50,7 @@ if TYPE_CHECKING:
     metavar="NODE|all",
     help="Leave this node's volumes on it, even if it does not answer.",
 )
+@click.option("--stack", "stacks", multiple=True, metavar="NAME", help="Load and start only this stack.")
 @click.option(
     "--timeout", type=DURATION, default="5m", show_default=True, help="Longest wait for the services to run."
 )
@@ -85,6 +84,7 @@ def restore(
     take_over: bool,
     lost: tuple[str, ...],
     alive: tuple[str, ...],
+    stacks: tuple[str, ...],
     timeout: float,
     passphrase_file: Path | None,
     api_port: int,
@@ -97,14 +97,15 @@ def restore(
     whose backups stay apart from the original's.
 
     The command loads the images and volumes, waits for the services, and lists what it could not restore. A node that
-    still answers has newer data than a backup, so its volumes wait until it runs `pyswarm rejoin`.
+    still answers has newer data than a backup, so its volumes wait until it runs `pyswarm rejoin`. If the command is
+    interrupted or a download fails, repeat it to continue.
 
     On an existing manager, only the state is replaced: volumes, images and workers stay. With autolock, the unlock key
     is read from standard input."""
-    from cli.backups.new_machine import Restore, restore_cluster
+    from cli.backups import journal, new_machine, restore_output
     from cli.machine import initializing, restoring
     from pyswarm.backups.restic import Repository
-    from pyswarm.host import nodeconfig
+    from pyswarm.clock import SystemClock
     from pyswarm.host.nodeconfig import Ports
 
     if bool(file) == bool(source) or bool(source) != bool(secret_file) or (snapshot and not source):
@@ -117,34 +118,39 @@ def restore(
             f"`restore` only restores onto the machine that it runs on: copy {file or secret_file} to the server, "
             "and run the command there"
         )
-    repository = None
-    if file is None:
-        assert secret_file is not None
-        to = source if ":" in source else str(Path(source).absolute())
-        repository = Repository(to=to, secret=secret_file.read_text(errors="replace"))
-        file = _download(repository, snapshot, until)
-    passphrase = _read_or_prompt_passphrase(file, passphrase_file)
-    if (app.state_dir / "node.json").exists():
-        config = nodeconfig.load(app.state_dir)
-        restoring.restore_in_place(config, file, passphrase, force=force)
-        click.echo(f"Swarm restored: current node ({config.node_id}) is now its manager.")
-        return
-    ports = Ports(api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port)
-    request = Restore(
-        file=file,
-        passphrase=passphrase,
-        destination=repository,
+    to = source if ":" in source else str(Path(source).absolute())
+    request = new_machine.Restore(
+        source=file
+        or Repository(to=to, secret=secret_file.read_text(errors="replace") if secret_file else ""),
+        passphrase=_read_or_prompt_passphrase(file, passphrase_file) if file else "",
+        snapshot=snapshot,
         at=until,
+        at_text=at or "",
         take_over=take_over,
         lost=lost,
         alive=alive,
+        stacks=stacks,
         timeout=timeout,
     )
-    restore_cluster(
-        app,
-        request,
-        initializing.InitOptions(state_dir=app.state_dir, run_dir=app.run_dir, ports=ports, **flags),
-    )
+    config = journal.existing_node(app.state_dir)
+    if config is not None and not new_machine.is_repeated(config, request, force=force and not stacks):
+        if stacks:
+            raise Invalid(
+                "--stack needs a machine that is in no cluster: here, use `pyswarm stack rollback` and "
+                "`pyswarm volume restore`"
+            )
+        with journal.workspace(config.state) as directory:
+            file, _ = asyncio.run(new_machine.fetch_state(request, directory))
+            restoring.restore_in_place(config, file, request.passphrase, force=force)
+        click.echo(f"Swarm restored: current node ({config.node_id}) is now its manager.")
+        return
+    ports = Ports(api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port)
+    options = initializing.InitOptions(state_dir=app.state_dir, run_dir=app.run_dir, ports=ports, **flags)
+    with closing(restore_output.EventPrinter(SystemClock())) as printer:
+        report = new_machine.restore_cluster(request, options, printer.show)
+    restore_output.print_report(report)
+    if report.file_error is not None:
+        raise report.file_error
 
 
 @click.command(cls=GoCommand)
@@ -158,17 +164,6 @@ def rejoin(remote: str, force: bool) -> None:
 
     config = rejoining.rejoin(current_app().state_dir, remote, force=force)
     click.echo(f"This node ({config.node_id}) rejoined its swarm.")
-
-
-def _download(repository: Repository, snapshot: str, at: int | None) -> Path:
-    """Fetch a backup from a destination into a directory that lasts until the command ends."""
-    import tempfile
-
-    from manager.backups import destination
-
-    scratch = tempfile.TemporaryDirectory(prefix="pyswarm-restore.", dir="/var/tmp")
-    directory = Path(click.get_current_context().with_resource(scratch))
-    return asyncio.run(destination.fetch(repository, snapshot, directory, at))
 
 
 def _read_or_prompt_passphrase(file: Path, passphrase_file: Path | None) -> str:

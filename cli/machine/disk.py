@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 
 from pyswarm.errors import Conflict, Fatal
-from pyswarm.host.nodeconfig import STATE_DIR, STATE_ENTRIES
+from pyswarm.host.nodeconfig import RESTORE_JOURNAL, STATE_DIR, STATE_ENTRIES
 
 
 def is_ours(state: Path) -> bool:
@@ -17,7 +17,8 @@ def is_ours(state: Path) -> bool:
     could be the user's. Such a directory is accepted only if it has a node's `node.json`, or if it has none of
     pyswarm's entry names except `agent`, where `pyswarm leave` keeps volumes and images.
     """
-    if state == STATE_DIR or (state / "node.json").exists() or not _is_shared(state):
+    marked = any((state / name).exists() for name in ("node.json", RESTORE_JOURNAL))
+    if state == STATE_DIR or marked or not _is_shared(state):
         return True
     return not any((state / name).exists() for name in STATE_ENTRIES if name != "agent") and (
         not (state / "agent").exists()

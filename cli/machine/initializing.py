@@ -16,7 +16,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -132,8 +132,12 @@ class InitResult:
 # ---------------------------------------------------------------------------------------------- init
 
 
-def create_cluster(options: InitOptions) -> InitResult:
-    """Make this machine the first manager of a new cluster, and return once it is ready."""
+def create_cluster(
+    options: InitOptions, before_writing: Callable[[NodeConfig], None] = lambda _: None
+) -> InitResult:
+    """Make this machine the first manager of a new cluster, and return once it is ready.
+
+    `before_writing` is called once the checks have passed and the state directory exists."""
     check_machine()
     check_unused(options.state_dir)
     disk.check_state_directory(options.state_dir)
@@ -144,10 +148,11 @@ def create_cluster(options: InitOptions) -> InitResult:
     from manager import bootstrap
     from pyswarm.objects import Cluster
 
-    backup = state_backup.load(options.restore, options.passphrase) if options.restore else None
+    backup = state_backup.read(options.restore, options.passphrase) if options.restore else None
     created = not options.state_dir.exists()
     try:
         disk.create_state_directory(options.state_dir)
+        before_writing(config)
         tmpfs.ensure(options.run_dir)
         node = NodeSpec(
             role="manager", availability=_availability(options.availability), labels=options.labels
@@ -160,8 +165,8 @@ def create_cluster(options: InitOptions) -> InitResult:
             )
             port = cluster.spec.data_path_port
             config = replace(config, cluster_id=cluster.id, data_path_port=port)
-            bootstrap.prepare_restored(config, backup, node, SystemClock())
             state_backup.copy_chunks(options.restore, backup, config.state)
+            bootstrap.prepare_restored(config, backup, node, SystemClock())  # the node exists from here on
         start(config)
         return wait_ready(config)
     except BaseException:

@@ -80,10 +80,13 @@ async def prune(repository: Repository, keep: Mapping[str, str]) -> None:
 async def fetch(repository: Repository, snapshot: str, target: Path, at: int | None = None) -> Path:
     """Download a snapshot and return its backup file. "" selects the newest, up to the Unix time `at` if it is given.
     `target` is an empty directory, which gets the layout of a manager's directory."""
-    if not snapshot:
-        output = await _restic(repository, target, "snapshots", "--no-lock", "--json", _HOST)
-        snapshot = _newest(json.loads(output or "[]") or (), repository.to, at)
-    return await _download(repository, snapshot, target)
+    return await _download(repository, snapshot or await newest_snapshot(repository, at), target)
+
+
+async def newest_snapshot(repository: Repository, at: int | None) -> str:
+    """Return the id of the snapshot that a recovery uses, ignoring those after the Unix time `at`."""
+    output = await _restic(repository, Path("/"), "snapshots", "--no-lock", "--json", _HOST)
+    return _newest(json.loads(output or "[]") or (), repository.to, at)
 
 
 async def _download(repository: Repository, snapshot: str, target: Path, *options: str) -> Path:

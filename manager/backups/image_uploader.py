@@ -82,6 +82,7 @@ class ImageBackups:
         self._prune_at = 0.0
 
     async def run(self) -> None:
+        await self._controller.until(lambda view: not (view.cluster and view.cluster.restoring))
         self._controller.observe(self._observe)
         delay = FIRST_RETRY
         try:

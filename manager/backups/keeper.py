@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from itertools import accumulate
 from pathlib import Path
 
+from manager.backup_series import withholds_state
 from manager.backups import destination, files
 from manager.keys.sealer import Sealer
 from manager.store import Batch, Compacted, Put, Records, backup
@@ -92,7 +93,7 @@ class BackupKeeper:
 
     def follow(self, cluster: Cluster) -> None:
         """Use the destination from the cluster's record."""
-        target = _destination_of(cluster)
+        target = None if withholds_state(cluster) else _destination_of(cluster)
         if target != self._destination:
             self._destination, self._unsent = target, True
             self._start_sending()

@@ -27,8 +27,9 @@ from pyswarm.backups.restic import Repository
 from pyswarm.backups.volume_rules import data_location, in_data_repository
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.objects import Secret
+from pyswarm.objects import Cluster, Secret
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec
+from pyswarm.status import rehearsal
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
 
@@ -63,7 +64,7 @@ class BackupService:
             if (cluster := with_failures_due(cluster_of(tx.view))) != tx.view.cluster:
                 tx.put(cluster)
 
-        await self.manager.send_state(await self.controller.read_latest(cluster_of))
+        await self.manager.send_state(await self.controller.read_latest(_restored_cluster))
         await self.controller.submit(verify_again)
         return Empty()
 
@@ -71,7 +72,7 @@ class BackupService:
         """Forget the outcomes that can change, which makes the leader deal with those images again."""
 
         def forget(tx: Transaction) -> None:
-            cluster = cluster_of(tx.view)
+            cluster = _restored_cluster(tx.view)
             if (final := final_outcomes(cluster)) != cluster.image_backups:
                 tx.put(replace(cluster, image_backups=final))
 
@@ -152,6 +153,13 @@ class BackupService:
         return SetUpBackupsResponse(
             secret=setting.secret.name, schedule=setting.schedule, warnings=tuple(_warnings(tx.view, setting))
         )
+
+
+def _restored_cluster(view: View) -> Cluster:
+    """Return the cluster's record. Raises Conflict during its restore."""
+    if (cluster := cluster_of(view)).restoring:
+        raise Conflict(rehearsal.UNFINISHED_WARNING)
+    return cluster
 
 
 def _warnings(view: View, setting: _Setting) -> Iterator[str]:

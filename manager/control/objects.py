@@ -11,7 +11,7 @@ from typing import TypeVar
 from manager import query
 from manager.auth import reserved_secrets
 from manager.auth.redaction import box, redacted
-from manager.backup_series import request_state_backup
+from manager.backup_series import end_restore, request_state_backup
 from manager.bundles.references import claim_bundles
 from manager.changes import desired, holds, nodes, removal, scaling, schedules, volumes
 from manager.changes.factory import ObjectFactory
@@ -182,6 +182,8 @@ class ObjectService:
                 if request.external_addrs is not None:
                     obj = nodes.with_external_addrs(tx.view, obj, request.external_addrs)
                 return nodes.update_node(tx, obj, spec.node)
+            case Cluster() if request.restored_services is not None:
+                return end_restore(tx, obj, request.restored_services)
             case Cluster() if request.take_over or request.new_repository:
                 return request_state_backup(
                     tx, obj, take_over=request.take_over, new_repository=request.new_repository

@@ -46,6 +46,7 @@ NAMESPACE_OWNER_CHECK = 1.0
 """Seconds between checks on whether a service whose namespaces other tasks join is running yet."""
 
 _MAX_STATICS = 256
+_UNRESTORED = reason(Code.WAITING_FOR_CLUSTER_RESTORE)
 
 
 class Scheduler:
@@ -115,6 +116,9 @@ class Scheduler:
         if any(kind in ("node", "taken") for kind, _ in keys):
             self._add_services_that_fit(view, nodes, services, plan, now)
         waiting = {id: self._waiting_tasks(view, id) for id in services}
+        for id in view.cluster.unrestored_services if view.cluster else ():
+            for task in waiting.pop(id, ()):
+                self._wait(task, _UNRESTORED, ("service", id), plan, now)
         for tasks in waiting.values():
             for task in tasks:
                 if task.node_id:
@@ -310,7 +314,7 @@ class Scheduler:
         if same(task_error(task.status), why):
             return
         due = task.status.timestamp + REASON_REFRESH
-        if task.status.err and now < due:
+        if task.status.err and now < due and not same(task_error(task.status), _UNRESTORED):
             plan.wake_at(key, due)
             return
         plan.put(replace(task, status=with_error(replace(task.status, timestamp=now), why, now)))

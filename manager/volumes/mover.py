@@ -45,12 +45,22 @@ RETRY_DELAY = 2.0
 """Seconds before an interrupted volume transfer is retried."""
 
 
+@dataclass(slots=True)
+class _Readers:
+    """The running restores from one repository. They share its lock, so that they can download at the same time."""
+
+    count: int = 0
+    locked: bool = False
+    entering: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+
 @dataclass(eq=False)
 class VolumeMover(VolumeWork):
     """Transfers the data of volumes that are being moved to another node. Runs only on the leader."""
 
     _clearing: Background = field(init=False, default_factory=Background)
     """Background tasks that remove data which is no longer needed after a move."""
+    _readers: dict[str, _Readers] = field(init=False, default_factory=dict[str, _Readers])
 
     async def run(self) -> None:
         """Start a transfer for each volume whose move has data to copy. Checks again whenever a volume changes."""
@@ -136,15 +146,18 @@ class VolumeMover(VolumeWork):
 
         A restore takes this lock instead of the semaphore that limits how many volumes move at once (`_turns`), so that
         a hung restore cannot block the moves of other volumes."""
-        lock = self._locks[
-            await self._controller.read(lambda view: destination_of(view, source_of(view, volume)))
-        ]
-        held = await within(REPOSITORY_WAIT, lock.acquire())
+        to = await self._controller.read(lambda view: destination_of(view, source_of(view, volume)))
+        readers = self._readers.setdefault(to, _Readers())
+        async with readers.entering:
+            if not readers.count:
+                readers.locked = await within(REPOSITORY_WAIT, self._locks[to].acquire())
+            readers.count += 1
         try:
             yield
         finally:
-            if held:
-                lock.release()
+            readers.count -= 1
+            if readers.locked and not readers.count:
+                self._locks[to].release()
 
     async def _copy_live(self, copy: Copy, volume: Volume, move: VolumeMove) -> VolumeMove:
         """Run the first phase of a move: copy the volume's data while it is still in use.

@@ -187,6 +187,8 @@ class UpdateRequest(Message):
     """For volumes: copy the data into this other volume, which the response then holds."""
     schedule_paused: bool | None = None
     """For scheduled jobs: pause or resume the schedule. `spec` is ignored."""
+    restored_services: tuple[str, ...] | None = None
+    """For the cluster: end its restore, and let the services with these ids start. `spec` is ignored."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

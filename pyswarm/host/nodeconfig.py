@@ -44,6 +44,8 @@ Raft group from its data."""
 STATE_ENTRIES = ("node.json", "node.json.lock", "certs", "etcd", "manager", "agent", "log", "program")
 """All files and directories that pyswarm creates in the state directory. Anything else there is the user's, and is
 never deleted."""
+RESTORE_JOURNAL = Path("manager/restore.json")
+"""The file, in the state directory, from which an interrupted `pyswarm restore` continues."""
 AGENT_SOCKET = Path("local/agent.sock")
 """The socket, in the run directory, on which the agent serves root without a manager."""
 SOCKET_GROUP = "pyswarm"

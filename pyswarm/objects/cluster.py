@@ -186,6 +186,10 @@ class Cluster(Message):
     image_verifications: tuple[ImageVerification, ...] = ()
     dns_stop: Reason | None = None
     """The records that were lost during a write to the DNS provider. Nothing is written until a user resumes it."""
+    restoring: bool = False
+    """Whether the `pyswarm restore` that created this cluster has yet to load its images and volumes."""
+    unrestored_services: tuple[str, ...] = ()
+    """The ids of the services whose tasks wait for `pyswarm restore`: at first all, then those that it has left out."""
 
     @property
     def series(self) -> str:

@@ -14,11 +14,20 @@ PAUSED = (
 )
 REMEDY = "If the original cluster is lost, run `pyswarm backup --take-over`"
 WARNING = f"{PAUSED}. {REMEDY}"
+UNFINISHED = "this cluster's restore has not finished, so its services wait"
+CONTINUE = "If `pyswarm restore` is no longer running, repeat the same command to continue"
+UNFINISHED_WARNING = f"{UNFINISHED}. {CONTINUE}"
 
 
 def is_rehearsal(cluster: Cluster | None) -> bool:
     return cluster is not None and is_copy(cluster.backup_series)
 
 
+def warning(cluster: Cluster | None) -> str:
+    return "".join(f"{finding.text}. {finding.remedy}" for finding in findings(cluster))
+
+
 def findings(cluster: Cluster | None) -> tuple[Finding, ...]:
+    if cluster is not None and cluster.restoring:
+        return (Finding(check="restore", text=UNFINISHED, remedy=CONTINUE),)
     return (Finding(check="restore", text=PAUSED, remedy=REMEDY),) if is_rehearsal(cluster) else ()

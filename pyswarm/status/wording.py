@@ -143,6 +143,7 @@ TEXT: dict[str, Template] = {
     # Tasks that have not started.
     Code.NO_SUITABLE_NODE: _no_suitable_node,  # Docker
     Code.ALLOCATION_FAILED: "{detail}",
+    Code.WAITING_FOR_CLUSTER_RESTORE: "waiting for `pyswarm restore` to load its images and volumes",
     Code.WAITING_FOR_VOLUME_NODE: _with(  # 0.2.0
         "waiting for node {node}, which holds the volume {volume}: {cause}", "copy", "; copy on {copy}"
     ),
@@ -485,6 +486,7 @@ ADVICE: Mapping[str, Template] = {
     Code.WAITING_FOR_PATH_NODE: "A bind mount's data does not move. Make {node} available again, or copy {source} "
     "to another node and deploy with a placement constraint for that node. If it is shared storage, deploy with "
     "`x-pyswarm: {{shared_binds: true}}` on the service.",
+    Code.WAITING_FOR_CLUSTER_RESTORE: f"{rehearsal.CONTINUE}. If it had --stack, name this stack too.",
     Code.WAITING_FOR_VOLUME_NODE: _volume_node_advice,
     Code.REGISTRY_DENIED: "Check the image name for a typing error. If the image is private, run "
     "`pyswarm login` and deploy with `--with-registry-auth`.",

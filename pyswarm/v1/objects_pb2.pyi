@@ -2475,7 +2475,7 @@ class ImageVerification(_message.Message):
     def __init__(self, snapshot: _Optional[str] = ..., outcome: _Optional[_Union[Verification, _Mapping]] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link", "contexts", "encryption", "backup_series", "new_backup_repository", "image_backups", "state_verification", "image_verifications", "dns_stop")
+    __slots__ = ("id", "meta", "spec", "root_ca", "schema_version", "unlock_key", "users", "ui_link", "contexts", "encryption", "backup_series", "new_backup_repository", "image_backups", "state_verification", "image_verifications", "dns_stop", "restoring", "unrestored_services")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -2492,6 +2492,8 @@ class Cluster(_message.Message):
     STATE_VERIFICATION_FIELD_NUMBER: _ClassVar[int]
     IMAGE_VERIFICATIONS_FIELD_NUMBER: _ClassVar[int]
     DNS_STOP_FIELD_NUMBER: _ClassVar[int]
+    RESTORING_FIELD_NUMBER: _ClassVar[int]
+    UNRESTORED_SERVICES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ClusterSpec
@@ -2508,7 +2510,9 @@ class Cluster(_message.Message):
     state_verification: Verification
     image_verifications: _containers.RepeatedCompositeFieldContainer[ImageVerification]
     dns_stop: Reason
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ..., encryption: _Optional[_Union[EncryptionState, _Mapping]] = ..., backup_series: _Optional[str] = ..., new_backup_repository: _Optional[bool] = ..., image_backups: _Optional[_Iterable[_Union[ImageBackup, _Mapping]]] = ..., state_verification: _Optional[_Union[Verification, _Mapping]] = ..., image_verifications: _Optional[_Iterable[_Union[ImageVerification, _Mapping]]] = ..., dns_stop: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
+    restoring: bool
+    unrestored_services: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ..., ui_link: _Optional[_Union[UiLink, _Mapping]] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ..., encryption: _Optional[_Union[EncryptionState, _Mapping]] = ..., backup_series: _Optional[str] = ..., new_backup_repository: _Optional[bool] = ..., image_backups: _Optional[_Iterable[_Union[ImageBackup, _Mapping]]] = ..., state_verification: _Optional[_Union[Verification, _Mapping]] = ..., image_verifications: _Optional[_Iterable[_Union[ImageVerification, _Mapping]]] = ..., dns_stop: _Optional[_Union[Reason, _Mapping]] = ..., restoring: _Optional[bool] = ..., unrestored_services: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CertificateSource(_message.Message):
     __slots__ = ("kind", "directory", "secrets")

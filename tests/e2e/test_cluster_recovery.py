@@ -16,10 +16,10 @@ import pytest
 
 from cli.machine.lab import Machine, isolation_flags
 from pyswarm.backups.restic import Repository
-from pyswarm.backups.volume_rules import data_location, data_secret
 from tests.e2e import backup_servers
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, fetch
+from tests.e2e.lost_cluster import bare_restore, repositories, restic
 from tests.e2e.postgres import PORT, Clients, postgres_context
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]
@@ -114,17 +114,6 @@ def deploy_site(swarm: LabCluster, project: Path) -> None:
         assert request(swarm.first, f"/cgi-bin/upload?{name}", content(name)) == b"stored"
 
 
-def repositories(destination: Repository) -> tuple[Repository, Repository]:
-    """Return the repository of the state, and that of the volumes and images."""
-    return destination, Repository(to=data_location(destination.to), secret=data_secret(destination.secret))
-
-
-def restic(repository: Repository, *arguments: str) -> str:
-    command = ["restic", "--quiet", "--no-cache", "--no-lock", *arguments]
-    environment = repository.environment(Path("/"))
-    return subprocess.run(command, env=environment, stdout=subprocess.PIPE, text=True, check=True).stdout
-
-
 def stored_bytes(destination: Repository) -> int:
     stats = (restic(each, "stats", "--json", "--mode=raw-data") for each in repositories(destination))
     return sum(json.loads(output)["total_size"] for output in stats)
@@ -137,27 +126,6 @@ def measure_unchanged_backup(swarm: LabCluster, destination: Repository) -> str:
     seconds, sent = time.monotonic() - started, int(received.read_text()) - sent
     added = stored_bytes(destination) - stored
     return f"an unchanged backup takes {seconds:.1f} s, sends {sent} bytes, and adds {added} to {stored}"
-
-
-def measure_bare_restore(destination: Repository, target: Path) -> str:
-    """Time one `restic restore` after another, for the newest snapshot of the state, each volume and each image."""
-    newest: dict[object, tuple[Repository, str]] = {}
-    for repository in repositories(destination):
-        for snapshot in sorted(
-            json.loads(restic(repository, "snapshots", "--json")), key=lambda s: s["time"]
-        ):
-            names = [
-                tag for tag in snapshot.get("tags", ()) if tag.startswith(("site_", "pyswarm:reference="))
-            ]
-            newest[repository.to, *names] = repository, snapshot["id"]
-    assert len(newest) == 5, newest
-    started = time.monotonic()
-    for repository, snapshot in newest.values():
-        restic(repository, "restore", snapshot, "--target", str(target / snapshot))
-    seconds = time.monotonic() - started
-    size = sum(path.lstat().st_size for path in target.rglob("*"))
-    shutil.rmtree(target)
-    return f"bare restic restores {size / 1e6:.0f} MB in {seconds:.1f} s"
 
 
 def test_one_command_restores_a_destroyed_cluster(
@@ -184,7 +152,8 @@ def test_one_command_restores_a_destroyed_cluster(
         machine.clear()
         shutil.rmtree(machine.state)
 
-    print(measure_bare_restore(destination, tmp_path / "bare"))
+    size, seconds = bare_restore(destination, tmp_path / "bare", ("site",), snapshots=5)
+    print(f"bare restic restores {size / 1e6:.0f} MB in {seconds:.1f} s")
     started = time.monotonic()
     restored = new.exec(
         *("pyswarm", "restore", "--from", destination.to, "--secret-file", str(secret), "--take-over"),

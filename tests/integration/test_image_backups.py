@@ -147,6 +147,8 @@ async def test_images_are_uploaded_once_and_restored_under_their_names(lab, imag
         restored = await cli_images.fetch(
             client_of(empty, lab, services, Cluster(id="c1", backup_series="c1/x")),
             Repository(to=str(tmp_path / "offsite"), secret=SECRET),
+            services,
+            lambda event: None,
         )
         assert (restored.loaded, list(restored.lost)) == (["unpinned:1", new, twin, old], ["lost:1"])
         for name in (old, new, "app:1", "twin:1", "unpinned:1"):

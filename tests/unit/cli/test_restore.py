@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from cli.backups import recovery, services, survivors
+from cli.backups import recovery, restore_output, services, survivors
 from cli.backups.survivors import Declared, Survey
 from cli.machine import rejoining
 from manager.bootstrap import disconnected
@@ -152,19 +152,19 @@ def test_data_on_a_machine_wins_over_a_backup():
         [_volume("mine", "new")],
     ]
     survey = Survey(survivors=[_node("w1", "192.0.2.1"), _node("w2")])
-    plan = recovery.plan(groups, local, survey)
+    plan = recovery.plan(groups, local, survey, {}, ())
     assert {node: [v.id for v in held] for node, held in plan.held.items()} == {
         "w1": ["rows"],
         "w2": ["replicated"],
     }
     assert (list(plan.needed), plan.local) == (["half", "other"], ["mine"])
     manager = _node("new", manager_status=ManagerStatus(api="new:2378"))
-    text = "\n".join(recovery.survivor_lines(plan, survey, manager, {"w2"}))
+    text = "\n".join(restore_output.survivor_lines(plan, survey, manager, {"w2"}))
     assert "Node w2 has reconnected" in text and "run on w2" not in text
     assert "run on w1: pyswarm rejoin new:2378" in text
     assert "pyswarm volume update --node w2 replicated" in text
 
-    plan = recovery.plan(groups, local, Survey(declared=Declared(lost=frozenset({"old"}))))
+    plan = recovery.plan(groups, local, Survey(declared=Declared(lost=frozenset({"old"}))), {}, ())
     assert (len(plan.needed), plan.held, plan.local) == (5, {}, [])
 
 
@@ -202,7 +202,7 @@ def test_only_a_lost_volume_that_a_service_needs_is_said_to_delay_it():
         stage._put(_volume(name, "m1"))
     cluster = _restored(stage)
     plan = recovery.VolumeRecovery(lost=dict.fromkeys(("rows", "spare"), "it has no backup"))
-    rows, spare = recovery.lost_lines(plan, cluster.known.nodes["new"], cluster)
+    rows, spare = restore_output.lost_lines(plan, cluster.known.nodes["new"], cluster)
     assert "Its services wait; `pyswarm volume update --node new rows`" in rows
     assert spare == "volume spare: it has no backup. No service uses it"
 
@@ -267,14 +267,15 @@ def test_the_cluster_continues_with_the_destination_that_it_came_from(tmp_path, 
     sealer, settings = Sealer.create(tmp_path / "key"), BackupSpec(to="/old", secret="restic")
     secret = Secret(id="s" * 25, spec=SecretSpec(name="restic", data=sealer.seal(b"RESTIC_PASSWORD=1\n")))
     objects = (Cluster(id="c" * 25, spec=ClusterSpec(backup=settings)), secret, _node(NODE))
-    stored = recovery.stored_secret(Backup(0, 1, objects, sealer.keys))
+    state = Backup(0, 1, objects, sealer.keys)
 
     async def use():
         async with Client.local(tmp_path / "pyswarm.sock") as client:
-            await recovery.use_destination(client, Repository(to=to, secret=given), stored)
+            await recovery.use_destination(client, Repository(to=to, secret=given), state, print)
 
     with CliManager(tmp_path, objects=objects) as swarm:
         asyncio.run(use())
+        asyncio.run(use())  # as a repeated restore does
         used = swarm.objects(lambda view: view.settings.backup)
         if changed:
             assert used.to == to

@@ -1,0 +1,179 @@
+"""Prints the events and the report of a restore on a new machine."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection
+
+import click
+
+from cli.app import warn
+from cli.backups import services
+from cli.backups.new_machine import Report
+from cli.backups.recovery import VolumeRecovery
+from cli.backups.restore_events import Event, Loading, LoadingEnded, ManagerReady, Step
+from cli.backups.survivors import Survey
+from cli.machine.status_line import StatusLine
+from pyswarm.backups.events import Notice
+from pyswarm.clock import Clock
+from pyswarm.docker import human
+from pyswarm.objects import Node, NodeState
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status import diagnosis, rehearsal
+from pyswarm.status.domains import utc
+from pyswarm.status.held_volumes import services_needing
+from pyswarm.volume_owners import display_name
+
+_STEPS = {
+    Step.READING_STATE: "Reading the cluster's state",
+    Step.PROBING_NODES: "Looking for surviving nodes",
+    Step.STARTING_MANAGER: "Starting the manager",
+    Step.LOADING_DATA: "Loading images and volumes",
+    Step.STARTING_SERVICES: "Waiting for the services",
+}
+
+
+class EventPrinter:
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._line = StatusLine(sys.stderr, clock)
+        self._period = 0.2 if sys.stderr.isatty() else 3.0
+        self._due = 0.0
+        self._loading: dict[str, Loading] = {}
+
+    def show(self, event: Event) -> None:
+        match event:
+            case Step():
+                self._line.show(_STEPS[event])
+            case ManagerReady():
+                self.close()
+                self._show_manager(event)
+            case Notice():
+                self.close()
+                warn(event.text)
+            case Loading():
+                self._loading[event.name] = event
+                if event.done and self._clock.monotonic() >= self._due:
+                    self._due = self._clock.monotonic() + self._period
+                    self._line.show(f"Loading {', '.join(map(_progress, self._loading.values()))}")
+            case LoadingEnded():
+                self._loading.pop(event.name, None)
+
+    def close(self) -> None:
+        self._line.clear()
+
+    def _show_manager(self, event: ManagerReady) -> None:
+        if event.continued:
+            click.echo(
+                "Continuing the earlier restore. Volumes that it has restored keep their current data."
+            )
+        click.echo(f"Swarm restored: current node ({event.node_id}) is now its manager.")
+        click.echo(f"Its state is from {age(event.saved_at, self._clock.now())}.")
+        if event.original_runs:
+            click.echo(
+                "The original cluster is still running and keeps its nodes, so all data comes from backups."
+            )
+
+
+def _progress(loading: Loading) -> str:
+    name, total = (
+        loading.name.partition("@")[0],
+        f" of {human.decimal_size(loading.total)}" * bool(loading.total),
+    )
+    return f"{name} ({human.decimal_size(loading.done)}{total})" if loading.done else name
+
+
+def print_report(report: Report) -> None:
+    status, local, plan = report.status, report.local, report.volumes
+    if report.images.loaded:
+        click.echo(f"Loaded images: {', '.join(image.partition('@')[0] for image in report.images.loaded)}")
+    for line in restored_lines(plan, status.now):
+        click.echo(line)
+    if report.took_over:
+        click.echo(
+            "Took over the backups: a further recovery uses those that this cluster makes from now on."
+        )
+    ready = {node.id for node in status.known.nodes.values() if node.status.state == NodeState.READY}
+    for line in (*services.status_lines(status), *survivor_lines(plan, report.survey, local, ready)):
+        click.echo(line)
+    if skipped := sorted({s.spec.labels.get(STACK_LABEL, s.spec.name) for s in report.skipped}):
+        click.echo(
+            f"Left out: {', '.join(skipped)}. To restore them too, repeat this command without --stack."
+        )
+    problems = [
+        *lost_lines(plan, local, status),
+        *services.problems(status, local, report.survey.survivors, report.images.lost),
+    ]
+    if per_node := ", ".join(display_name(v) for v in status.volumes if v.scattered or v.spec.per_node):
+        problems.append(f"volumes {per_node}: per-node volumes are not backed up, so they start empty")
+    if problems:
+        warn("\n  - ".join(["Not restored:", *problems]))
+    if rehearsal.is_rehearsal(report.cluster):
+        warn(f"warning: {rehearsal.WARNING}")
+
+
+def age(moment: float, now: float) -> str:
+    return f"{utc(moment)} ({human.ago(moment, now).lower()})" if moment else "an unknown time"
+
+
+def restored_lines(recovery: VolumeRecovery, now: float) -> list[str]:
+    """Return the lines that say how old the data on this node is."""
+    restored = dict(sorted(recovery.restored.items()))
+    lines = [f"Loaded volumes: {', '.join(map(recovery.shown, restored))}"] if restored else []
+    lines += [f"  {recovery.shown(name)}: data from {age(moment, now)}" for name, moment in restored.items()]
+    if recovery.local:
+        kept = ", ".join(map(recovery.shown, recovery.local))
+        lines.append(f"Kept this machine's data, which is newer than a backup: {kept}")
+    return lines
+
+
+def lost_lines(recovery: VolumeRecovery, local: Node, cluster: diagnosis.Cluster) -> list[str]:
+    services = list(cluster.known.services.values())
+    unused = {v.spec.name for v in cluster.volumes if not services_needing(v, services, cluster.tasks)}
+    return [
+        f"volume {recovery.shown(name)}: {why}. No service uses it"
+        if name in unused
+        else f"volume {recovery.shown(name)}: {why}. Its services wait; "
+        f"`pyswarm volume update --node {local.id} {name}` starts them with an empty volume"
+        for name, why in recovery.lost.items()
+    ]
+
+
+def survivor_lines(
+    recovery: VolumeRecovery, survey: Survey, local: Node, ready: Collection[str]
+) -> list[str]:
+    """Return the lines that say which old nodes hold data, and how to reconnect them or give them up.
+
+    The nodes in `ready` have reconnected, as workers do if the manager has its old address."""
+    lines: list[str] = []
+    api = local.manager_status.api if local.manager_status is not None else local.status.addr
+    for node in survey.survivors:
+        name, held = node.hostname_or_id, recovery.held.get(node.id, [])
+        data = ", ".join(map(display_name, held))
+        data = f", and has newer data than a backup: {data}. Their services wait for it" if held else ""
+        if node.id in ready:
+            lines.append(f"Node {name} has reconnected, with its labels and data.")
+        elif node.manager_status is None and node.spec.role != "manager":
+            lines.append(f"Node {name} ({node.status.addr}) may still be running{data}.")
+            lines.append(f"  To reconnect it with its labels and data, run on {name}: pyswarm rejoin {api}")
+        else:
+            lines.append(f"Node {name} ({node.status.addr}) may still be running{data}.")
+            lines.append(
+                f"  It was a manager. To reconnect it with its data, run `pyswarm leave --force` on {name}, and join "
+                "with `pyswarm join-token worker`."
+            )
+            if labels := " ".join(f"--label-add {key}={value}" for key, value in node.spec.labels.items()):
+                lines.append(f"  Then restore its labels: pyswarm node update {labels} NEW_ID")
+        lines += [
+            f"  Then start from its replica: pyswarm volume update --node {name} {volume.spec.name}"
+            for volume in held
+            if volume.node_id != node.id
+        ]
+        if held and node.id not in ready:
+            lines.append(f"  To use the backups instead, repeat this command with `--lost {name}`.")
+    homes = {volume.node_id for volume in recovery.needed.values()}
+    if silent := [
+        f"{node.hostname_or_id} ({node.status.addr})" for node in survey.silent if node.id in homes
+    ]:
+        lines.append(f"Treated as lost, because they do not answer: {', '.join(silent)}.")
+    return lines
