@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections import defaultdict
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import aclosing
@@ -110,7 +111,9 @@ async def _download(
         async with locks[f"name {image.partition('@')[0]}"], locks[snapshot.image_id], turns:
             on_event(Loading(image))
             try:
-                await node_client.ask(client, request)
+                await node_client.ask(
+                    client, request, say=lambda line: on_event(Loading(image, json.loads(line)["done"]))
+                )
             except PyswarmError as error:
                 failures[image] = f"its backup {snapshot.id[:8]} cannot be restored ({error})"
             on_event(LoadingEnded(image))

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from pyswarm.backups.image_rules import ImageSnapshot
+from pyswarm.backups.meter import Meter
 from pyswarm.backups.restic import Repository, run_restic
 from pyswarm.docker.time_parsing import parse_rfc3339
 
@@ -26,8 +27,10 @@ async def upload(repository: Repository, cache: Path, directory: Path, reference
     return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
 
 
-async def download(repository: Repository, cache: Path, directory: Path, snapshot: str) -> None:
-    await run_restic(repository, cache, directory, "restore", "--no-lock", "--target=.", "--", snapshot)
+async def download(repository: Repository, cache: Path, directory: Path, snapshot: str, meter: Meter) -> None:
+    await run_restic(
+        repository, cache, directory, "restore", "--no-lock", "--target=.", "--", snapshot, meter=meter
+    )
 
 
 async def listed(repository: Repository) -> Sequence[ImageSnapshot]:

@@ -30,7 +30,8 @@ class Meter:
     def read(self) -> Transfer:
         if self.phase == "downloading" and self.pid:
             with suppress(OSError):  # the kernel has no I/O accounting, or restic has just exited
-                self.done = min(io_counters(self.pid)["wchar"], self.total)
+                written = io_counters(self.pid)["wchar"]
+                self.done = min(written, self.total or written)
         return {"phase": self.phase, "done": self.done, "total": self.total}
 
     async def follow(self, pid: int, stdout: asyncio.StreamReader) -> bytes:

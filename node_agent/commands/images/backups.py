@@ -5,6 +5,8 @@ that several images share once, and a restored image is verified like one from a
 
 from __future__ import annotations
 
+import asyncio
+import json
 from contextlib import aclosing
 from functools import partial
 from pathlib import Path
@@ -18,7 +20,9 @@ from node_agent.images.transfer.wire_format import Download, read_manifests, wri
 from node_agent.threads import in_thread
 from pyswarm.api import node_commands as ask
 from pyswarm.backups import image_snapshots
+from pyswarm.backups.meter import Meter
 from pyswarm.backups.restic import Repository
+from pyswarm.concurrency import run_concurrently
 from pyswarm.images.references import parse
 
 
@@ -50,14 +54,26 @@ class BackupCommands:
     async def _restore(self, request: ask.RestoreImage, exchange: Exchange) -> ask.Nothing:
         store, wanted = self._library.store, parse(request.reference)
         image = store.find(request.reference)  # several references can name one image
-        image_id = image.id if image else await self._budget.run(DOWNLOAD, partial(self._download, request))
+        image_id = (
+            image.id
+            if image
+            else await self._budget.run(DOWNLOAD, partial(self._download, request, exchange))
+        )
         by_id = image_id.startswith(request.reference.removeprefix("sha256:"))
         if wanted.tag and not by_id and not any(map(store.named, wanted.local_names)):
             await self._library.names.give(image_id, wanted.made_name)
         return {}
 
-    async def _download(self, request: ask.RestoreImage) -> str:
+    async def _download(self, request: ask.RestoreImage, exchange: Exchange) -> str:
+        meter = Meter(phase="downloading")
         repository = Repository(to=request.to, secret=request.secret)
         async with self._library.buildah.scratch("restore") as work:
-            await image_snapshots.download(repository, self._cache, work, request.snapshot)
+            async with run_concurrently(_report(meter, exchange)):
+                await image_snapshots.download(repository, self._cache, work, request.snapshot, meter)
             return await self._pulls.restore(request.reference, work, await in_thread(read_manifests, work))
+
+
+async def _report(meter: Meter, exchange: Exchange) -> None:
+    while True:
+        await asyncio.sleep(1)
+        exchange.progress(json.dumps(meter.read()))

@@ -199,7 +199,7 @@ class BackUpImage(NodeRequest[BackedUp]):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreImage(NodeRequest[Nothing]):
     """Load the image `reference` from a snapshot, unless the node has it, and give it its tag, unless that is in
-    use. Requires agent version 0.5.0."""
+    use. Requires agent version 0.5.0. Each progress line is a `Transfer` in JSON."""
 
     verb = "image.restore"
     reference: str

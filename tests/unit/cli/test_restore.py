@@ -10,9 +10,10 @@ from dataclasses import replace
 
 import pytest
 
-from cli.backups import recovery, restore_output, services, survivors
+from cli.backups import journal, new_machine, recovery, restore_output, services, survivors
 from cli.backups.survivors import Declared, Survey
 from cli.machine import rejoining
+from manager.backup_series import withholds_state
 from manager.bootstrap import disconnected
 from manager.keys.sealer import Sealer
 from manager.orchestrator.volume_replication import backups_due
@@ -21,6 +22,7 @@ from manager.volumes.copy import list_request
 from pyswarm.backups.restic import Repository
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
+from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import (
     Cluster,
@@ -28,6 +30,7 @@ from pyswarm.objects import (
     Node,
     NodeAddresses,
     NodeDescription,
+    NodeState,
     NodeStatus,
     RootCA,
     Secret,
@@ -292,3 +295,68 @@ def test_a_failed_backup_names_each_volume_of_the_group(tmp_path, monkeypatch):
     objects = [Cluster(id="c", spec=spec), db, _volume("rows", "gone"), _volume("wal", "gone")]
     with CliManager(tmp_path, objects=objects) as swarm:
         assert "has its data. The same applies to wal" in swarm("backup", "--now", code=1).stderr
+
+
+def test_a_repeated_restore_leaves_restored_and_used_volumes_alone():
+    local = Node(id="new", description=NodeDescription(inherited_volumes={"used": "old", "unused": "old"}))
+    groups = [[_volume(name, "new")] for name in ("arrived", "used", "unused")] + [[_volume("asked", "m1")]]
+    requested = dict.fromkeys(("arrived", "used", "unused", "asked"), 7.0)
+    survey = Survey(declared=Declared(lost=frozenset({"old"})))
+    plan = recovery.plan(groups, local, survey, requested, {"used"})
+    assert (plan.restored, list(plan.needed)) == ({"arrived": 7.0, "used": 7.0}, ["unused", "asked"])
+
+
+def test_a_silent_node_that_has_connected_since_is_a_survivor():
+    down = NodeStatus(state=NodeState.DOWN, since=1.0)
+    saved = [_node("lost"), _node("back"), _node("flapped"), replace(_node("long lost"), status=down)]
+    nodes = [disconnected(node, 5.0) for node in saved]
+    nodes[1] = replace(nodes[1], status=NodeStatus(state=NodeState.READY, since=6.0))
+    nodes[2] = replace(nodes[2], status=replace(down, since=7.0))
+    survey = survivors.with_returned(Survey(silent=saved), saved, nodes)
+    assert [node.id for node in survey.survivors] == ["back", "flapped"]
+
+
+@pytest.mark.parametrize(
+    ("recorded", "force", "repeated"),
+    [
+        ({}, True, True),
+        ({"source": "/moved"}, False, True),
+        ({"source": "/other"}, True, False),
+        ({"node_id": "earlier"}, False, False),
+        ({"finished": True}, False, True),
+        ({"finished": True}, True, False),
+        ({"finished": True, "at_text": "1h"}, False, False),
+    ],
+)
+def test_the_journal_tells_a_repeated_restore_from_one_in_place(tmp_path, recorded, force, repeated):
+    config = NodeConfig(node_id="new", cluster_id="c", state_dir=str(tmp_path), run_dir=str(tmp_path))
+    nodeconfig.save(config)
+    journal.Journal(**{"source": "/b", "node_id": "new", "at": 1, "at_text": "36h", **recorded}).save(
+        tmp_path
+    )
+    request = new_machine.Restore(source=Repository(to="/b/", secret=""), at=2, at_text="36h")
+    assert new_machine.is_repeated(config, request, force=force) == repeated
+
+
+def test_an_unrestored_service_waits_and_says_why():
+    stage = Stage()
+    stage.do("node m1")
+    for name in ("web", "db"):
+        stage.do(f"create {name} image=a:1")
+    stage._put(replace(stage.view.cluster or Cluster(id="c"), unrestored_services=(stage._service("db").id,)))
+    running, waiting, _ = services.status_lines(_restored(stage))
+    assert running == "1 of 2 services are running." and "waiting for `pyswarm restore`" in waiting
+
+
+@pytest.mark.parametrize(
+    ("series", "restoring", "held", "withheld"),
+    [
+        ("c/x", True, (), True),
+        ("c/x", False, ("db",), True),
+        ("c+x", False, ("db",), False),
+        ("c/x", False, (), False),
+    ],
+)
+def test_an_incomplete_copy_keeps_its_state_from_the_destination(series, restoring, held, withheld):
+    cluster = Cluster(id="c", backup_series=series, restoring=restoring, unrestored_services=held)
+    assert withholds_state(cluster) == withheld
