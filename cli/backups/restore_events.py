@@ -41,4 +41,4 @@ class LoadingEnded:
 
 
 Event = Step | ManagerReady | Loading | LoadingEnded | Notice
-OnEvent = Callable[[Event], object]
+OnEvent = Callable[[Event], None]

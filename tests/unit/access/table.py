@@ -56,6 +56,7 @@ RPCS = (
     Rpc("- + ? + + - -", "Control.Update", api.UpdateRequest(kind="service", id="$service", schedule_paused=True),
         fails="no schedule"),
     Rpc("- - - - + - -", "Control.Update", api.UpdateRequest(kind="node", id="$worker", spec=PAUSED)),
+    Rpc("- - - - + - -", "Control.Update", api.UpdateRequest(kind="cluster", id="$cluster", restored_services=())),
     Rpc("- + ? + + - -", "Control.Update", COPY, fails="the same volume"),
     Rpc("- + ? + + - -", "Control.Remove", api.RemoveRequest(kind="service", ref="shop_web")),
     Rpc("- - - - + - -", "Control.Remove", api.RemoveRequest(kind="node", ref="$worker", force=True)),
