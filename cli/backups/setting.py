@@ -21,7 +21,14 @@ from pyswarm.api.node_commands import ListBackups
 from pyswarm.backups.image_rules import pending_images
 from pyswarm.backups.reference import LATEST
 from pyswarm.backups.series import same_writer
-from pyswarm.backups.volume_rules import Exclusion, as_used_by, backup_settings, choose_backup, exclusion
+from pyswarm.backups.volume_rules import (
+    KEEP_ALL,
+    Exclusion,
+    as_used_by,
+    backup_settings,
+    choose_backup,
+    exclusion,
+)
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.remote import node_client
@@ -66,9 +73,11 @@ def request_of(
 
 
 def _retention(values: Sequence[str]) -> Mapping[str, str]:
+    if list(values) == ["all"]:
+        return KEEP_ALL
     rules = [rule.strip().partition("=") for value in values for rule in value.split(",")]
     if not all(equals for _, equals, _ in rules):
-        raise click.UsageError("--keep takes PERIOD=COUNT, such as daily=7,weekly=4")
+        raise click.UsageError("--keep takes PERIOD=COUNT, such as daily=7,weekly=4, or `all`")
     return {period: count for period, _, count in rules}
 
 
@@ -83,7 +92,7 @@ async def turn_on(client: Client, request: SetUpBackupsRequest) -> None:
     every = re.sub(r"(?<=[hm])(0m)?0s$", "", format_duration(round(done.schedule.every * 1e9)))
     click.echo(
         "Backups are on. The state is backed up after each change, and built images when services use them.\n"
-        f"Volumes are backed up every {every}, keeping {keep}.\n\n"
+        f"Volumes are backed up every {every}, keeping {keep or 'all'}.\n\n"
         "Keep these outside the cluster, because nothing can be restored without them:\n"
         f"  - the destination, {request.to}\n"
         f"  - the content of the secret {done.secret}, with its RESTIC_PASSWORD"

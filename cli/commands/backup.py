@@ -46,7 +46,7 @@ PASSPHRASE = click.option(
     "--keep",
     multiple=True,
     metavar="PERIOD=COUNT",
-    help="Backups to keep (default last=5,daily=7,weekly=4,monthly=6).",
+    help="Backups to keep, or `all` (default last=5,daily=7,weekly=4,monthly=6).",
 )
 @click.option("--now", is_flag=True, help="Back everything up to the destination, and wait.")
 @click.option("--off", is_flag=True, help="Stop backing up to the destination.")

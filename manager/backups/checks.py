@@ -20,6 +20,8 @@ from pyswarm.errors import Invalid, PyswarmError
 
 MAX_CONCURRENT = 8
 """Nodes that connect at once. By default, sshd starts to refuse logins at ten."""
+MAX_FAILURES = 3
+"""Failed nodes after which no more are asked. Waiting for all nodes of a large cluster to fail would take minutes."""
 _NOT_SHARED = (
     "the directory is not the one that the leader has: mount the same share on every node, or use an "
     "sftp: or s3: destination"
@@ -82,16 +84,18 @@ async def _open(repository: Repository, leader: str, *, expected: bool) -> str:
 
 
 async def _check_nodes(broker: LogBroker, nodes: Mapping[str, str], data: Repository, id: str | None) -> None:
-    """Raise Invalid unless every node reaches the repository with this id. With None, it need not exist yet."""
+    """Raise Invalid unless every node can lock the repository with this id. The nodes take turns, because restic reads
+    all other locks. With None, they only read, and the repository need not exist yet."""
     causes = defaultdict[str, list[str]](list)
-    turns = asyncio.Semaphore(MAX_CONCURRENT)
+    turns = asyncio.Semaphore(MAX_CONCURRENT if id is None else 1)
+    request = CheckRepository(to=data.to, secret=data.secret, read_only=id is None)
 
     async def check(node: str) -> None:
         async with turns:
-            if causes:  # waiting for all nodes of a large cluster to fail would take minutes
+            if sum(map(len, causes.values())) >= MAX_FAILURES:
                 return
             try:
-                seen = await ask_node(broker, node, CheckRepository(to=data.to, secret=data.secret))
+                seen = await ask_node(broker, node, request)
                 if id not in (None, seen):
                     causes[_NOT_SHARED].append(nodes[node])
             except PyswarmError as error:

@@ -42,7 +42,8 @@ async def send(
     Raises Invalid if the repository is missing, unless `create` is set."""
     await prepare_repository(repository, expected=not create, command="pyswarm backup --new-repository")
     options = (f"--tag={tag}" for tag in (repository.series, *tags))
-    await _restic(repository, staging, "backup", _HOST, *options, ".", str(key))
+    # With --force, restic does not read the previous snapshot, which may have lost data.
+    await _restic(repository, staging, "backup", "--force", _HOST, *options, ".", str(key))
 
 
 async def retained_tags(repository: Repository) -> set[str] | None:

@@ -29,7 +29,7 @@ from pyswarm.backups.image_rules import (
     state_tag,
 )
 from pyswarm.backups.restic import Repository, is_missing
-from pyswarm.backups.volume_rules import data_settings
+from pyswarm.backups.volume_rules import data_settings, keeps_all
 from pyswarm.clock import Clock
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import within
@@ -130,10 +130,11 @@ class ImageBackups:
             await self._record(report | {image: self._failure(needs, image, detail) for image in private})
             return False
         own = own_snapshots(snapshots, repository.series)
+        damaged = await self._damaged(needs, repository, [own[image] for image in private if image in own])
         uploads: list[str] = []
         for image in private:
             holders = sources.to_save.get(image)
-            if holders and image in own and await self._is_current(own[image], holders[0]):
+            if holders and image in own.keys() - damaged and await self._is_current(own[image], holders[0]):
                 report[image] = _saved(own[image])
             elif holders:
                 uploads.append(image)
@@ -151,6 +152,18 @@ class ImageBackups:
         await self._record(report)
         awaited = (needs.in_use & sources.missing.keys()) - own.keys()
         return not awaited and not any(backup.reason for backup in report.values())
+
+    async def _damaged(
+        self, needs: _Needs, repository: Repository, snapshots: Sequence[ImageSnapshot]
+    ) -> set[str]:
+        """Return the images whose snapshots may have lost data. Only snapshots that are about to be reported anew, as
+        after a user's request, are checked."""
+        reported = {backup.snapshot for backup in needs.recorded.values()}
+        if images := {s.id: s.reference for s in snapshots if s.id[:8] not in reported}:
+            async with self._locks[repository.to]:
+                if not await image_snapshots.are_complete(repository, images):
+                    return set(images.values())
+        return set()
 
     async def _is_current(self, snapshot: ImageSnapshot, node_id: str) -> bool:
         """Return whether the snapshot has the image that its reference names now."""
@@ -199,6 +212,8 @@ class ImageBackups:
     async def prune(self) -> bool:
         """Delete this cluster's snapshots of the images that neither its services nor its retained state backups need.
         Returns False if that cannot be decided yet."""
+        if await self._controller.read(lambda view: keeps_all(view.settings)):
+            return True
         state = await self._controller.read(self._state_repository)
         if state is None or (kept := await destination.retained_tags(state)) is None:
             return False
@@ -206,8 +221,11 @@ class ImageBackups:
         snapshots = await image_snapshots.listed(repository)
         needed = await self._controller.read(lambda view: service_images(view.services()))
         if expired := expired_snapshots(snapshots, repository.series, {*kept, *map(state_tag, needed)}):
-            async with self._locks[repository.to]:
-                await image_snapshots.delete(repository, expired)
+            try:
+                async with self._locks[repository.to]:
+                    await image_snapshots.delete(repository, expired)
+            except Invalid as error:
+                log.warning("old backups of images were not removed: %s", error)
         return True
 
     def _data_repository(self, view: View) -> Repository:

@@ -20,9 +20,10 @@ from manager.store.etcd import EtcdStore
 from pyswarm.api import StateBackup
 from pyswarm.backups.image_rules import state_tags
 from pyswarm.backups.restic import Repository
+from pyswarm.backups.volume_rules import keeps_all
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
-from pyswarm.errors import Conflict, Fatal, NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Fatal, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.host import durable, full_disk, manager_findings
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.images.access import without_password
@@ -58,11 +59,14 @@ class Destination:
     series: str
     is_new: bool
     """Whether a missing repository is created."""
+    keeps_all: bool = False
 
 
 def _destination_of(cluster: Cluster) -> Destination | None:
     spec = cluster.spec.backup
-    return Destination(spec, cluster.series, cluster.new_backup_repository) if spec and spec.to else None
+    if spec is None or not spec.to:
+        return None
+    return Destination(spec, cluster.series, cluster.new_backup_repository, keeps_all(cluster.spec))
 
 
 class BackupKeeper:
@@ -80,7 +84,7 @@ class BackupKeeper:
         self._unsent = True
         self._image_users: Sequence[tuple[Kind, bytes]] = ()
         """The encoded services and cluster of the newest backup, by kind. They say which images it needs."""
-        self._prune_at = 0.0
+        self._prune_at, self._prune_error = 0.0, ""
         self._created: BackupSpec | None = None
         """The new destination that has received its first backup."""
         self._created_changed = asyncio.Event()
@@ -96,6 +100,7 @@ class BackupKeeper:
         target = None if withholds_state(cluster) else _destination_of(cluster)
         if target != self._destination:
             self._destination, self._unsent = target, True
+            self._prune_error = ""
             self._start_sending()
 
     def _start_sending(self) -> None:
@@ -111,7 +116,13 @@ class BackupKeeper:
         sent_at = self._sent_at if self._sent_to == to else 0.0
         allowed = REFRESH_PERIOD + 1.5 * (spec.every or SEND_PERIOD) + BACKUP_GRACE
         late_at = max(sent_at, self._responsible_since) + allowed
-        return StateBackup(destination=to, sent_at=sent_at, late_at=late_at, error=self._send_error)
+        return StateBackup(
+            destination=to,
+            sent_at=sent_at,
+            late_at=late_at,
+            error=self._send_error,
+            prune_error=self._prune_error,
+        )
 
     async def keep_saving(self) -> None:
         while True:
@@ -251,9 +262,13 @@ class BackupKeeper:
         if target.is_new:
             self._created = target.spec
             self._created_changed.set()
-        if self._clock.monotonic() >= self._prune_at:
-            await destination.prune(repository, target.spec.keep)
-            self._prune_at = self._clock.monotonic() + PRUNE_PERIOD
+        if not target.keeps_all and self._clock.monotonic() >= self._prune_at:
+            self._prune_at, self._prune_error = self._clock.monotonic() + PRUNE_PERIOD, ""
+            try:
+                await destination.prune(repository, target.spec.keep)
+            except Invalid as error:
+                log.warning("old backups of the cluster's state were not removed: %s", error)
+                self._prune_error = str(error)
 
     async def _note_sent(self, to: str) -> None:
         self._sent_to, self._sent_at, self._send_error = without_password(to), self._clock.now(), ""

@@ -24,7 +24,8 @@ from manager.state import View
 from pyswarm.api import Empty, SetUpBackupsRequest, SetUpBackupsResponse
 from pyswarm.backups.image_rules import final_outcomes
 from pyswarm.backups.restic import Repository
-from pyswarm.backups.volume_rules import data_location, in_data_repository
+from pyswarm.backups.secret_file import quote_warning
+from pyswarm.backups.volume_rules import KEEP_ALL, data_location, in_data_repository
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Cluster, Secret
@@ -82,7 +83,12 @@ class BackupService:
     async def set_up(self, request: SetUpBackupsRequest, peer: Peer) -> SetUpBackupsResponse:
         async with self._setting_up:
             candidate = await self.controller.read_latest(lambda view: self._candidate(view, request))
-            created = await prepare_destination(self.broker, candidate)
+            try:
+                created = await prepare_destination(self.broker, candidate)
+            except Invalid as error:
+                if quotes := quote_warning(candidate.state.secret):
+                    raise Invalid(f"{error}\nNote that {quotes}") from None
+                raise
             response = await self.controller.submit(
                 self.permissions.authorized(peer, lambda tx: self._apply(tx, request, created))
             )
@@ -111,8 +117,9 @@ class BackupService:
             existing = desired.backup_secret(view, request.secret if request.to else state.secret)
             secret = replace(existing.spec, data=self.factory.content(existing))
         state = replace(state, to=to, secret=secret.name)
+        keep = request.schedule.keep or schedule.keep
         schedule = DataBackupSpec(
-            every=request.schedule.every or schedule.every, keep=request.schedule.keep or schedule.keep
+            every=request.schedule.every or schedule.every, keep={} if keep == KEEP_ALL else keep
         )
         spec = replace(current, backup=state, data_backup=schedule)
         validate.secret(secret)
@@ -163,6 +170,8 @@ def _restored_cluster(view: View) -> Cluster:
 
 
 def _warnings(view: View, setting: _Setting) -> Iterator[str]:
+    if quotes := quote_warning(setting.secret.data.decode(errors="replace")):
+        yield quotes
     if down := [view.hostname(node.id) for node in view.nodes() if not view.is_ready(node.id)]:
         yield f"the destination was not checked from these nodes, which are down: {', '.join(down)}"
     for volume in view.volumes():

@@ -312,6 +312,8 @@ def _volume_problems(cluster: Cluster) -> Iterator[Problem]:
             title = f"The {kind} of volume {volume.spec.name} {'has failed' if kind in failed else 'is late'}"
             if kind in failed and failed[kind].code == Code.BACKUP_UNREADABLE:
                 title = f"The backup of volume {volume.spec.name} is unreadable"
+            elif kind in failed and failed[kind].code == Code.PRUNE_FAILED:
+                title = f"Old backups of volume {volume.spec.name} were not removed"
             stack = volume.spec.labels.get(STACK_LABEL, "")
             yield Problem(
                 f"volume/{volume.id}/{kind}",

@@ -37,6 +37,7 @@ from pyswarm.api.node_commands import (
     Still,
 )
 from pyswarm.backups.restic import Repository
+from pyswarm.backups.secret_file import without_exports
 from pyswarm.backups.volume_rules import (
     OPTED_OUT,
     backup_settings,
@@ -130,13 +131,13 @@ def _own_secret(view: View, volume: Volume, backup: BackupSpec, unseal: Callable
             f"the variable {name} is not allowed in a backup secret that belongs to a stack, because the "
             "stack's operators can change that secret: use a secret made with `pyswarm secret create`"
         )
-    return text
+    return without_exports(text)
 
 
 def non_credential_variable(secret: str) -> str:
     """Return the name of the first environment variable in a backup secret that is not a known credential variable, or
     "" if there is none. Other variables are unsafe, because they could name a program or file on the node."""
-    names = (re.match(r"[\s\ufeff]*(\w+)=", line) for line in secret.splitlines())
+    names = (re.match(r"[\s\ufeff]*(\w+)=", line) for line in without_exports(secret).splitlines())
     return next((each[1] for each in names if each and not _LOGIN.fullmatch(each[1])), "")
 
 

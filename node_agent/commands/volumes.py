@@ -267,7 +267,9 @@ class VolumeCommands:
             raise
 
     async def _check_repository(self, request: ask.CheckRepository, exchange: Exchange) -> str:
-        return await check_repository(Repository(to=request.to, secret=request.secret))
+        return await check_repository(
+            Repository(to=request.to, secret=request.secret), read_only=request.read_only
+        )
 
     async def _progress(self, request: ask.TransferProgress, exchange: Exchange) -> ask.Transfer | None:
         return self._moves.backups.progress(request.name)

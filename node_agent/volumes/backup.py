@@ -113,6 +113,7 @@ class VolumeBackups:
                 await prepare_repository(
                     job.repository,
                     expected=job.expects_repository,
+                    cache=self._root.parent / "restic",
                     command="pyswarm backup --new-repository"
                     if job.shared
                     else f"pyswarm volume backup --new-repository {job.repository.volume}",

@@ -19,7 +19,8 @@ class SetUpBackupsRequest(Message):
     secret_data: bytes = field(default=b"", repr=False)
     """Instead of `secret`: the content of a secret to create."""
     schedule: DataBackupSpec = field(default_factory=DataBackupSpec)
-    """An empty `every` or `keep` keeps the current value, or else selects the default."""
+    """An empty `every` or `keep` keeps the current value, or else selects the default. The `keep`
+    `{"last": "all"}` turns pruning off."""
     new_repository: bool = False
     """Create the repositories even if the cluster has used them before, and they have vanished."""
 

@@ -360,6 +360,8 @@ class StateBackup(Message):
     late_at: float = 0.0
     """When the next backup is overdue."""
     error: str = ""
+    prune_error: str = ""
+    """Why old backups could not be removed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,8 +9,9 @@ from typing import Any
 
 from pyswarm.backups.image_rules import ImageSnapshot
 from pyswarm.backups.meter import Meter
-from pyswarm.backups.restic import Repository, run_restic
+from pyswarm.backups.restic import Repository, repair_index, run_restic
 from pyswarm.docker.time_parsing import parse_rfc3339
+from pyswarm.errors import Invalid
 
 _HOST = "--host=pyswarm-images"
 _SERIES, _REFERENCE, _IMAGE_ID = "pyswarm:series=", "pyswarm:reference=", "pyswarm:id="
@@ -23,6 +24,7 @@ async def upload(repository: Repository, cache: Path, directory: Path, reference
         f"--tag={tag}" for tag in (_SERIES + repository.series, _REFERENCE + reference, _IMAGE_ID + image_id)
     )
     await run_restic(repository, cache, directory, "unlock")
+    await repair_index(repository, cache)
     output = await run_restic(repository, cache, directory, "backup", "--json", _HOST, *tags, ".")
     return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
 
@@ -37,6 +39,16 @@ async def listed(repository: Repository) -> Sequence[ImageSnapshot]:
     """Return the snapshots of all series, oldest first."""
     output = await _restic(repository, "snapshots", "--no-lock", "--json", _HOST)
     return sorted(map(_snapshot, json.loads(output or "[]") or ()), key=lambda snapshot: snapshot.time)
+
+
+async def are_complete(repository: Repository, snapshots: Collection[str]) -> bool:
+    """Return whether the destination is known to have all files that the snapshots need. No layer is downloaded."""
+    try:
+        await repair_index(repository)
+        await _restic(repository, "stats", "--no-lock", "--mode=raw-data", "--", *snapshots)
+    except Invalid:
+        return False
+    return True
 
 
 async def delete(repository: Repository, snapshots: Collection[str]) -> None:

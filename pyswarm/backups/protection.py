@@ -17,6 +17,7 @@ from pyswarm.images.access import without_password
 from pyswarm.objects import Cluster, Reason, Service, Volume
 from pyswarm.specs import BackupSpec, ServiceSpec
 from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.status.unsaved_data import writable_binds
 from pyswarm.status.volume_state import failures, late, with_settings
 from pyswarm.validation.volume_groups import users_by_volume
@@ -61,6 +62,10 @@ class Protection:
 
 _SET_UP = "`pyswarm backup --to DESTINATION` backs up the state, all volumes and the built images"
 _SAVE_BINDS = "Save the data of bind mounts yourself, or move it into volumes"
+_STOP_PRUNING = (
+    "For an append-only destination, repeat `pyswarm backup --to` with `--keep all`, "
+    "or remove a volume's own `keep`"
+)
 _REPAIR = (
     "check the destination with `restic check`, then run `pyswarm backup --now`, which verifies it again"
 )
@@ -102,6 +107,8 @@ def _of_state(cluster: Cluster, state: StateBackup | None, now: float) -> Protec
         return replace(result, detail="the leader has not reported on it")
     result = replace(result, backed_up_at=state.sent_at, verified_at=cluster.state_verification.at)
     remedy = "check the destination, then run `pyswarm backup --now`"
+    if state.prune_error:
+        result = _not_pruned(result, reason(Code.PRUNE_FAILED, detail=state.prune_error))
     if state.error:
         return replace(result, status=Status.FAILED, detail=state.error, remedy=remedy)
     if why := cluster.state_verification.reason:
@@ -151,7 +158,9 @@ def _of_volume(volume: Volume, now: float) -> Protection:
     result, failed = replace(result, destination=without_password(settings.to)), failures(volume)
     retry = f"fix the cause, then run `pyswarm volume backup {name}`"
     if why := failed.get("backup"):
-        return replace(result, status=Status.FAILED, detail=why.text, remedy=retry)
+        if why.code != Code.PRUNE_FAILED:
+            return replace(result, status=Status.FAILED, detail=why.text, remedy=retry)
+        result = _not_pruned(result, why)
     if why := failed.get("verification"):
         return _not_verified(result, why, f"{retry} and `pyswarm volume verify {name}`")
     if why := late(volume, now).get("backup"):
@@ -161,6 +170,10 @@ def _of_volume(volume: Volume, now: float) -> Protection:
     if not settings.every:
         return replace(result, detail="its backup settings have no `every`")
     return replace(result, status=Status.PENDING, detail="" if volume.node_id else "it has no data yet")
+
+
+def _not_pruned(result: Protection, why: Reason) -> Protection:
+    return replace(result, detail=why.text, remedy=_STOP_PRUNING)
 
 
 def _not_verified(result: Protection, why: Reason, remedy: str) -> Protection:

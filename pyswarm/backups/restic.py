@@ -4,21 +4,25 @@ from __future__ import annotations
 
 import asyncio
 import json
+import logging
 import os
 import re
 import shutil
 import signal
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
 from pyswarm.backups.meter import Meter, io_counters
+from pyswarm.backups.secret_file import assignments, without_exports
 from pyswarm.concurrency import both, first_result, run_concurrently, unbroken, within
 from pyswarm.errors import Invalid, MissingProgram
 from pyswarm.host import node_proxy
 from pyswarm.host.subprocesses import spawn
+
+log = logging.getLogger(__name__)
 
 STALL_TIMEOUT = 120.0
 """Seconds without progress after which restic is stopped. A slow backup may take as long as it needs."""
@@ -33,8 +37,27 @@ CHECK_TIMEOUT = 45.0
 """Seconds that a destination gets to answer while it is being checked."""
 _RETRY = re.compile(rb"returned error, retrying after \S+ (.*)\n")
 """Matches the warning that restic prints before it repeats a request, which it does for up to 15 minutes."""
-_NO_ACCESS = re.compile(r"dial tcp|x509:|request signature|access key id|access denied", re.IGNORECASE)
-"""Matches errors after which restic 0.14 also asks whether there is a repository, although it could not look."""
+_LOCK_PAUSES = (0.2, 1.0, 2.0)
+"""Seconds between the attempts of a command that meets another client's lock."""
+_LOCK_CONFLICT = re.compile(rb"Load\(<lock/.*returned error|repository is already locked")
+"""Matches a lock that is held, or was removed after restic listed it. Before 0.17, restic asks for a removed lock for a
+minute."""
+_REFUSED_DELETION = re.compile(
+    rb"Remove\(<(?:snapshot|index)/\S+ (?:returned error, retrying after \S+|failed:) "
+    rb"(.*(?:denied|forbidden|unauthorized|not permitted|\b403\b).*)\n",
+    re.IGNORECASE,
+)
+"""Matches an append-only destination's answer. restic 0.14 would retry, and 0.18 would report success."""
+_STACK_FRAME = re.compile(rb"^\S+\n\t.*\.(?:go|s):\d+.*\n?", re.MULTILINE)
+_NO_CONFIG = "unable to open config file"
+_MISSING = re.compile(
+    rf"Fatal: repository does not exist|The specified bucket does not exist|{_NO_CONFIG}: (?!.*\bdial ).*"
+    r"(no such file or directory|(file|specified key|<config/\w*>) does not exist|object doesn't exist"
+    r"|Object Not Found|: not found|[ =]404\b)"
+)
+"""Matches each kind of destination's answer for an absent file. restic itself tells it from other failures only since
+0.17, and until 0.18 asks "Is there a repository" after all of them."""
+_LOST_PACK = re.compile(rb"^pack [0-9a-f]+: (?:does not exist|unexpected file size)", re.MULTILINE)
 _WRONG_KEY = re.compile(r"config or key ([0-9a-f]+) is damaged")
 """Matches the error for a key that does not decrypt the repository's config. `init` writes the key first, so an
 interrupted one leaves such a key behind, and restic tries no further key."""
@@ -71,12 +94,11 @@ class Repository:
             "TZ": "UTC",
             **node_proxy.current().environment(),
         }
-        for number, line in enumerate(map(str.strip, self.secret.removeprefix("\ufeff").splitlines()), 1):
-            if not line or line.startswith("#"):
-                continue
-            name, equals, value = line.partition("=")
+        # The leader checks a volume's secret and removes `export`. One before 0.6.0 passes such lines on unchecked.
+        secret = self.secret if self.volume else without_exports(self.secret)
+        for number, name, value in assignments(secret):
             is_proxy = name.isascii() and name.upper() in _PROXY_VARIABLES
-            if not equals or not (is_proxy or _VARIABLE.match(name)) or "\0" in value:
+            if value is None or not (is_proxy or _VARIABLE.match(name)) or "\0" in value:
                 raise Invalid(
                     f"line {number} of the backup's secret must be NAME=value, where NAME is one of restic's "
                     "environment variables"
@@ -89,6 +111,10 @@ class Repository:
         return {**found, "RESTIC_REPOSITORY": self.to, "RESTIC_CACHE_DIR": str(cache)}
 
 
+class _LockConflict(Exception):
+    """restic met another client's lock, before it changed anything."""
+
+
 async def run_restic(
     repository: Repository,
     cache: Path,
@@ -97,13 +123,43 @@ async def run_restic(
     retry: bool = True,
     meter: Meter | None = None,
 ) -> str:
-    """Run restic and return its standard output. Raises Invalid if restic fails or stops making progress, and without
-    `retry` as soon as one of its requests fails."""
+    """Run restic and return its standard output. It is started again if it meets another client's lock.
+
+    Raises Invalid if restic fails or stops making progress, and without `retry` as soon as a request fails."""
+    attempt = partial(_attempt, repository, cache, directory, retry=retry)
+    for pause in _LOCK_PAUSES:
+        with suppress(_LockConflict):
+            return await attempt(arguments, meter, last=False)
+        await asyncio.sleep(pause)
+        # restic leaves its own lock behind if it is interrupted while it reads the others.
+        await attempt(("--no-cache", "unlock"), None, last=True)
+    return await attempt(arguments, meter, last=True)
+
+
+async def _attempt(
+    repository: Repository,
+    cache: Path,
+    directory: Path,
+    arguments: Sequence[str],
+    meter: Meter | None,
+    *,
+    retry: bool,
+    last: bool,
+) -> str:
     errors = bytearray()
+
+    def examine(line: bytes) -> None:
+        errors.extend(line)
+        if _LOCK_CONFLICT.search(line):
+            if not last:
+                raise _LockConflict
+        elif refusal := _REFUSED_DELETION.search(line):
+            raise Invalid(f"the destination refuses deletions: {refusal[1].decode(errors='replace')}")
+        elif not retry and (warning := _RETRY.search(line)):
+            raise Invalid(f"restic: {warning[1].decode(errors='replace')}")
+
     async with _spawn(repository, cache, directory, arguments, meter is not None) as process:
-        output = await first_result(
-            _communicate(process, errors, retry, meter), _until_stalled(process.pid, meter)
-        )
+        output = await first_result(_communicate(process, examine, meter), _until_stalled(process.pid, meter))
     if output is None or process.returncode:
         raise _failure(errors, None if output is None else process.returncode)
     return output.decode(errors="replace")
@@ -152,12 +208,15 @@ def _failure(errors: bytes | bytearray, code: int | None) -> Invalid:
     requests, it has only the last one's cause."""
     retried = [cause.decode(errors="replace") for cause in _RETRY.findall(errors)[-1:]]
     other = b"".join(line for line in errors.splitlines(keepends=True) if not _RETRY.search(line))
-    lines = other.decode(errors="replace").strip().splitlines()[-3:]
+    lines = _STACK_FRAME.sub(b"", other).decode(errors="replace").strip().splitlines()
+    lines = lines[next((number for number, line in enumerate(lines) if _NO_CONFIG in line), -3) :]
     if code is None:
         cause = (retried or lines or ["check that the backup server answers"])[-1]
         return Invalid(f"restic made no progress for {STALL_TIMEOUT:.0f} s: {cause}")
     causes = [cause for cause in retried if not any(cause in line for line in lines)] + lines
     text = "; ".join(causes) or f"exited with code {code}"
+    if not _MISSING.search(text):
+        text = text.partition("; Is there a repository")[0]
     if key := _WRONG_KEY.search(text):
         text += (
             ". An interrupted creation of the repository can leave a stray key: if there is another key, "
@@ -167,17 +226,19 @@ def _failure(errors: bytes | bytearray, code: int | None) -> Invalid:
 
 
 async def _communicate(
-    process: asyncio.subprocess.Process, errors: bytearray, retry: bool, meter: Meter | None
+    process: asyncio.subprocess.Process, examine: Callable[[bytes], None], meter: Meter | None
 ) -> bytes:
-    """Return restic's output once it has exited. Its error messages are added to `errors` as they arrive."""
+    """Return restic's output once it has exited. `examine` gets each line of its errors as it arrives."""
     stdout, stderr = process.stdout, process.stderr
     assert stdout is not None and stderr is not None, "both are pipes"
 
     async def read_errors() -> None:
+        rest = b""
         while chunk := await stderr.read(1 << 16):
-            errors.extend(chunk)
-            if not retry and (warning := _RETRY.search(errors)):
-                raise Invalid(f"restic: {warning[1].decode(errors='replace')}")
+            *lines, rest = (rest + chunk).split(b"\n")
+            for line in lines:
+                examine(line + b"\n")
+        examine(rest)
 
     output, _ = await both(meter.follow(process.pid, stdout) if meter else stdout.read(), read_errors())
     await process.wait()
@@ -195,11 +256,11 @@ async def run_once(repository: Repository, *arguments: str) -> str:
         ) from None
 
 
-async def check_repository(repository: Repository) -> str:
-    """Return the repository's id. restic locks the repository for this, which tests the right to write. Raises
-    Invalid."""
+async def check_repository(repository: Repository, *, read_only: bool = False) -> str:
+    """Return the repository's id. Unless `read_only` is set, restic locks the repository for this, which tests the
+    right to write. Raises Invalid."""
     try:
-        config = await run_once(repository, "cat", "config")
+        config = await run_once(repository, "cat", "config", f"--no-lock={read_only}")
     except Invalid as error:
         if "already locked" not in str(error):
             raise
@@ -207,8 +268,10 @@ async def check_repository(repository: Repository) -> str:
     return str(json.loads(config)["id"])
 
 
-async def prepare_repository(repository: Repository, *, expected: bool, command: str) -> None:
-    """Remove the stale locks of a repository, or create it if it is missing.
+async def prepare_repository(
+    repository: Repository, *, expected: bool, command: str, cache: Path | None = None
+) -> None:
+    """Remove the stale locks of a repository and repair its index, or create it if it is missing.
 
     Failed requests are not retried: since 0.18, restic would ask for 15 minutes for a bucket that does not exist.
     Raises Invalid if an `expected` repository is missing. The error names `command` as the way to start a new one."""
@@ -224,16 +287,51 @@ async def prepare_repository(repository: Repository, *, expected: bool, command:
                 f"is reachable, or start an empty one with `{command}` ({error})"
             ) from None
         await restic("init")
+    else:
+        await repair_index(repository, cache)
+
+
+async def repair_index(repository: Repository, cache: Path | None = None) -> None:
+    """Remove lost files from the repository's index, because restic uploads no data that the index lists. Raises
+    Invalid."""
+    if not (lost := await _count_lost_packs(repository, cache)):
+        return
+    log.warning("the backup destination has lost %d file(s): earlier backups may be unreadable", lost)
+    try:
+        await run_restic(repository, Path("/"), Path("/"), "--no-cache", "rebuild-index")
+    except Invalid as error:
+        raise Invalid(
+            "the destination has lost data that a new backup may need: run `restic rebuild-index` on the repository, "
+            f"with credentials that may delete ({error})"
+        ) from None
+
+
+async def _count_lost_packs(repository: Repository, cache: Path | None) -> int:
+    """Run the first part of `restic check`, which compares the index with a listing. The rest reads every snapshot."""
+    arguments = ("check", "--quiet=false", "--no-lock", "--with-cache" if cache else "--no-cache")
+    async with _spawn(repository, cache or Path("/"), Path("/"), arguments) as process:
+        stdout, stderr = process.stdout, process.stderr
+        assert stdout is not None and stderr is not None, "both are pipes"
+
+        async def stop_after_listing() -> bool:
+            async for line in stdout:
+                if line.startswith(b"check snapshots"):
+                    await _interrupt(process)
+                    return True
+            return await process.wait() == 0
+
+        outcome = await first_result(both(stop_after_listing(), stderr.read()), _until_stalled(process.pid))
+    if outcome is None:
+        raise _failure(b"", None)
+    compared, errors = outcome
+    if not compared:
+        raise _failure(errors, process.returncode)
+    return len(_LOST_PACK.findall(errors))
 
 
 def is_missing(error: Exception) -> bool:
-    """Return whether restic's error says that the repository does not exist. restic's exit code for this
-    differs between releases.
-    """
-    text = str(error)
-    if _NO_ACCESS.search(text):
-        return False
-    return "Is there a repository" in text or "The specified bucket does not exist" in text
+    """Return whether the destination answered that the repository does not exist."""
+    return bool(_MISSING.search(str(error)))
 
 
 async def _until_stalled(pid: int, meter: Meter | None = None) -> None:

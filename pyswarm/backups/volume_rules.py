@@ -10,6 +10,7 @@ from typing import Literal
 
 from pyswarm.api.node_commands import Backup
 from pyswarm.backups.reference import LATEST, BackupReference
+from pyswarm.backups.secret_file import assignments, without_exports
 from pyswarm.backups.series import is_copy, latest_series, same_writer, series_at, times_by_series
 from pyswarm.changed_files import holds_changed_file
 from pyswarm.clock import rfc3339
@@ -20,6 +21,8 @@ from pyswarm.specs import BackupSpec, ClusterSpec, ServiceSpec
 
 Exclusion = Literal["opted-out", "per-node", "external", "kept"]
 """Why the cluster's backups leave a volume out. An `external` volume has the driver option `type` or `device`."""
+KEEP_ALL: Mapping[str, str] = {"last": "all"}
+"""The `keep` of a request that turns pruning off. It is stored as an empty `keep`."""
 OPTED_OUT = "it has opted out with `backup: false`; remove that to make backups or to use earlier ones"
 
 
@@ -61,6 +64,11 @@ def data_settings(cluster: ClusterSpec) -> BackupSpec | None:
     return BackupSpec(to=data_location(state.to), secret=state.secret, every=data.every, keep=data.keep)
 
 
+def keeps_all(cluster: ClusterSpec) -> bool:
+    """Return whether no backup of the state, a volume or an image is deleted from the cluster's destination."""
+    return cluster.data_backup is not None and not cluster.data_backup.keep
+
+
 def in_data_repository(backup: BackupSpec, cluster: ClusterSpec) -> bool:
     """Return whether a volume's settings name the cluster's data repository."""
     state = cluster.backup
@@ -80,9 +88,7 @@ def data_secret(secret: str) -> str:
 
     Its password is derived one-way, because the state's password gives control of the cluster. Raises Invalid unless
     the password is given as RESTIC_PASSWORD alone."""
-    lines = (line.strip() for line in secret.removeprefix("\ufeff").splitlines())
-    assignments = (line.partition("=") for line in lines if line and not line.startswith("#"))
-    variables = {name: value for name, _, value in assignments}
+    variables = {name: value or "" for _, name, value in assignments(without_exports(secret))}
     password = variables.pop("RESTIC_PASSWORD", "")
     if not password or any(name.startswith("RESTIC_PASSWORD") for name in variables):
         raise Invalid(

@@ -352,16 +352,18 @@ class EventMessage(_message.Message):
     def __init__(self, action: _Optional[str] = ..., time: _Optional[float] = ..., revision: _Optional[int] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., object: _Optional[_Union[ObjectBox, _Mapping]] = ..., by: _Optional[str] = ..., found: _Optional[_Union[ListResponse, _Mapping]] = ..., abridged: _Optional[bool] = ..., stack: _Optional[str] = ...) -> None: ...
 
 class StateBackup(_message.Message):
-    __slots__ = ("destination", "sent_at", "late_at", "error")
+    __slots__ = ("destination", "sent_at", "late_at", "error", "prune_error")
     DESTINATION_FIELD_NUMBER: _ClassVar[int]
     SENT_AT_FIELD_NUMBER: _ClassVar[int]
     LATE_AT_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    PRUNE_ERROR_FIELD_NUMBER: _ClassVar[int]
     destination: str
     sent_at: float
     late_at: float
     error: str
-    def __init__(self, destination: _Optional[str] = ..., sent_at: _Optional[float] = ..., late_at: _Optional[float] = ..., error: _Optional[str] = ...) -> None: ...
+    prune_error: str
+    def __init__(self, destination: _Optional[str] = ..., sent_at: _Optional[float] = ..., late_at: _Optional[float] = ..., error: _Optional[str] = ..., prune_error: _Optional[str] = ...) -> None: ...
 
 class InfoResponse(_message.Message):
     __slots__ = ("cluster", "node_id", "node_addr", "is_leader", "version", "raft_version", "managers", "nodes", "services", "tasks_running", "tasks_paused", "tasks", "manager_addresses", "state_dir", "run_dir", "user", "state_backup")

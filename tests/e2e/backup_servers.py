@@ -69,17 +69,25 @@ def s3(directory: Path, host: str = HOST) -> Iterator[tuple[str, str]]:
     port = ports["s3.port"]
     command = [
         *("weed", "server", f"-dir={directory}", f"-ip={HOST}", "-master.telemetry=false"),
+        "-master.peers=none",
         *("-master.volumeSizeLimitMB=64", "-volume.max=100", "-volume.minFreeSpace=0"),
         *("-s3", f"-s3.config={directory}/users"),
         *(f"-{kind}={number}" for kind, number in ports.items()),
     ]
     with socket.create_server((host, 0)) as listener, contextlib.ExitStack() as stack:
+        stack.callback(_remove_sockets, list(ports.values()))
         with only_loopback():
             stack.enter_context(_running(command, port, directory / "weed.log"))
             threading.Thread(target=_accept, args=(listener, port), daemon=True).start()
         stack.callback(listener.shutdown, socket.SHUT_RDWR)
         secret = "AWS_ACCESS_KEY_ID=backups\nAWS_SECRET_ACCESS_KEY=open sesame\n"
         yield f"s3:http://{host}:{listener.getsockname()[1]}/backups", secret
+
+
+def _remove_sockets(ports: Sequence[int]) -> None:
+    for port in ports:
+        for path in Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):
+            path.unlink()
 
 
 def _accept(listener: socket.socket, port: int) -> None:

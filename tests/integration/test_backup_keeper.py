@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -16,6 +18,7 @@ from pyswarm.backups.image_rules import state_tag
 from pyswarm.backups.restic import Repository
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import Invalid
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.objects import ChunkSummary, Cluster, ImageBackup, Secret, StoredBundle, StoredChunk
 from pyswarm.specs import BackupSpec, ClusterSpec, ContainerSpec, SecretSpec
@@ -61,7 +64,11 @@ async def test_omitted_files_and_a_failing_destination_are_reported(tmp_path: Pa
     assert [c.stored for obj in saved if isinstance(obj, StoredBundle) for c in obj.chunks] == [1, 0]
 
 
-async def test_a_snapshot_names_the_images_that_it_needs(tmp_path: Path) -> None:
+async def test_a_snapshot_names_the_images_that_it_needs_and_counts_without_pruning(
+    tmp_path: Path, monkeypatch
+) -> None:
+    prune = AsyncMock(side_effect=Invalid("refused"))
+    monkeypatch.setattr(destination, "prune", prune)
     config = NodeConfig(node_id="n", cluster_id="c", state_dir=f"{tmp_path}/state", run_dir=f"{tmp_path}/run")
     (config.state / "manager").mkdir(parents=True)
     (config.run / "manager").mkdir(parents=True)
@@ -76,7 +83,12 @@ async def test_a_snapshot_names_the_images_that_it_needs(tmp_path: Path) -> None
     store = member.store()
     try:
         await store.commit([Put(obj) for obj in (cluster, secret, *services)])
-        await BackupKeeper(config, store, sealer, SystemClock()).send(Destination(spec, "c", is_new=True))
+        keeper = BackupKeeper(config, store, sealer, SystemClock())
+        keeper.follow(replace(cluster, spec=ClusterSpec(backup=spec)))
+        for keeps_all, attempts in ((True, 0), (False, 1), (False, 1)):
+            await keeper.send(Destination(spec, "c", is_new=True, keeps_all=keeps_all))
+            assert prune.call_count == attempts
+        assert (keeper.status().error, keeper.status().prune_error) == ("", "refused")
     finally:
         await store.close()
         await member.stop()

@@ -206,6 +206,7 @@ async def test_a_check_ends_at_the_first_retry(tmp_path: Path, monkeypatch) -> N
     ("fatal", "message"),
     [
         ("Fatal: cannot save: disk full", "restic: Fatal: cannot save: disk full"),
+        ("no\nmain.run\n\tcmd/restic/main.go:98", "restic: disk full; no"),
         ("Fatal: cannot save", "restic: disk full; Fatal: cannot save"),
     ],
 )

@@ -20,7 +20,7 @@ from pyswarm.api import Empty
 from pyswarm.api.node_commands import BuildImage, LoadImages, PushImage
 from pyswarm.backups import image_snapshots
 from pyswarm.backups.image_rules import pending_images, state_tags
-from pyswarm.backups.restic import Repository, run_restic
+from pyswarm.backups.restic import Repository, read_snapshot, run_restic
 from pyswarm.backups.volume_rules import data_location, data_secret
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
@@ -79,7 +79,10 @@ async def backing_up(lab, store, to: Path, *services):
         except PyswarmError as error:
             return error
 
-    spec = ClusterSpec(backup=BackupSpec(to=str(to), secret="restic"), data_backup=DataBackupSpec(every=60))
+    spec = ClusterSpec(
+        backup=BackupSpec(to=str(to), secret="restic"),
+        data_backup=DataBackupSpec(every=60, keep={"last": "1"}),
+    )
     secret = Secret(id="s", spec=SecretSpec(name="restic", data=SEAL + SECRET.encode()))
     async with leading(objects=(NODE, secret, *services), seconds=240) as leader:
         await leader.put(replace(leader.controller.state.view.cluster, spec=spec))
@@ -165,6 +168,18 @@ async def test_a_repository_that_vanishes_before_an_upload_is_named(lab, images,
     assert "`pyswarm backup --new-repository`" in failed.reason.text
 
 
+async def test_a_requested_backup_uploads_lost_layers_again(lab, images, tmp_path):
+    (lab.context / "busybox").write_bytes(os.urandom(300_000))
+    web = service("web", await build(lab, images, "app:1", "1"))
+    repository = await data_repository(tmp_path / "offsite")
+    async with backing_up(lab, images, tmp_path / "offsite", web) as (leader, worker):
+        await worker.back_up()
+        max(tmp_path.glob("offsite/volumes/data/*/*"), key=os.path.getsize).unlink()
+        await leader.control.back_up_images(Empty(), Peer("admin"))
+        assert await worker.back_up()
+        await read_snapshot(repository, leader.controller.state.view.cluster.image_backups[0].snapshot)
+
+
 async def test_an_image_is_kept_while_a_state_backup_needs_it(lab, images, tmp_path, monkeypatch):
     monkeypatch.setattr(backups, "DELAY", 0.0)
     first, second = [await build(lab, images, "app:1", version) for version in "12"]
@@ -196,5 +211,9 @@ async def test_an_image_is_kept_while_a_state_backup_needs_it(lab, images, tmp_p
         assert await worker.prune()
         assert await stored() == {("c1", first), ("c1", second)}, "a copy leaves the original's alone"
         await leader.put(replace(view.cluster, backup_series=""))
+        pruning = view.cluster.spec
+        await leader.put(replace(view.cluster, spec=replace(pruning, data_backup=DataBackupSpec(every=60))))
+        assert await worker.prune() and len(await stored()) == 2, "--keep all"
+        await leader.put(replace(view.cluster, spec=pruning))
         assert await worker.prune()
         assert await stored() == {("c1", first)}

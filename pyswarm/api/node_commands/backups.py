@@ -183,6 +183,8 @@ class CheckRepository(NodeRequest[str]):
     verb = "backup.check"
     to: str
     secret: str
+    read_only: bool = False
+    """Take no lock, so that many nodes can check at once. Agents before 0.6.0 ignore this field."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -323,7 +323,8 @@ async def test_only_an_administrator_can_set_a_backups_destination_and_secret():
         await deploy(ann, every=3600.0)
         with pytest.raises(PermissionDenied, match="backup"):
             await c.deploy(ann, "shop", service(), volumes=(of("shop", "data", VolumeSpec),))
-        for change in ({"to": "/etc"}, {"data": b"RESTIC_PASSWORD_COMMAND=true"}):
+        program = b"RESTIC_PASSWORD_COMMAND=true"
+        for change in ({"to": "/etc"}, {"data": program}, {"data": b"export " + program}):
             with pytest.raises(PermissionDenied, match="backup"):
                 await deploy(ann, **change)
 

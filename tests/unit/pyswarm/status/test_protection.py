@@ -22,7 +22,7 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason
+from pyswarm.status.reasons import reason, with_backup_failure
 from tests.unit.cli_manager import CliManager
 
 NOW, DAY = time.time(), 86_400.0
@@ -52,6 +52,11 @@ UNSCHEDULED = VolumeSpec(name="data", backup=BackupSpec(to="/b/volumes", secret=
         (ALL, NEVER, "late"),
         (ALL, LATE, "late"),
         (ALL, FAILED, "failed"),
+        (
+            ALL,
+            replace(DATA, backups=with_backup_failure(DONE, reason(Code.PRUNE_FAILED, detail="no"))),
+            "protected",
+        ),
         (ALL, UNREADABLE, "unreadable"),
         (ALL, replace(DATA, verification=Verification(reason=reason(Code.BACKUP_UNVERIFIED))), "unverified"),
         (ALL, replace(LATE, spec=UNSCHEDULED), "on request"),

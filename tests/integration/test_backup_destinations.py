@@ -1,0 +1,107 @@
+"""The real restic against a REST server that refuses requests, loses objects, or is shared with other clients."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import nullcontext
+from dataclasses import replace
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
+
+from node_agent.volumes.backup import BackupJob, VolumeBackups
+from pyswarm.backups.restic import Repository, check_repository, is_missing, run_once
+from pyswarm.errors import Invalid
+
+pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
+
+
+class RestServer:
+    def __init__(self) -> None:
+        self.objects: dict[str, bytes] = {}
+        self.status = 0
+        self.append_only = False
+        self.vanished_locks: list[str] = []
+        """Listed once, while the client holds a lock of its own."""
+
+    def under(self, directory: str) -> list[str]:
+        return [path for path in self.objects if path.startswith(directory)]
+
+    async def answer(self, request: web.BaseRequest) -> web.Response:
+        path = request.path
+        if self.status:
+            return web.Response(status=self.status)
+        if request.method == "POST":
+            self.objects[path] = await request.read()
+        elif path.endswith("/"):
+            sizes = {name.removeprefix(path): len(self.objects[name]) for name in self.under(path)}
+            if path == "/locks/" and sizes and self.vanished_locks:
+                sizes[self.vanished_locks.pop()] = 150
+            listing = web.json_response([{"name": name, "size": size} for name, size in sizes.items()])
+            listing.headers["Content-Type"] = "application/vnd.x.restic.rest.v2"
+            return listing
+        elif path not in self.objects:
+            return web.Response(status=404)
+        elif request.method != "DELETE":
+            return web.Response(body=self.objects[path][request.http_range])
+        elif self.append_only and not path.startswith("/locks/"):
+            return web.Response(status=403)
+        else:
+            del self.objects[path]
+        return web.Response()
+
+
+@pytest.fixture
+def server():
+    return RestServer()
+
+
+@pytest.fixture
+async def repository(server):
+    async with RawTestServer(server.answer, host="127.0.0.1") as http:
+        yield Repository(to=f"rest:http://127.0.0.1:{http.port}/", secret="RESTIC_PASSWORD=1", volume="data")
+
+
+@pytest.fixture
+def job(repository, tmp_path):
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data" / "rows").write_text("ten")
+    return BackupJob(repository=repository, data=tmp_path / "data", expects_repository=False)
+
+
+@pytest.mark.parametrize("status", [400, 401, 403, 404, 502])
+async def test_only_a_repository_that_is_not_found_is_missing(server, repository, status):
+    server.status = status
+    with pytest.raises(Invalid) as failure:
+        await check_repository(repository)
+    assert is_missing(failure.value) == (status == 404)
+
+
+async def test_a_lock_that_another_client_removes_does_no_harm(server, repository):
+    await run_once(repository, "init")
+    server.vanished_locks = ["a" * 64]
+    assert await check_repository(repository)
+    assert not server.vanished_locks and not server.under("/locks/")
+
+
+async def test_a_refused_deletion_ends_pruning_at_once(server, job, tmp_path):
+    backups, server.append_only = VolumeBackups(tmp_path / "volumes"), True
+    await backups.save([job, job], nullcontext)
+    before = set(server.objects)
+    with pytest.raises(Invalid, match=r"^the destination refuses deletions: [^;]*403[^;]*$"):
+        async with asyncio.timeout(30):
+            await backups.prune(replace(job, keep={"last": "1"}))
+    assert set(server.objects) == before
+
+
+async def test_the_backup_after_a_loss_is_readable_or_fails(server, job, tmp_path):
+    backups, server.append_only = VolumeBackups(tmp_path / "volumes"), True
+    await backups.save([job], nullcontext)
+    for path in server.under("/data/"):
+        del server.objects[path]
+    with pytest.raises(Invalid, match=r"has lost data.*`restic rebuild-index`"):
+        await backups.save([job], nullcontext)
+    server.append_only = False
+    (snapshot,) = await backups.save([job], nullcontext)
+    await VolumeBackups(tmp_path / "other node" / "volumes").verify(job.repository, snapshot)
