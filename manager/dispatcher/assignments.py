@@ -241,6 +241,7 @@ class Tracker:
         self._networks: dict[str, None] = {}
         self._services: dict[str, dict[str, None]] = {}
         self._moved_nodes: dict[str, None] = {}
+        self._renamed_services: dict[str, None] = {}
         self._needed: dict[str, None] = {}
         self._all_nodes = False
 
@@ -329,12 +330,9 @@ class Tracker:
         before, after = change.of(Service)
         self._services.setdefault(change.obj.id, {})
         if before is not None and after is not None:
-            same_networks = before.spec.task.networks == after.spec.task.networks
-            if (
-                before.endpoint == after.endpoint
-                and same_networks
-                and name_ownership(before) == name_ownership(after)
-            ):
+            if name_ownership(before) != name_ownership(after):
+                self._renamed_services[after.id] = None
+            elif (before.endpoint, before.spec.task.networks) == (after.endpoint, after.spec.task.networks):
                 return
         for service in (before, after):
             if service is not None:
@@ -362,6 +360,9 @@ class Tracker:
         """Return the changes to each connected node's assignments since the last call, by node id."""
         tables = self._tables_of(view)
         self._note_moved_nodes(view, tables)
+        while self._renamed_services:
+            for task in view.tasks_of_service(self._renamed_services.popitem()[0]):
+                self._note_member(task)
         renewed = self._update_tables(view, tables)
         had_ports, previous = bool(tables.ingress), tables.ingress.number
         self._update_ingress(view, tables)

@@ -6,7 +6,7 @@ every VIP before it gets its stop signal. A starting task may be a fallback for 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from manager.state import View
@@ -86,7 +86,7 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
         mac_address=attachment.mac_address,
         healthy=healthy(task) and not down,
         starting=wanted(task) and task.status.state < TaskState.RUNNING and not down,
-        names=() if ingress else _member_names(task, node, attachment),
+        names=() if ingress else _member_names(view, task, node, attachment),
         lost=down and not node.status.answers,
         stack="" if task.service_id else stack_of(task),
         fallback=(startup.starting(task) or startup.runs_unhealthy(task))
@@ -96,7 +96,7 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
     )
 
 
-def _member_names(task: Task, node: Node, attachment: NetworkAttachment) -> tuple[str, ...]:
+def _member_names(view: View, task: Task, node: Node, attachment: NetworkAttachment) -> tuple[str, ...]:
     """Return the DNS names that resolve to this individual task, rather than to its whole service.
 
     They are the task's name, `SERVICE.N` for replica number N, the container's host name, and the task's short id. A
@@ -107,9 +107,8 @@ def _member_names(task: Task, node: Node, attachment: NetworkAttachment) -> tupl
         names[task.name] = None
         if task.slot:
             names[f"{task.service_name}.{task.slot}"] = None
-        if task.slot > 1 and HAS_COMPOSE_NAMES.holds(task):  # `PROJECT-SERVICE-1` is an alias of the service
-            stack = task.service_labels.get(STACK_LABEL, "")
-            names[f"{stack}-{task.service_name.removeprefix(f'{stack}_')}-{task.slot}"] = None
+        if task.slot > 1 and HAS_COMPOSE_NAMES.holds(task):
+            names[_compose_name(task.service_labels, task.service_name, task.slot)] = None
     if hostname := _hostname(task, node):
         names[hostname] = None
     names[task.short_id] = None
@@ -117,7 +116,16 @@ def _member_names(task: Task, node: Node, attachment: NetworkAttachment) -> tupl
         names.update(dict.fromkeys(attachment.aliases))
         return tuple(names)
     service_names = {task.service_name, *attachment.aliases}
+    service = view.get(Service, task.service_id) if task.slot == 1 else None
+    if service is not None and (alias := name_ownership(service).first_replica_alias):
+        names[alias] = None
+        service_names.discard(alias)
     return tuple(name for name in names if name not in service_names)
+
+
+def _compose_name(labels: Mapping[str, str], service: str, slot: int) -> str:
+    stack = labels.get(STACK_LABEL, "")
+    return f"{stack}-{service.removeprefix(f'{stack}_')}-{slot}"
 
 
 def _hostname(task: Task, node: Node) -> str:
@@ -150,14 +158,20 @@ class NameOwnership(NamedTuple):
 
     single_replica: bool = False
     hostname: str = ""
+    first_replica_alias: str = ""
+    """`PROJECT-SERVICE-1` while there are several replicas. Otherwise that alias has the service's stable address."""
 
 
 def name_ownership(service: Service) -> NameOwnership:
     spec = service.spec
+    several = HAS_COMPOSE_NAMES.holds(spec) and spec.mode.kind == "replicated" and service.replicas > 1
+    alias = _compose_name(spec.labels, spec.name, 1) if several else ""
     if not OWNS_SERVICE_NAME.holds(spec) or spec.mode.kind != "replicated" or spec.mode.replicas > 1:
-        return NameOwnership()
+        return NameOwnership(first_replica_alias=alias)
     hostname = spec.task.container.hostname
-    return NameOwnership(single_replica=True, hostname="" if "{{" in hostname else hostname)
+    return NameOwnership(
+        single_replica=True, hostname="" if "{{" in hostname else hostname, first_replica_alias=alias
+    )
 
 
 def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
@@ -174,7 +188,8 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
         if attachment.target == network.id:
             names.update(dict.fromkeys(attachment.aliases))
             static += map(_without_prefix, attachment.addresses)
-    single, hostname = name_ownership(service) if names else NameOwnership()
+    single, hostname, replica_alias = name_ownership(service) if names else NameOwnership()
+    names.pop(replica_alias, None)
     # A static address replaces its family's virtual IP.
     candidates = filter(None, (*reversed(static), vip, vip6))
     stable = tuple(filter(None, _by_family(candidates))) if single and vip else ()

@@ -238,6 +238,22 @@ def test_the_name_of_a_compose_style_service_stands_for_its_single_replica(mode,
         assert entry.replica_hostname == ("box" if expected else "")
 
 
+def test_the_first_compose_name_belongs_to_one_of_several_replicas() -> None:
+    cluster = TrackedCluster()
+    app = service("app", networks=[NetworkAttachmentSpec(target="net", aliases=("shop-app-1",))])
+    labels = {DEFAULTS_LABEL: "compose", STACK_LABEL: "shop"}
+    cluster.deploy(replace(app, spec=replace(app.spec, labels=labels)), 2, "a")
+    cluster.open("a")
+    for replicas, services, members in ((2, 0, 1), (1, 1, 0)):
+        cluster.rounds.update(
+            app, lambda s, n=replicas: replace(s, spec=replace(s.spec, mode=replace(s.spec.mode, replicas=n)))
+        )
+        cluster.deltas()
+        network = cluster.tables["a"].networks["net"]
+        assert sum("shop-app-1" in entry.names for entry in network.services) == services
+        assert sum("shop-app-1" in member.names for member in network.members) == members
+
+
 @pytest.mark.parametrize(
     ("state", "desired", "healthy"),
     [
