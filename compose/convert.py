@@ -16,6 +16,7 @@ from compose.project import Project
 from compose.short_syntax import MAX_PORTS
 from compose.support import without_effect
 from compose.tree import child_path
+from compose.volumes_from import can_share
 from pyswarm import sops
 from pyswarm.anonymous_volumes import DISCARD_LABEL
 from pyswarm.docker.labels import PROJECT_LABEL
@@ -76,17 +77,19 @@ class StackSpecs:
     warnings: tuple[Problem, ...] = ()
 
 
-def convert_stack(project: Project, stack: str, *, one_machine: bool = False) -> StackSpecs:
+def convert_stack(
+    project: Project, stack: str, *, one_machine: bool = False, compose_style: bool = False
+) -> StackSpecs:
     """Convert `project` to the specs of the stack named `stack`.
 
     `one_machine` selects the behavior of `compose up`: as in Docker Compose, a bind mount's host directory may be
     created if it is missing. Without `one_machine` the directory is never created, because it would appear on whichever
-    node runs the task.
+    node runs the task. `compose_style` leaves out the warnings that apply only to a Swarm-style stack.
 
     Raises ComposeErrors if something cannot be deployed, such as a secret whose file is missing or a port range that
     cannot be published.
     """
-    return _Converter(project, stack, one_machine).convert()
+    return _Converter(project, stack, one_machine, compose_style).convert()
 
 
 def scoped_name(project: str, stack: str, key: str, name: str) -> str:
@@ -95,9 +98,10 @@ def scoped_name(project: str, stack: str, key: str, name: str) -> str:
 
 
 class _Converter:
-    def __init__(self, project: Project, stack: str, one_machine: bool) -> None:
+    def __init__(self, project: Project, stack: str, one_machine: bool, compose_style: bool) -> None:
         self._project = project
         self._one_machine = one_machine
+        self._compose_style = compose_style
         self._stack = stack
         self._report = Report()
         self._labels = {STACK_LABEL: stack}
@@ -557,7 +561,8 @@ class _Converter:
                 inherited = [self._mount(mount) for mount in other.volumes]
                 inherited += self._mounts_from(source, other, seen | {source})
                 anonymous = any(mount.type == "volume" and not mount.source for mount in inherited)
-                if len(seen) == 1 and not self._one_machine and (anonymous or not inherited):
+                shared = self._one_machine or (self._compose_style and can_share(other, service))
+                if len(seen) == 1 and not shared and (anonymous or not inherited):
                     self._report.warn(
                         f'the anonymous volumes of "{source}" and the VOLUMEs of its image are not shared: '
                         "give them names",

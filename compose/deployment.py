@@ -30,9 +30,9 @@ class Managers(Protocol):
     async def configs(self) -> tuple[Config, ...]: ...
 
 
-def specs_of(project: Project, stack: str) -> StackSpecs:
+def specs_of(project: Project, stack: str, *, compose_style: bool = False) -> StackSpecs:
     """Return the stack's specs, with tagged images. Raises ComposeErrors."""
-    specs = convert_stack(project, stack)
+    specs = convert_stack(project, stack, compose_style=compose_style)
     return replace(specs, services=tuple(map(with_tag, specs.services)))
 
 

@@ -85,7 +85,8 @@ SUPPORT: Mapping[str, Support] = {
         "the Docker API socket is mounted, but your registry logins are not passed to the container"
     ),
     "services.*.volumes_from": _differs(
-        "the other service's mounts are added; named volumes are shared on the same node, anonymous ones are not"
+        "the other service's mounts are added; volumes are shared on the same node, anonymous ones only in a "
+        "Compose-style stack"
     ),
     "services.*.networks.*.driver_opts": _warned(
         "driver options for a network interface are not supported: use sysctls"

@@ -6,14 +6,15 @@ which its services keep their anonymous volumes and directories."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from compose import model
 from compose.convert import StackSpecs
+from compose.volumes_from import volume_sources
 from deployer.loading import Stack
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL, PROJECT_LABEL
-from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
+from pyswarm.specs import IMAGE_LABEL, ServiceSpec, VolumeSource, with_container
 from pyswarm.status.restarts import IMPLICIT_LABEL, STEP
 from pyswarm.workloads import DEFAULTS_LABEL, STACK, is_project_service, workload_of
 
@@ -44,7 +45,13 @@ def applied(stack: Stack, running: Sequence[ServiceSpec]) -> StackSpecs:
         _with_implicit_restart(spec, declared[spec.name], deployed.get(spec.name), is_step=spec.name in steps)
         for spec in services
     )
-    return replace(stack.specs, services=tuple(marked))
+    sources = volume_sources(stack.name, declared)
+    return replace(stack.specs, services=tuple(_with_shared_volumes(spec, sources) for spec in marked))
+
+
+def _with_shared_volumes(spec: ServiceSpec, sources: Mapping[str, tuple[VolumeSource, ...]]) -> ServiceSpec:
+    sharers = (name for name in sources if any(source.service == spec.name for source in sources[name]))
+    return with_container(spec, volume_sources=sources[spec.name], shared_with=tuple(sharers))
 
 
 def _with_implicit_restart(

@@ -112,6 +112,7 @@ class Loader:
         if stack_name is not None:
             check_name(stack_name)
         self._environ = dict(os.environ if environ is None else environ)
+        self._compose_style = stack_name is None or not paths or bool(project_name)
         if project_name:  # as a variable, it is recorded if the files use it
             self._environ["COMPOSE_PROJECT_NAME"] = project_name
         self._env_files = [Path(path).absolute() for path in env_files]
@@ -188,7 +189,7 @@ class Loader:
         self, environ: Mapping[str, str], name: str | None, dotenv_overrides: Mapping[str, str]
     ) -> Stack:
         def convert(project: Project) -> StackSpecs:
-            return specs_of(project, name or project.name)
+            return specs_of(project, name or project.name, compose_style=self._compose_style)
 
         recorder, stdin = Recorder(self._disk), self._stdin
         project = load_project(

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
-from manager import replica_volumes
+from manager import replica_volumes, shared_volumes
 from manager.state import View
 from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api import Filter, StackSize, TaskCounts
@@ -269,7 +269,8 @@ def services_with_volume(view: View, volume: Volume) -> list[Service]:
     service is scaled down so far that this replica no longer exists."""
     name, base = volume.spec.name, volume.spec.labels.get(SLOT_OF_LABEL)
     if base is None:
-        return [s for s in view.services() if _mounts(s, name) or _keeps(view, s, volume)]
+        sharers = shared_volumes.sharers(view, volume)
+        return [s for s in view.services() if _mounts(s, name) or _keeps(view, s, volume) or s in sharers]
     services = [s for s in view.services() if s.spec.volumes_per_slot and _mounts(s, base)]
     return [s for s in services if _has_slot(view, s, name)]
 

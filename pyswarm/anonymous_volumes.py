@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pyswarm.specs import Mount
+from pyswarm.specs import ContainerSpec, Mount
 
 if TYPE_CHECKING:
     from pyswarm.objects.tasks import Task
@@ -33,6 +33,8 @@ DISCARD_LABEL = "pyswarm.anonymous-volume.discard"
 """On a container: its service has `keep_anonymous_volumes: false`."""
 SLOT = "{{.Task.Slot}}"
 """The placeholder in a volume's name that is replaced by each task's slot (replica) number."""
+SHARED_SLOT = 1
+"""The replica whose anonymous volumes `volumes_from` shares."""
 
 
 def clean_path(path: str) -> str:
@@ -68,7 +70,17 @@ def is_anonymous(mount: Mount) -> bool:
 
 def is_inherited(task: Task, mount: Mount) -> bool:
     """Return whether `mounts_of` has given this mount the name of an inherited volume."""
-    return mount.source in _inherited_names(task).values()
+    return mount.source in _inherited_names(task).values() or mount in task.shared_mounts
+
+
+def shares_volumes(task: Task) -> bool:
+    """Return whether other services mount the task's anonymous volumes, which then count as written from its start."""
+    return task.slot == SHARED_SLOT and bool(task.spec.container.shared_with)
+
+
+def sharing_partners(container: ContainerSpec) -> list[str]:
+    """Return the names of the services on the other side of a `volumes_from`, in either direction."""
+    return [*container.shared_with, *(source.service for source in container.volume_sources)]
 
 
 def may_declare(task: Task, path: str) -> bool:
@@ -89,8 +101,10 @@ def _inherited_names(task: Task) -> dict[str, str]:
 
 
 def mounts_of(task: Task) -> Sequence[Mount]:
-    """Return the task's mounts with the names of its inherited volumes, including its image's."""
+    """Return the task's mounts with the names of its inherited volumes, including its image's and shared ones."""
     mounts = task.spec.container.mounts
+    if shared := {mount.target for mount in task.shared_mounts}:
+        mounts = (*(m for m in mounts if clean_path(m.target) not in shared), *task.shared_mounts)
     if not task.inherited_volumes and not task.status.written_volumes:
         return mounts
     names = _inherited_names(task)

@@ -155,5 +155,6 @@ class Feature:
         lambda scaled: scaled.spec.mode.replicas == scaled.replicas,
     )
     PAUSED_SCHEDULES = _by_version("0.6.0", "with such a manager, `service pause` is refused")
+    SHARED_VOLUMES = _by_version("0.6.0", "`volumes_from` does not share the anonymous volumes on the node")
     VOLUME_COPY = _by_version("0.6.0", "`volume copy` is refused, and a volume that gets a name starts empty")
     REPLACED_BINDS = Refused("0.6.0", "a deploy does not warn about a replaced bind source", Invalid)

@@ -181,6 +181,17 @@ class Hook(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class VolumeSource(Message):
+    """A service of the same stack whose anonymous volumes a container mounts, through Compose's `volumes_from`."""
+
+    service: str
+    """The service's full name."""
+    read_only: bool = False
+    except_paths: tuple[str, ...] = ()
+    """The normalized paths at which the container asks for an anonymous volume of its own."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerSpec(Message):
     """The container that a task runs. It has the fields of the Engine API's ContainerSpec, plus the `docker run`
     options that Swarm does not support."""
@@ -260,6 +271,10 @@ class ContainerSpec(Message):
     `attach_first` is set."""
     console_size: tuple[int, ...] = ()
     """The terminal's initial rows and columns; 24 and 80 unless both are set."""
+    volume_sources: tuple[VolumeSource, ...] = ()
+    """Includes the sources' own sources. If several have a volume at one path, the last one wins."""
+    shared_with: tuple[str, ...] = ()
+    """The names of the services that may list this one in `volume_sources`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

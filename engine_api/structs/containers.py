@@ -122,6 +122,8 @@ _CONTAINER_EXTRA = (
     ("network_mode", "NetworkMode"),
     ("attach_first", "AttachFirst"),
     ("stdin_once", "StdinOnce"),
+    ("volume_sources", "VolumeSources"),
+    ("shared_with", "SharedWith"),
 )
 
 

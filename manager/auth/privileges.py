@@ -30,14 +30,14 @@ HARMLESS = frozenset(
             "cap_drop",
         ),
         *("stop_signal", "stop_grace_period", "healthcheck", "ulimits", "sysctls", "shm_size", "storage_opt"),
-        *("secrets", "configs", "device_requests", "mac_address"),
+        *("secrets", "configs", "device_requests", "mac_address", "volume_sources", "shared_with"),
     )
 )
 """The ContainerSpec fields that cannot affect anything outside the container, and so need no administrator.
 
 Some of them are harmless only because they are restricted elsewhere. `manager.auth.rbac` checks who owns the
-secrets and configs. Only sysctls of the container's own namespaces can be set. `device_requests` are limited to the
-devices that the node's administrator has declared (CDI)."""
+secrets and configs, and who shares the volumes. Only sysctls of the container's own namespaces can be set.
+`device_requests` are limited to the devices that the node's administrator has declared (CDI)."""
 _CAPABILITIES = (
     "CHOWN DAC_OVERRIDE FSETID FOWNER MKNOD NET_RAW SETGID SETUID SETFCAP SETPCAP NET_BIND_SERVICE SYS_CHROOT KILL "
     "AUDIT_WRITE IPC_LOCK"

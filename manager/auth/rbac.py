@@ -23,6 +23,7 @@ from manager.changes.domains import new_host_proxy_ports, services_at
 from manager.orchestrator.volume_replication import meant_for_backups
 from manager.query import labels_of
 from manager.state import Changed, View, named_volumes
+from pyswarm.anonymous_volumes import sharing_partners
 from pyswarm.api import DeployRequest, methods
 from pyswarm.docker.labels import LENT_TO
 from pyswarm.errors import PermissionDenied
@@ -319,6 +320,12 @@ class Access:
         self._refuse(f"service {after.spec.name}", privileges.of_task(after.spec.task))
         if not self.may("operator"):
             _authorize_references(view, after.spec, stack_of(after))
+        for version in (before, after):
+            if isinstance(version, Service):
+                partners = _privileged_partners(view, version.spec.task)
+                self._refuse(
+                    f"service {after.spec.name}", [f"volumes shared with {name}" for name in partners]
+                )
 
     def _refuse(self, subject: str, reasons: list[str]) -> None:
         if reasons:
@@ -367,6 +374,11 @@ def _authorize_references(view: View, spec: ServiceSpec, stack: str) -> None:
             raise PermissionDenied(
                 f"service {spec.name} may not use labels that assign a volume to another stack or to a replica"
             )
+    for name in sharing_partners(container):
+        if (partner := view.service_named(name)) and stack_of(partner) != stack:
+            raise PermissionDenied(
+                f"service {spec.name} may not share volumes with {name}, which is not in stack {stack}"
+            )
     # A link passes on the other container's environment
     for link in container.links if workload_of(spec) is RUN else ():
         other = view.service_named(link.partition(":")[0])
@@ -377,8 +389,23 @@ def _authorize_references(view: View, spec: ServiceSpec, stack: str) -> None:
 
 
 def is_privileged(view: View, task: TaskSpec) -> bool:
-    """Return whether the task has access that only an administrator may grant: to its node, or to a reserved secret."""
+    """Return whether the task has access that only an administrator may grant: to its node, to a reserved secret, or
+    through `volumes_from` to the files of a service that has either."""
+    return _has_privileges(view, task) or bool(_privileged_partners(view, task))
+
+
+def _has_privileges(view: View, task: TaskSpec) -> bool:
     return bool(privileges.of_task(task) or reserved_secrets.mounted_by(view, task))
+
+
+def _privileged_partners(view: View, task: TaskSpec) -> list[str]:
+    """Return the names of the privileged services that `volumes_from` connects with the task, even indirectly."""
+    partners, pending = dict[str, TaskSpec](), sharing_partners(task.container)
+    while pending:
+        if (name := pending.pop()) not in partners and (service := view.service_named(name)):
+            partners[name] = service.spec.task
+            pending += sharing_partners(service.spec.task.container)
+    return sorted(name for name, partner in partners.items() if _has_privileges(view, partner))
 
 
 def access_of(view: View, peer: Peer, now: float) -> Access:

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from manager import shared_volumes
 from manager.orchestrator.left_data import review
 from manager.planner import Transaction
 from manager.scheduler import path_affinity
@@ -15,7 +16,7 @@ from pyswarm.status.data_loss import anonymous_volume_warning, bound_paths, devi
 from pyswarm.status.left_data import outside_volumes
 from pyswarm.status.revisions import recorded_stack
 from pyswarm.validation.constraints import meets_placement
-from pyswarm.volume_owners import inherited_at
+from pyswarm.volume_owners import display_name, inherited_at
 
 
 def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
@@ -27,6 +28,11 @@ def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
             yield text
         if warning := _node_path_warning(view, service):
             yield f"service {name}: {warning}"
+        for own, source in shared_volumes.kept_apart(view, service):
+            yield (
+                f"service {name} keeps its own data in {display_name(own)}, so `volumes_from` does not share that "
+                f"path. To share it, mount a named volume there in {source}"
+            )
         for volume, obstacle in tmpfs_obstacles(view, service):
             yield f"service {name} may not see the same files in tmpfs volume {volume} as other services: {obstacle}"
 
@@ -46,7 +52,7 @@ def left_behind(tx: Transaction, stack: str) -> tuple[list[Reason], list[str]]:
         f"{inherited_at(source)} is copied into volume {target.spec.name}, and the service is stopped meanwhile"
         for source, target in outcome.named
     ]
-    return list(dict.fromkeys(outcome.left)), notes
+    return list(dict.fromkeys(outcome.left)), list(dict.fromkeys(notes))
 
 
 def _node_path_warning(view: View, service: Service) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from manager import query, replica_volumes
+from manager import query, replica_volumes, shared_volumes
 from manager.backup_series import destination_of, take_over_volume
 from manager.changes.restore_sources import source_named, sources
 from manager.orchestrator.volume_migration import move_group, stranded_service, users, with_new_move
@@ -217,7 +217,7 @@ def _eligible_nodes(view: View, volume: Volume) -> list[Node]:
     """Return the nodes on which the volume's services may run."""
     mounting = view.services_with_volume(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
     if owner := replica_volumes.owner(view, volume):
-        mounting = [*mounting, owner[0]]
+        mounting = [*mounting, owner[0], *shared_volumes.sharers(view, volume)]
     services = [each for each in mounting if each.spec.mode.kind.startswith("replicated")]
     wanted = [service.spec.task.placement for service in services]
     return [node for node in view.nodes() if not node_reason(wanted, node)]

@@ -19,6 +19,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from manager import shared_volumes
 from manager.orchestrator.jobs_state import job_complete, tasks_of_iteration
 from manager.orchestrator.tasks import node_lost, paused
 from manager.state import View
@@ -39,11 +40,15 @@ _CONDITIONS = {
 def unmet(view: View, service: Service) -> Reason | None:
     """Return a reason that lists the service's unmet `depends_on` conditions, or None if its tasks may start.
 
-    A renamed service first waits for the tasks that it had under its old name."""
+    A renamed service first waits for the tasks that it had under its old name. `volumes_from` also waits for
+    the volumes that it shares."""
     replaced = (task for id in service.replaces for task in view.tasks_of_service(id))
     if any(holds_resources(task) and not node_lost(view, task.node_id) for task in replaced):
         return reason(Code.WAITING_FOR_PREVIOUS_TASK)
-    causes = [cause for dep in service.spec.depends_on if (cause := _unmet(view, dep))]
+    causes = [cause for dep in service.spec.depends_on if (cause := _unmet(view, dep))] or [
+        reason(Code.DEPENDENCY_UNMET, service=name, condition=_CONDITIONS["service_started"])
+        for name in shared_volumes.awaited(view, service)
+    ]
     return reason(Code.WAITING_FOR_DEPENDENCIES, *causes) if causes else None
 
 

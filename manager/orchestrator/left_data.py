@@ -174,9 +174,9 @@ def _has_earlier_data(view: View, target: str, use: VolumeUse) -> bool:
 def _still_mounts(view: View, service: Service, volume: Volume, use: VolumeUse) -> bool:
     """Return whether the service's next task finds the data at the same path, or was told to start afresh."""
     task = blank_task(view, service, slot=use.slot, node_id=volume.owner.node_id if volume.owner else "")
-    if volume.owner is not None and volume.owner.service == use.service:
-        renewed = volume.owner.renewed < renewal_count(task.spec.container.labels)
-        if renewed or use.path in task.inherited_volumes:
+    if volume.owner is not None and (owner := view.service_named(volume.owner.service)):
+        renewed = volume.owner.renewed < renewal_count(owner.spec.task.container.labels)
+        if renewed or (owner.id == service.id and use.path in task.inherited_volumes):
             return True
     mount = mount_at(mounts_of(task), use.path)
     if mount is None or volume_name(task, mount) != volume.spec.name:
@@ -197,6 +197,9 @@ def _copy_target(view: View, service: Service, use: VolumeUse) -> str:
     mount = _mount_of(task, use)
     if not use.slot or service.spec.mode.kind == "global":
         return ""
+    shared = (view.by_name(Volume, m.source) for m in task.shared_mounts if m.target == use.path)
+    if volume := next(shared, None):
+        return display_name(volume)
     if mount is None or is_anonymous(mount):
         started = [t for t in view.tasks_of_service(service.id) if t.status.started_at]
         current = [t for t in started if t.spec.container.image == task.spec.container.image]

@@ -9,6 +9,7 @@ from manager.scheduler.place import removal_order
 from manager.state import View
 from pyswarm.objects import Service, Task
 from pyswarm.status.tasks import running
+from pyswarm.workloads import HAS_COMPOSE_NAMES
 
 
 def slots_to_remove(view: View, service: Service, slots: Sequence[Slot], count: int) -> list[Slot]:
@@ -16,15 +17,23 @@ def slots_to_remove(view: View, service: Service, slots: Sequence[Slot], count: 
     `removal_order` ranks the rest.
 
     If each replica has its own volumes (`volumes_per_slot`), the highest-numbered ones are removed instead, so that the
-    remaining ones are numbered 1 to n."""
+    remaining ones are numbered 1 to n. Otherwise the first replica goes last if other services may rely on it."""
     if service.spec.volumes_per_slot:
         return sorted(slots, key=lambda slot: -slot.number)[:count]
+    if count < len(slots):
+        slots = [slot for slot in slots if not _is_relied_on(service, slot)]
     idle = [slot for slot in slots if not slot.live]
     if len(idle) >= count:
         return idle[-count:]
     by_task = {_representative(slot).id: slot for slot in slots if slot.live}
     order = removal_order(view, service, [_representative(slot) for slot in by_task.values()])
     return [*idle, *(by_task[task.id] for task in order[: count - len(idle)])]
+
+
+def _is_relied_on(service: Service, slot: Slot) -> bool:
+    """Return whether this is the first replica, and shares its volumes or answers to `PROJECT-SERVICE-1`."""
+    answers = HAS_COMPOSE_NAMES.holds(service.spec) and any(map(running, slot.live))
+    return slot.number == 1 and (answers or bool(service.spec.task.container.shared_with))
 
 
 def _representative(slot: Slot) -> Task:

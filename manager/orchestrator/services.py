@@ -108,7 +108,7 @@ def _keys_of_service(change: Changed, view: View, service: Service) -> list[Key]
     if before is not None and after is not None and _same_for_planning(before, after):
         return []
     keys: list[Key] = [] if after is None else [("service", service.id)]
-    return keys + _dependents(view, service.spec.name)
+    return keys + _dependents(view, service)
 
 
 def _same_for_planning(one: Service, other: Service) -> bool:
@@ -123,8 +123,9 @@ def _same_for_planning(one: Service, other: Service) -> bool:
     )
 
 
-def _dependents(view: View, name: str) -> list[Key]:
-    return [("service", service.id) for service in view.services_depending_on(name)]
+def _dependents(view: View, service: Service) -> list[Key]:
+    sharers = filter(None, map(view.service_named, service.spec.task.container.shared_with))
+    return [("service", other.id) for other in (*view.services_depending_on(service.spec.name), *sharers)]
 
 
 def _successors(view: View, removed_id: str) -> list[Key]:
@@ -139,7 +140,7 @@ def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
         return _successors(view, task.service_id) if ended and task.spec.container.mounts else []
     if before is not None and after is not None and not _moved(before, after):
         return [("service", service.id)] if updating(service) and _became_unschedulable(before, after) else []
-    keys = _dependents(view, service.spec.name)
+    keys = _dependents(view, service)
     # A task was deleted without having been marked for removal, and left its slot empty.
     slot_emptied = after is None and task.desired_state != TaskState.REMOVE and not view.tasks_of_slot(task)
     if updating(service) or held_up(service) or is_job(service) or slot_emptied:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Literal
 
-from manager import replica_volumes
+from manager import replica_volumes, shared_volumes
 from manager.orchestrator import first_start
 from manager.orchestrator.depends import unmet
 from manager.orchestrator.tasks import new_task, node_lost, paused
@@ -211,6 +211,7 @@ def settle(context: ServiceContext, slot: Slot) -> None:
         return
     _stop_surplus(context, slot)
     _return_to_volumes(context, slot)
+    _follow_shared_volumes(context, slot)
     if _needs_successor(context, slot):
         assert slot.newest is not None
         if slot.newest.not_before > context.now and slot.newest.status.state in SELF_ENDED:
@@ -418,9 +419,10 @@ def _pass_on_volumes(context: ServiceContext, slot: Slot) -> None:
         if not (unassigned or task.desired_state == TaskState.READY) or not context.clean(task):
             continue
         inherited = replica_volumes.of_replica(context.view, context.service, slot.number, slot.node_id)
-        if inherited == task.inherited_volumes:
+        shared = shared_volumes.mounts(context.view, context.service, slot.number)
+        if (inherited, shared) == (task.inherited_volumes, task.shared_mounts):
             continue
-        successor = replace(task, inherited_volumes=inherited, node_id=slot.node_id)
+        successor = replace(task, inherited_volumes=inherited, shared_mounts=shared, node_id=slot.node_id)
         if not unassigned:
             new = _blank(context, slot)
             successor = replace(
@@ -442,6 +444,16 @@ def _return_to_volumes(context: ServiceContext, slot: Slot) -> None:
         return
     volumes = (context.view.by_name(Volume, name) for name in inherited.values())
     if all(volume and context.view.is_ready(volume.node_id) for volume in volumes):
+        context.set_desired_state(slot, task, TaskState.SHUTDOWN)
+        create_successor(context, slot)
+
+
+def _follow_shared_volumes(context: ServiceContext, slot: Slot) -> None:
+    """Replace a running task if the services in its `volumes_from` have started with volumes that it lacks."""
+    task, shared = slot.newest, shared_volumes.mounts(context.view, context.service, slot.number)
+    if task is None or all(mount in task.shared_mounts for mount in shared) or is_job(context.service):
+        return
+    if slot.live == [task] and running(task) and context.clean(task) and not context.waiting_for:
         context.set_desired_state(slot, task, TaskState.SHUTDOWN)
         create_successor(context, slot)
 

@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Sequence
 from dataclasses import replace
 
-from manager import replica_volumes
+from manager import replica_volumes, shared_volumes
 from manager.state import View
 from pyswarm.container_ids import hexadecimal
 from pyswarm.objects import Meta, Node, Service, Task, TaskState, TaskStatus
@@ -82,6 +82,7 @@ def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task
         desired_state=TaskState.READY,
         slot_volumes=service.spec.volumes_per_slot,
         inherited_volumes=replica_volumes.of_replica(view, service, slot, node_id),
+        shared_mounts=shared_volumes.mounts(view, service, slot),
         layer=service.id if workload_of(service.spec) is RUN else "",
         route_ports=route_ports.of_spec(service.routed_spec),
         tls_ports=route_ports.tls_of_spec(service.routed_spec),

@@ -7,7 +7,7 @@ from __future__ import annotations
 import posixpath
 from dataclasses import replace
 
-from manager import replica_volumes
+from manager import replica_volumes, shared_volumes
 from manager.scheduler.volume_affinity import writers
 from manager.state import View
 from pyswarm.anonymous_volumes import clean_path, mounts_of
@@ -23,7 +23,7 @@ def writing_services(view: View, volume: Volume) -> list[str]:
     base = volume.spec.labels.get(SLOT_OF_LABEL)
     services = [s for s in writers(view, base or volume.spec.name) if s.spec.volumes_per_slot == bool(base)]
     if owner := replica_volumes.owner(view, volume):
-        services.append(owner[0])
+        services += [owner[0], *shared_volumes.sharers(view, volume, readers=False)]
     return sorted(s.spec.name for s in services if not (s.pending_delete or s.retiring))
 
 

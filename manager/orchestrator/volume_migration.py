@@ -24,7 +24,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
-from manager import replica_volumes
+from manager import replica_volumes, shared_volumes
 from manager.backup_series import after_restore
 from manager.orchestrator import volume_copies
 from manager.orchestrator.tasks import blank_task
@@ -174,6 +174,9 @@ def future_tasks(view: View, volume: Volume) -> Iterable[Task]:
     """For each service that mounts the volume, yield the task that the service would create when it runs again."""
     if (owner := replica_volumes.owner(view, volume)) and owner[1] and not owner[0].pending_delete:
         yield blank_task(view, owner[0], slot=owner[1], node_id=volume.node_id)
+    for sharer in shared_volumes.sharers(view, volume):
+        if not sharer.pending_delete:
+            yield blank_task(view, sharer, slot=1, node_id=volume.node_id)
     base = volume.spec.labels.get(SLOT_OF_LABEL)
     slot = volume.spec.name.rpartition(".")[2] if base else "1"
     for service in view.services_with_volume(base or volume.spec.name):

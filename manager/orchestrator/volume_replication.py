@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from manager import replica_volumes
+from manager import replica_volumes, shared_volumes
 from manager.orchestrator.config_gc import versions
 from manager.orchestrator.volume_migration import eligible_targets, users
 from manager.scheduler.filters import node_reason
@@ -39,6 +39,7 @@ from pyswarm.status.reasons import backup_failure, copy_failure, reason, same, w
 from pyswarm.status.tasks import holds_resources, lost
 from pyswarm.validation.volume_groups import (
     failover_obstacle,
+    forms_groups,
     group_of,
     unfenced,
 )
@@ -196,7 +197,10 @@ def consistency_group(view: View, volume: Volume, *, readers: bool = True) -> Se
     """Return the volumes that are replicated, backed up and failed over together with this one. See `group_of`."""
 
     def inherited(service: str, replica: str) -> Iterable[Volume]:
-        return (v for v in view.inherited_volumes(service, replica) if replica_volumes.owner(view, v))
+        yield from (v for v in view.inherited_volumes(service, replica) if replica_volumes.owner(view, v))
+        if (sharer := view.service_named(service)) and forms_groups(sharer.spec):
+            mounts = shared_volumes.mounts(view, sharer)
+            yield from filter(None, (find(m.source) for m in mounts if readers or not m.read_only))
 
     find, services_with = partial(view.by_name, Volume), partial(_services_with, view)
     return group_of(volume, find, services_with, inherited, readers=readers)
@@ -212,7 +216,7 @@ def restore_group(view: View, volume: Volume) -> Sequence[Volume]:
 def _services_with(view: View, name: str) -> Iterable[ServiceSpec]:
     services, volume = list(view.services_with_volume(name)), view.by_name(Volume, name)
     if volume is not None and (owner := replica_volumes.owner(view, volume)):
-        services.append(owner[0])
+        services += [owner[0], *shared_volumes.sharers(view, volume)]
     return [service.spec for service in services if not service.pending_delete]
 
 

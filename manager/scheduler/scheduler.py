@@ -247,7 +247,7 @@ class Scheduler:
         another check. While a volume is being moved or restored, the task waits without a time limit.
 
         One of several replicas does not wait for anonymous volumes on a node that is down."""
-        if not (task.slot_volumes or task.inherited_volumes) or not request.volumes:
+        if not (task.slot_volumes or task.inherited_volumes) or not request.volumes or task.shared_mounts:
             return False
         if any((volume := self._homes.record(name)) and volume.move for name, _ in request.volumes):
             return False
@@ -321,7 +321,7 @@ class Scheduler:
 
 
 def _group(task: Task) -> object:
-    if not task.service_id or task.slot_volumes or task.inherited_volumes:
+    if not task.service_id or task.slot_volumes or task.inherited_volumes or task.shared_mounts:
         return task.id
     return (task.spec_version, task.endpoint)
 

@@ -114,7 +114,8 @@ def is_waiting(task: Task) -> bool:
 def _record(task: Task) -> _Record | None:
     state = task.status.state
     if is_waiting(task):
-        pinned = task.node_id or task.slot_volumes or task.inherited_volumes or not task.service_id
+        own_volumes = task.slot_volumes or task.inherited_volumes or task.shared_mounts
+        pinned = task.node_id or own_volumes or not task.service_id
         return _Waiting(task.service_id, (task.spec_version, task.id if pinned else ""))
     if not task.node_id or state < TaskState.ASSIGNED:
         return None

@@ -21,7 +21,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from manager import replica_volumes
+from manager import replica_volumes, shared_volumes
 from manager.state import View
 from pyswarm.anonymous_volumes import is_inherited, mounts_of
 from pyswarm.changed_files import holds_changed_file
@@ -210,7 +210,7 @@ def exclusive_volume(view: View, service: Service) -> str:
         return min(volume.spec.name for volume in inherited)
     if spec.mode.kind != "replicated" or (service.replicas > 1 and not spec.volumes_per_slot):
         return ""
-    for mount in spec.task.container.mounts:
+    for mount in (*spec.task.container.mounts, *shared_volumes.mounts(view, service)):
         if mount.type != "volume" or not mount.source:
             continue
         if spec.volumes_per_slot or not (

@@ -14,6 +14,7 @@ from manager.scheduler.filters import Request, dynamic_reason, ports, request_of
 from manager.scheduler.usage import Usage
 from manager.scheduler.volume_affinity import Homes, is_unbound, spread_out, writers
 from manager.state import View
+from pyswarm.anonymous_volumes import sharing_partners
 from pyswarm.objects import Node, Service, Task
 from pyswarm.status.tasks import live
 from pyswarm.validation.constraints import meets_placement
@@ -38,7 +39,7 @@ class VolumeGroups:
         if service.replicas > 1 and not self._volumes(service):
             return nodes
         group, volumes = self._group(service)
-        if len(group) == 1 or not volumes:
+        if len(group) == 1 or not (volumes or sharing_partners(service.spec.task.container)):
             return nodes
         if WAITS_FOR_SHARED_TMPFS.holds(service.spec) and not request.paths:
             nodes = {node_id: None for node_id in self._tmpfs_nodes(service) if node_id in nodes} or nodes
@@ -68,6 +69,7 @@ class VolumeGroups:
         for request in requests[1:]:
             yield {node.id for node in nodes if not static_reason(request.static, node)}
         owners = {name for service in group for name in namespace_owners(service.spec.task)}
+        owners.update(service.spec.name for service in group if service.spec.task.container.shared_with)
         yield from (set(usage.service_counts(service.id)) for service in group if service.spec.name in owners)
         unplaced = [
             (request, max(service.replicas - sum(usage.service_counts(service.id).values()), 0))
@@ -91,6 +93,7 @@ class VolumeGroups:
             for other in (
                 *(user for volume in added for user in view.services_with_volume(volume)),
                 *map(view.service_named, namespace_owners(service.spec.task)),
+                *map(view.service_named, sharing_partners(service.spec.task.container)),
                 *(s for s in view.services_depending_on(name) if name in namespace_owners(s.spec.task)),
             ):
                 if other is not None and other.id not in seen and _stays_together(other):

@@ -25,7 +25,7 @@ from node_agent.volumes import VolumeStore
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.trash import Trash
 from node_agent.volumes.uses import VolumeUses
-from pyswarm.anonymous_volumes import generated_name
+from pyswarm.anonymous_volumes import generated_name, shares_volumes
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Config, Node, Secret, Task, Volume
@@ -112,7 +112,9 @@ class Storage:
     async def keep_if_written(self, task: Task, path: str) -> bool:
         """Return whether the task has written to its anonymous volume at `path`. If so, the volume outlives it."""
         with suppress(NotFound):
-            return await asyncio.to_thread(self._volumes.keep_if_written, generated_name(task.id, path))
+            return await asyncio.to_thread(
+                self._volumes.keep_if_written, generated_name(task.id, path), shared=shares_volumes(task)
+            )
         return False
 
     async def has_changed_file(self, volume: str) -> bool:

@@ -9,7 +9,7 @@ import asyncio
 from node_agent.interfaces import StoragePort
 from node_agent.task import cleanup
 from node_agent.task.assigned import AssignedTask
-from pyswarm.anonymous_volumes import unwritten_paths
+from pyswarm.anonymous_volumes import shares_volumes, unwritten_paths
 from pyswarm.changed_files import unchanged_volumes
 from pyswarm.concurrency import run_concurrently
 from pyswarm.workloads import keeps_anonymous_volumes
@@ -35,6 +35,8 @@ async def watch(assigned: AssignedTask, storage: StoragePort) -> None:
         async with checking:
             await check(assigned, storage)
 
+    if shares_volumes(assigned.task):
+        await check(assigned, storage)
     async with run_concurrently(*map(check_after_write, _candidates(assigned))):
         while _candidates(assigned) or _file_candidates(assigned):
             await asyncio.sleep(pause)

@@ -241,13 +241,13 @@ class VolumeStore:
         # If the origin file is missing or `find` fails for another reason, assume that the volume has data.
         return bool(found.stdout or found.returncode)
 
-    def keep_if_written(self, name: str) -> bool:
-        """Turn an anonymous volume that holds data into a named one, which outlives its task. Returns whether it is
-        a named one now. Raises NotFound."""
+    def keep_if_written(self, name: str, *, shared: bool = False) -> bool:
+        """Turn an anonymous volume that holds data or is `shared` into a named one, which outlives its task. Returns
+        whether it is a named one now. Raises NotFound."""
         volume = self.describe(name)
         if not volume.anonymous:
             return True
-        if written := self.holds_data(name):
+        if written := shared or self.holds_data(name):
             self._write(replace(volume, anonymous=False, task_id=""))
         return written
 

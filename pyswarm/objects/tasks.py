@@ -8,7 +8,7 @@ from functools import cache
 from typing import Literal
 
 from pyswarm.objects.meta import Meta, Reason
-from pyswarm.specs import EndpointSpec, GenericResource, PortConfig, StrMap, TaskSpec
+from pyswarm.specs import EndpointSpec, GenericResource, Mount, PortConfig, StrMap, TaskSpec
 from pyswarm.transport.message import Message, dataclass
 
 
@@ -196,6 +196,8 @@ class Task(Message):
     """Whether a Docker client has stopped the task's slot (replica). Its restart policy then no longer applies."""
     held_by: str = ""
     """The name of the user who stopped the slot, if it is known."""
+    shared_mounts: tuple[Mount, ...] = ()
+    """The inherited volumes of other services that the task mounts. See `ContainerSpec.volume_sources`."""
 
     @property
     def short_id(self) -> str:

@@ -82,7 +82,7 @@ def expand_container(task: Task, node: Node) -> ContainerSpec:
     anywhere in a standalone container, and in an environment variable from a Compose file that does not refer to
     `.Service`, `.Node` or `.Task`."""
     spec = task.spec.container
-    if task.slot_volumes or task.inherited_volumes:
+    if task.slot_volumes or task.inherited_volumes or task.shared_mounts:
         mounts = [replace(m, source=volume_name(task, m) or m.source) for m in mounts_of(task)]
         spec = replace(spec, mounts=tuple(mounts))
     if not EXPANDS_TEMPLATES.holds(task) or not any("{{" in text for text in _templates(spec)):

@@ -19,7 +19,8 @@ from pyswarm.workloads import RUN, workload_of
 ServicesWith = Callable[[str], Iterable[ServiceSpec]]
 """A function that returns the services that mount the volume with a given name."""
 Inherited = Callable[[str, str], Iterable[Volume]]
-"""A function that returns the inherited volumes in use, given a service's name and a replica, or "" for all."""
+"""A function that returns the inherited and shared volumes in use, given a service's name and a replica, or ""
+for all."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -81,6 +82,9 @@ def group_of(
                 yield from of_replica(service, member.owner.replica)
             elif source in sources(service) and service.volumes_per_slot == bool(slot):
                 yield from of_replica(service, slot)
+            elif member.owner is not None and member in inherited(service.name, ""):  # `volumes_from`
+                for replica in range(1, max(service.mode.replicas, 1) + 1):
+                    yield from of_replica(service, str(replica))
 
     return sorted(connected(volume, mounted_with), key=lambda member: member.spec.name)
 

@@ -84,6 +84,10 @@ _TESTED_IN = {
         "ContainerSpec": "mac_address",
         "Mount": "tmpfs_size tmpfs_mode tmpfs_options",
     },
+    "tests/unit/manager/orchestrator/test_shared_volumes.py": {
+        "ContainerSpec": "volume_sources shared_with",
+        "VolumeSource": "service read_only except_paths",
+    },
     "tests/integration/test_runtime_attach.py": {"ContainerSpec": "open_stdin stdin_once"},
     "tests/unit/node_agent/runtime/test_cdi.py": {"ContainerSpec": "device_requests"},
     "tests/unit/node_agent/logs/test_log_forwarding.py": {

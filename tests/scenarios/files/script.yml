@@ -67,7 +67,5 @@ kept:
     "start / owner / try 'touch /run/secrets/new'": "no"
     "start / owner / try 'echo >> /inline'": "no"
     "start / owner / try 'chown app /etc/deep/inline'": "no"
-  "`volumes_from` shares anonymous volumes, an image's `VOLUME`s and secrets":
-    "start / borrower / try 'test -e /seed/new'": "no"
-    "start / borrower / try 'test -e /new/place/anonymous/new'": "no"
+  "`volumes_from` shares secrets":
     "start / borrower / try 'test -e /run/secrets/token'": "no"
