@@ -3,6 +3,7 @@ replicas' next tasks. See `pyswarm.anonymous_volumes` and `pyswarm.changed_files
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -21,7 +22,7 @@ from pyswarm.project_volumes import project_volumes
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.node_paths import pinned_node
 from pyswarm.status.tasks import age_order, ended_at, holds_resources, live, lost, slot_key
-from pyswarm.volume_owners import answers_to, inherited_volume, with_owner
+from pyswarm.volume_owners import answers_to, display_name, inherited_volume, with_owner
 from pyswarm.workloads import is_project_service, keeps_anonymous_volumes
 
 
@@ -142,6 +143,14 @@ def recorded_replica(view: View, volume: Volume) -> tuple[Service, int, str] | N
     if volume.owner is None or (service := view.by_name(Service, volume.owner.service)) is None:
         return None
     return service, volume.owner.slot, volume.owner.node_id
+
+
+def alias(view: View, name: str) -> str:
+    """Return a volume's `SERVICE[.REPLICA]:PATH` as a shell word, or "" unless that names exactly this volume."""
+    volume = view.by_name(Volume, name)
+    if volume is None or volume.owner is None or named(view, display_name(volume)) != [volume]:
+        return ""
+    return shlex.quote(display_name(volume))
 
 
 def named(view: View, ref: str) -> list[Volume]:

@@ -148,14 +148,12 @@ def _judge(view: View, volume: Volume, use: VolumeUse, services: Sequence[Servic
     version = service.spec_version if service else 0
     if in_use and use.left and version != use.left_in_version:  # it cannot be removed to end the notice
         return replace(use, left=None, settled=True)
-    name = display_name(volume)
-    name = name if replica_volumes.named(view, name) == [volume] else volume.spec.name
     target = _copy_target(view, heir, use) if heir and not volume_copies.source_obstacle(view, volume) else ""
     notice = reason(
         Code.DATA_LEFT_IN_VOLUME,
         service=use.service,
         path=use.path,
-        volume=shlex.quote(name),
+        volume=replica_volumes.alias(view, volume.spec.name) or volume.spec.name,
         node=volume.node_id and view.hostname(volume.node_id),
         heir=heir.spec.name if heir else "",
         target=target and shlex.quote(target),

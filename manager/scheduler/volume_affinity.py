@@ -147,11 +147,13 @@ def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -
 
     Either the volume's data is on the node `node_id`, which cannot run the task because of `refusal`, or the volume is
     being moved and `node_id` is ""."""
-    record = view.by_name(Volume, volume)
+    record, alias = view.by_name(Volume, volume), replica_volumes.alias(view, volume)
     if not node_id:
         restored = record is not None and record.move is not None and record.move.snapshot
         return reason(
-            Code.WAITING_FOR_VOLUME_RESTORE if restored else Code.WAITING_FOR_VOLUME_MOVE, volume=volume
+            Code.WAITING_FOR_VOLUME_RESTORE if restored else Code.WAITING_FOR_VOLUME_MOVE,
+            volume=volume,
+            volume_alias=alias,
         )
     newest = max(record.copies if record is not None else (), key=lambda copy: copy.at, default=None)
     copy = view.hostname(newest.node_id) if newest is not None else ""
@@ -159,7 +161,13 @@ def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -
     host = removed.hostname if removed is not None and removed.id == node_id else view.hostname(node_id)
     found_on = "" if view.is_ready(node_id) else _rejoined_home(view, host, volume)
     return reason(
-        Code.WAITING_FOR_VOLUME_NODE, refusal, node=host, volume=volume, copy=copy, found_on=found_on
+        Code.WAITING_FOR_VOLUME_NODE,
+        refusal,
+        node=host,
+        volume=volume,
+        volume_alias=alias,
+        copy=copy,
+        found_on=found_on,
     )
 
 

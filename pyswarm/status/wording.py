@@ -27,6 +27,8 @@ class Fields(dict[str, str]):
     def __init__(self, reason: Reason, **more: str) -> None:
         super().__init__(more)
         self.update((each.name, each.value) for each in reason.arguments)
+        if alias := self["volume_alias"]:  # the argument `volume` keeps the name by which programs find it
+            self["volume"] = alias
         self.causes = reason.causes
         if reason.causes:
             self.update(cause=reason.causes[0].text, causes=", ".join(each.text for each in reason.causes))

@@ -13,6 +13,9 @@ import { View } from "./view.js";
 
 const SLOT_OF = "pyswarm.slot-of";
 
+/** Returns the name that users see, like `display_name` in pyswarm/volume_owners.py. */
+const displayName = ({ owner, spec }) => (owner ? `${owner.service}${owner.replica === "1" ? "" : `.${owner.replica}`}:${owner.path}` : spec.name);
+
 function servicesUsing(volume) {
   const names = new Set([volume.spec.name, volume.spec.labels?.[SLOT_OF]]);
   return cluster.all("service").filter((service) => (service.spec.task?.container?.mounts ?? []).some((mount) => (mount.type ?? "volume") === "volume" && names.has(mount.source)));
@@ -126,7 +129,7 @@ customElements.define(
       return h(
         "tr",
         { key: volume.id },
-        h("td", {}, h("a", { class: "strong break", href: linkTo.volume(volume) }, volume.spec.name), stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack))),
+        h("td", {}, h("a", { class: "strong break", href: linkTo.volume(volume) }, displayName(volume)), stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack))),
         h("td", { "data-label": "Data" }, h("div", {}, this.#location(volume, copies, protection))),
         h("td", { "data-label": "Backup" }, h("div", {}, protection && describeProtection(protection))),
         h("td", { "data-label": "Used by" }, h("div", {}, servicesUsing(volume).map((service) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name))))),
@@ -138,8 +141,8 @@ customElements.define(
             h(
               "span",
               { class: "tools" },
-              volume.node_id && !volume.move && !homeIsLost(volume) && h("button", { class: "round", title: "Move to another node", "aria-label": `Move ${volume.spec.name} to another node`, onclick: () => move(volume) }, icon("leave")),
-              h("button", { class: "round", title: "Remove", "aria-label": `Remove ${volume.spec.name}`, onclick: () => remove(volume, copies) }, icon("remove")),
+              volume.node_id && !volume.move && !homeIsLost(volume) && h("button", { class: "round", title: "Move to another node", "aria-label": `Move ${displayName(volume)} to another node`, onclick: () => move(volume) }, icon("leave")),
+              h("button", { class: "round", title: "Remove", "aria-label": `Remove ${displayName(volume)}`, onclick: () => remove(volume, copies) }, icon("remove")),
             ),
         ),
       );
@@ -181,29 +184,29 @@ const copiedAt = (volume, node) => volume.copies?.find((copy) => copy.node_id ==
 
 export function move(volume) {
   const text = "The data is copied while the services run. They stop only for the final sync, then start on the new node.";
-  return chooseNode(volume, "move", { heading: `Move ${volume.spec.name}`, text, yes: "Move", done: `Moving ${volume.spec.name}.` });
+  return chooseNode(volume, "move", { heading: `Move ${displayName(volume)}`, text, yes: "Move", done: `Moving ${displayName(volume)}.` });
 }
 
 export function failOver(volume) {
   return chooseNode(volume, "fail-over", {
-    heading: `Start the services of ${volume.spec.name} on another node`,
+    heading: `Start the services of ${displayName(volume)} on another node`,
     text: "The services start from that node's copy, without anything written since. If the node has no copy, the volume starts empty. The data on the failed node is not deleted.",
     label: (node) => `${nameOf(node)}: ${copiedAt(volume, node) ? `copy from ${formatDuration(cluster.now() - copiedAt(volume, node))} ago` : "no copy, starts empty"}`,
     yes: "Start there",
     danger: true,
-    done: `Starting the services of ${volume.spec.name}.`,
+    done: `Starting the services of ${displayName(volume)}.`,
   });
 }
 
 export function restore(volume) {
   const text = `The services start from the backup of ${formatDuration(cluster.now() - volume.backups.at)} ago, without anything written since.`;
-  return chooseNode(volume, "restore", { heading: `Restore ${volume.spec.name}`, text, yes: "Restore", danger: true, done: `Restoring ${volume.spec.name}.` });
+  return chooseNode(volume, "restore", { heading: `Restore ${displayName(volume)}`, text, yes: "Restore", danger: true, done: `Restoring ${displayName(volume)}.` });
 }
 
-export const backUp = (volume) => act("POST", `/api/volumes/${volume.id}/backup`, {}, `Backing up ${volume.spec.name}.`);
+export const backUp = (volume) => act("POST", `/api/volumes/${volume.id}/backup`, {}, `Backing up ${displayName(volume)}.`);
 
 async function remove(volume, copies) {
   const data = copies.reduce((sum, copy) => sum + (copy.size ?? 0), 0);
-  const yes = await confirm(`Remove ${volume.spec.name} and its data?`, { text: `This deletes ${data ? `${size(data)} of data` : "its data"} on all nodes. It cannot be undone.`, yes: "Remove permanently", danger: true });
-  if (yes && (await act("DELETE", `/api/volumes/${volume.id}`, undefined, `Removed ${volume.spec.name}.`))) go("/volumes");
+  const yes = await confirm(`Remove ${displayName(volume)} and its data?`, { text: `This deletes ${data ? `${size(data)} of data` : "its data"} on all nodes. It cannot be undone.`, yes: "Remove permanently", danger: true });
+  if (yes && (await act("DELETE", `/api/volumes/${volume.id}`, undefined, `Removed ${displayName(volume)}.`))) go("/volumes");
 }

@@ -101,6 +101,14 @@ def test_a_sharer_follows_a_renewed_volume():
     assert not left_data.in_volumes(shop.view.volumes())
 
 
+def test_both_services_wait_for_a_lost_volume_by_its_alias():
+    shop = Shop(OWNER, sharer())
+    shop.do(f"down {shop.report_volume().node_id}")
+    shop.tick(60)
+    waiting = [task.status.err for task in shop.view.tasks() if task.status.state == TaskState.PENDING]
+    assert ["holds the volume shop_data:/db" in text for text in waiting] == [True, True]
+
+
 def test_scaling_down_keeps_the_first_replica():
     shop = Shop(replace(OWNER, mode=replace(OWNER.mode, replicas=3)))
     first = next(task for task in shop.view.tasks() if task.slot == 1)
