@@ -11,6 +11,7 @@ DATA_MODULES: Mapping[str, str] = {
     "pyswarm.objects": "Objects: a spec with its id, version and status, such as `Service` and `Task`",
     "pyswarm.api": "Requests and responses, such as `LogsRequest` and `DeployResponse`",
     "deployer.events": "The progress of a deploy, such as `BuildOutput` and `Converging`",
+    "pyswarm.backups.events": "The progress of a backup or restore, such as `Transferring`",
     "pyswarm.errors": "Exceptions",
 }
 """Modules whose classes are all public."""
@@ -22,6 +23,12 @@ NAMES: Mapping[str, str] = {
     "deployer.deployment.Options": "The options of a deploy",
     "deployer.deployment.Deployment.prepare": "Begin a deploy whose steps you call yourself",
     "pyswarm.status.convergence.wait.NotConverged": "Raised when a rollout fails",
+    "pyswarm.backups.setup.set_up_backups": "Check a destination, and back everything up to it from now on",
+    "pyswarm.backups.setup.turn_off_backups": "Stop those backups",
+    "pyswarm.backups.on_request.back_up_cluster": "Back up the volumes, images and state now",
+    "pyswarm.backups.on_request.back_up_volume": "Back up one volume and its group now",
+    "pyswarm.backups.volume_restore.list_backups": "List a volume's backups, newest first",
+    "pyswarm.backups.volume_restore.restore_volume": "Restore a volume and its group",
     "pyswarm.client.Client": "A connection to a manager",
     "pyswarm.transport.rpc.TLS": "The certificates for a remote connection",
     "compose.load.load_project": "Load and validate Compose files",

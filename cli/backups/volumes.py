@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 
 from cli.app import warn
 from cli.backups.images import chunks
+from cli.backups.rendering import rendering
 from pyswarm.api.node_commands import LoadVolume, SaveVolume
+from pyswarm.backups.on_request import back_up_volume
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
-from pyswarm.status.codes import Code
-from pyswarm.status.reasons import backup_failure
 from pyswarm.status.unsaved_data import unsaved_data
 from pyswarm.volume_owners import display_name
 
@@ -26,23 +26,6 @@ if TYPE_CHECKING:
     from manager.state import View
     from manager.store.backup_images import Writer
     from pyswarm.client import Client
-
-
-async def backed_up(
-    client: Client, volume: Volume, *, take_over: bool = False, new_repository: bool = False
-) -> Volume:
-    """Back up a volume to its repository and wait for the result. Raises Conflict with the reason if it fails."""
-    found = await client.back_up(volume, take_over=take_over, new_repository=new_repository)
-    requested = found.backups.asked
-    while found.backups.tried < requested:
-        await client.wait_for_change(("type", "volume"))
-        found = await client.get(Volume, found.id)
-    failure = backup_failure(found.backups)
-    if failure is not None and failure.code == Code.PRUNE_FAILED:
-        warn(f"volume {found.spec.name}: {failure.text}")
-    elif failure is not None:
-        raise Conflict(f"volume {found.spec.name} was not backed up: {failure.text}")
-    return found
 
 
 async def groups(client: Client) -> Sequence[Sequence[Volume]]:
@@ -89,7 +72,8 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
                 "different moments: set `x-pyswarm.backup` on all of them or on none"
             )
         if with_repository:
-            await backed_up(client, with_repository[0])
+            async with rendering() as render:
+                await back_up_volume(client, with_repository[0], render)
         while pending:  # an agent before 0.3.0 sends one volume per request
             written = await _write_archives(client, writer, pending)
             pending = [volume for volume in pending if volume.spec.name not in written]

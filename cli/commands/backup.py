@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-import asyncio
+from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from cli.app import current_app, format_option, warn
+from cli.backups import setting, status
 from cli.backups.rehearsal import warn_if_rehearsal
 from cli.lazy import GoCommand
 from cli.parsing.parameters import DURATION
-from pyswarm.errors import Conflict, Invalid, Locked, Unavailable
-from pyswarm.host import durable
+from pyswarm.errors import Conflict, Invalid
 
 if TYPE_CHECKING:
-    from manager.keys.sealer import Sealer
     from pyswarm.client import Client
     from pyswarm.host.nodeconfig import NodeConfig
 
@@ -26,6 +26,27 @@ PASSPHRASE = click.option(
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
     help="File whose first line is the passphrase.",
 )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Options:
+    file: Path | None
+    to: str | None
+    secret: str
+    secret_file: Path | None
+    every: float | None
+    keep: tuple[str, ...]
+    now: bool
+    off: bool
+    show_list: bool
+    show_status: bool
+    format: str
+    take_over: bool
+    new_repository: bool
+    encrypt: bool
+    passphrase_file: Path | None
+    images: bool
+    volumes: bool
 
 
 @click.command(cls=GoCommand)
@@ -65,25 +86,7 @@ PASSPHRASE = click.option(
     is_flag=True,
     help="Create the destination's repositories again if they have vanished.",
 )
-def backup(
-    file: Path | None,
-    to: str | None,
-    secret: str,
-    secret_file: Path | None,
-    every: float | None,
-    keep: tuple[str, ...],
-    now: bool,
-    off: bool,
-    show_list: bool,
-    show_status: bool,
-    format: str,
-    take_over: bool,
-    new_repository: bool,
-    encrypt: bool,
-    passphrase_file: Path | None,
-    images: bool,
-    volumes: bool,
-) -> None:
+def backup(**given: Any) -> None:
     """Back up the cluster. --to names a destination for its state, volumes and built images, which are then backed up
     on a schedule: a directory that all nodes share, sftp:user@host:/path or s3:https://host/bucket.
 
@@ -93,38 +96,75 @@ def backup(
 
     --images adds the images that services need and that are not in any registry. --volumes adds a point-in-time copy of
     each volume; a volume with its own backup repository is backed up there instead."""
-    from cli.backups import setting
+    options = Options(**given)
+    _mode(options)(options)
 
-    repairs = take_over or (new_repository and to is None)
-    if [file is not None, show_list, show_status, to is not None, now, off, repairs].count(True) != 1:
+
+def _mode(options: Options) -> Callable[[Options], None]:
+    """Return the function that the options select. Raises UsageError if they do not fit together."""
+    modes = {
+        _save_file: options.file is not None,
+        _show_list: options.show_list,
+        _show_status: options.show_status,
+        _turn_on: options.to is not None,
+        _back_up_now: options.now,
+        _turn_off: options.off,
+        _repair: options.take_over or (options.new_repository and options.to is None),
+    }
+    selected = [mode for mode, given in modes.items() if given]
+    if len(selected) != 1:
         raise click.UsageError(
             "specify either FILE or --list, or one of --to, --status, --now, --off, --take-over and --new-repository"
         )
-    if to is None and (secret or secret_file or every is not None or keep):
+    (mode,) = selected
+    for_destination = options.secret or options.secret_file or options.every is not None or options.keep
+    if for_destination and mode is not _turn_on:
         raise click.UsageError("--secret, --secret-file, --every and --keep need --to")
-    if (to is not None or now or off or show_status) and (encrypt or passphrase_file or images or volumes):
+    for_file = options.encrypt or options.passphrase_file or options.images or options.volumes
+    if for_file and mode not in (
+        _save_file,
+        _show_list,
+        _repair,
+    ):  # earlier releases ignore them for the last two
         raise click.UsageError("--encrypt, --passphrase-file, --images and --volumes need FILE")
-    if show_status:
-        from cli.backups import status
-
-        click.get_current_context().exit(status.show(format))
-    if format:
+    if options.format and mode is not _show_status:
         raise click.UsageError("--format needs --status")
-    if to is not None:
-        request = setting.request_of(to, secret, secret_file, every, keep, new_repository=new_repository)
-        current_app().run(lambda client: setting.turn_on(client, request))
-        return
-    if now or off:
-        current_app().run(setting.back_up_now if now else setting.turn_off)
-        return
-    if take_over or new_repository:
-        current_app().run(lambda client: request_state_backup(client, take_over, new_repository))
-        return
-    if file is None:
-        _show_list()
-        return
-    passphrase = read_passphrase(passphrase_file) if passphrase_file is not None else ""
-    if encrypt and not passphrase:
+    return mode
+
+
+def _show_status(options: Options) -> None:
+    click.get_current_context().exit(status.show(options.format))
+
+
+def _turn_on(options: Options) -> None:
+    request = setting.request_of(
+        options.to or "",
+        options.secret,
+        options.secret_file,
+        options.every,
+        options.keep,
+        new_repository=options.new_repository,
+    )
+    current_app().run(lambda client: setting.turn_on(client, request))
+
+
+def _back_up_now(options: Options) -> None:
+    current_app().run(setting.back_up_now)
+
+
+def _turn_off(options: Options) -> None:
+    current_app().run(setting.turn_off)
+
+
+def _repair(options: Options) -> None:
+    current_app().run(lambda client: request_state_backup(client, options.take_over, options.new_repository))
+
+
+def _save_file(options: Options) -> None:
+    file = options.file
+    assert file is not None, "it selects this mode"
+    passphrase = read_passphrase(options.passphrase_file) if options.passphrase_file is not None else ""
+    if options.encrypt and not passphrase:
         passphrase = click.prompt("Passphrase", hide_input=True, confirmation_prompt=True, err=True)
     if current_app().uses_ssh:
         from cli.backups import over_ssh
@@ -132,16 +172,13 @@ def backup(
 
         over_ssh.fetch(current_app(), file, passphrase, given_flags(without=("encrypt", "passphrase_file")))
         click.echo(f"Saved the backup in {file}.")
-        return
-    config = _manager_config()
-    if not images and not volumes:
-        count = asyncio.run(_save_state(config, file, passphrase))
-        click.echo(f"Saved {count} objects in {file}.")
-        return
-    with durable.replacing(file) as temporary:
-        count = asyncio.run(_save_state(config, temporary, passphrase))
-        more = current_app().run(lambda client: _append_data(client, temporary, passphrase, images, volumes))
-    click.echo(f"Saved {count} objects and {more} in {file}.")
+    else:
+        from cli.backups import to_file
+
+        content = to_file.save(
+            _manager_config(), file, passphrase, images=options.images, volumes=options.volumes
+        )
+        click.echo(f"Saved {content} in {file}.")
 
 
 async def request_state_backup(client: Client, take_over: bool, new_repository: bool) -> None:
@@ -153,8 +190,6 @@ async def request_state_backup(client: Client, take_over: bool, new_repository: 
         )
         await warn_if_rehearsal(client)  # the cluster that it succeeds may have been a copy too
     if new_repository:
-        from cli.backups import setting
-
         click.echo("The state's next backup creates its repository if it is missing.")
         await setting.recreate_data_repository(client)
 
@@ -178,7 +213,7 @@ def _manager_config() -> NodeConfig:
     return config
 
 
-def _show_list() -> None:
+def _show_list(options: Options) -> None:
     if current_app().uses_ssh:
         from cli.backups import over_ssh
 
@@ -187,21 +222,6 @@ def _show_list() -> None:
         from cli.backups import state
 
         click.echo(state.table(_manager_config().state))
-
-
-async def _append_data(client: Client, file: Path, passphrase: str, images: bool, volumes: bool) -> str:
-    """Append images and volumes to the backup file, and return a text that says how many were added."""
-    from cli.backups import images as image_backup
-    from cli.backups import volumes as volume_backup
-    from manager.store.backup_images import adding
-
-    counts: list[str] = []
-    with adding(file, passphrase) as writer:
-        if images:
-            counts.append(f"{len(await image_backup.save(client, writer))} images")
-        if volumes:
-            counts.append(f"{len(await volume_backup.save(client, writer))} volumes")
-    return " and ".join(counts)
 
 
 def read_passphrase(file: Path) -> str:
@@ -213,51 +233,3 @@ def read_passphrase(file: Path) -> str:
     if not line:
         raise Invalid(f"--passphrase-file: the first line of {file} is empty")
     return line
-
-
-async def _save_state(config: NodeConfig, file: Path, passphrase: str) -> int:
-    from cli.backups import state
-    from manager.keys.identity import node_tls
-    from manager.startup.voting import etcd_config
-    from manager.store import backup
-    from manager.store.etcd import EtcdStore
-    from pyswarm.clock import SystemClock
-
-    sealer = await _sealer(config)
-    store = EtcdStore.connect([etcd_config(config).local_endpoint], node_tls(config), seal=sealer)
-    try:
-        snapshot = await backup.take(store, SystemClock().now(), sealer.keys)
-    except Unavailable as error:
-        snapshot = state.newest(config.state, sealer, error)
-    finally:
-        await store.close()
-    backup.save(snapshot, file, passphrase)
-    return len(snapshot.objects)
-
-
-async def _sealer(config: NodeConfig) -> Sealer:
-    """Load the key that encrypts the secrets in the managers' database. It is read from its file or, if autolock is on,
-    requested from the running manager. Raises Locked if the manager has not been unlocked."""
-    from cli.backups.state import read_unlock_key
-    from manager.keys.lock import Vault
-    from manager.keys.sealer import Sealer
-    from manager.main import vault_socket
-    from pyswarm.api import Empty, methods
-    from pyswarm.host import manager_findings
-    from pyswarm.transport.rpc import Stub, channel
-
-    vault = Vault(config.state, config.run)
-    if not vault.locked:
-        return vault.load()
-    if manager_findings.read(config.run, "etcd-data"):  # the manager cannot answer
-        return vault.open(read_unlock_key())
-    if not vault_socket(config).exists():
-        raise Locked
-    stub = Stub(channel(f"unix:{vault_socket(config)}"))
-    try:
-        response = await stub.unary(methods.SEAL_KEYS, Empty())
-    except Unavailable:
-        raise Locked from None
-    finally:
-        await stub.close()
-    return Sealer(*response.keys)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -23,9 +22,9 @@ from cli.app import (
     warn,
     works_locally,
 )
-from cli.backups.restoring import announce_backup, other_services_data, volume_to_restore
+from cli.backups.rendering import rendering
+from cli.backups.restoring import other_services_data, volume_to_restore
 from cli.backups.selection import at_option, selected_backup
-from cli.backups.volumes import backed_up
 from cli.commands.completion import complete
 from cli.lazy import Entry, LazyGroup, unsupported_option
 from cli.machine.status_line import StatusLine
@@ -34,10 +33,10 @@ from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from cli.project import VOLUME, NameArgument, name_argument
 from engine_api import structs
-from pyswarm.api.node_commands import Backup, ListBackups, VerifyBackup
+from pyswarm.api.node_commands import VerifyBackup
+from pyswarm.backups.on_request import back_up_volume
 from pyswarm.backups.reference import LATEST
-from pyswarm.backups.series import is_copy, same_writer
-from pyswarm.backups.volume_rules import choose_backup
+from pyswarm.backups.volume_restore import ListedBackup, list_backups, restore_volume
 from pyswarm.clock import RandomIds, rfc3339
 from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
@@ -307,7 +306,7 @@ async def copy_data(client: Client, source: str, target: str, detach: bool) -> N
 
 
 async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> None:
-    """Wait for a volume move or restore to finish, showing its current step, and say where replaced data is."""
+    """Wait for a volume move or copy to finish, showing its current step, and say where replaced data is."""
     if not detach:
         before = await client.volumes()
         status = StatusLine(sys.stderr, current_app().clock)
@@ -321,8 +320,8 @@ async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> N
                 )
         finally:
             status.clear()
-        for line in await replaced_data(client, found, before):
-            warn(line)
+        for replaced in await replaced_data(client, found, before):
+            warn(str(replaced))
     click.echo(found.spec.name)
 
 
@@ -348,7 +347,10 @@ async def back_up(client: Client, refs: tuple[str, ...], take_over: bool, new_re
             found = await client.get(Volume, ref)
             # Skip a volume that was already backed up together with an earlier one.
             if (found.node_id, found.backups.at) not in seen_backups:
-                found = await backed_up(client, found, take_over=take_over, new_repository=new_repository)
+                async with rendering() as render:
+                    found = await back_up_volume(
+                        client, found, render, take_over=take_over, new_repository=new_repository
+                    )
                 seen_backups.add((found.node_id, found.backups.at))
             click.echo(f"{found.spec.name} {found.backups.snapshot[:8]}")
     failures.finish()
@@ -371,28 +373,23 @@ repository_node_option = click.option(
 @connected
 async def backups(client: Client, ref: str, format: str, node: str, quiet: bool) -> None:
     """List the backups of a volume, newest first."""
-    found = await client.get(Volume, ref)
-    listed = await node_client.ask(client, ListBackups(name=found.spec.name), node=node)
-    series, latest = found.backups.series or found.id, None
-    with suppress(NotFound):  # there is no backup, or the user has to choose
-        latest = choose_backup(listed, LATEST, series)
 
-    def notes(backup: Backup) -> Iterator[str]:
-        if backup == latest:
+    def notes(listed: ListedBackup) -> Iterator[str]:
+        if listed.latest:
             yield LATEST
-        if backup["provisional"]:
+        if listed.backup["provisional"]:
             yield "provisional"
-        if not same_writer(backup["series"], series):
-            yield "of another volume of this name" if backup["series"] else "made by 0.2.0"
+        if not listed.own:
+            yield "of another volume of this name" if listed.backup["series"] else "made by 0.2.0"
 
     rows = [
         row(
-            ID=each["id"][:8],
-            Time=f"{rfc3339(each['time'])[:19]}Z",
-            Created=human.ago(each["time"], current_app().now()),
-            Notes=", ".join(notes(each)),
+            ID=listed.backup["id"][:8],
+            Time=f"{rfc3339(listed.backup['time'])[:19]}Z",
+            Created=human.ago(listed.backup["time"], current_app().now()),
+            Notes=", ".join(notes(listed)),
         )
-        for each in reversed(listed)
+        for listed in await list_backups(client, await client.get(Volume, ref), node=node)
     ]
     click.echo(formatted(rows, BACKUPS_LAYOUT, format, quiet), nl=False)
 
@@ -470,18 +467,17 @@ async def restore(
     target = await volume_to_restore(client, ref)
     if not only:
         pruning.confirm_loss(await other_services_data(client, target), force=force)
-    found = await client.restore(target, backup, node, only=only)
-    volumes = await client.volumes()
-    for other in volumes:
-        if other.id != found.id and other.move is not None and other.move.group == found.id:
-            warn(f"volume {display_name(other)} is also restored, to the same point in time")
-    await announce_backup(client, found, volumes)
-    await _wait_for_arrival(client, found, detach=detach)
-    series = (await client.get(Volume, found.id)).backups.series
-    if is_copy(series) and series != found.backups.series:
+    async with rendering() as render:
+        restored = await restore_volume(
+            client, target, render, backup=backup, node=node, only=only, detach=detach
+        )
+    for replaced in restored.replaced:
+        warn(str(replaced))
+    click.echo(target.spec.name)
+    if restored.became_copy:
         warn(
-            f"volume {found.spec.name} is a copy, whose backups stay apart from the original's. If the original is "
-            f"lost, run `pyswarm volume backup --take-over {found.spec.name}`"
+            f"volume {target.spec.name} is a copy, whose backups stay apart from the original's. If the original is "
+            f"lost, run `pyswarm volume backup --take-over {target.spec.name}`"
         )
 
 

@@ -8,6 +8,9 @@ from typing import TextIO
 
 from pyswarm.clock import Clock
 
+REPEAT = 10.0
+"""The least seconds between two lines about the same step, if the output is not a terminal."""
+
 
 class StatusLine:
     """Shows the current step of a long-running command.
@@ -20,11 +23,14 @@ class StatusLine:
         self._clock = clock
         self._terminal = out.isatty()
         self._started_at = clock.monotonic()
-        self._step = ""
+        self._step = self._amount = ""
+        self._drawn_at = self._started_at
 
-    def show(self, step: str) -> None:
-        if step != self._step:
-            self._step = step
+    def show(self, step: str, amount: str = "") -> None:
+        """`amount` says how far the step has come, and may change often."""
+        due = self._terminal or not self._amount or self._clock.monotonic() - self._drawn_at >= REPEAT
+        if step != self._step or (amount != self._amount and due):
+            self._step, self._amount = step, amount
             self._draw()
 
     def clear(self) -> None:
@@ -42,8 +48,9 @@ class StatusLine:
                 self._draw()
 
     def _draw(self) -> None:
-        minutes, seconds = divmod(int(self._clock.monotonic() - self._started_at), 60)
-        line = f"[{minutes}:{seconds:02}] {self._step}"
+        self._drawn_at = self._clock.monotonic()
+        minutes, seconds = divmod(int(self._drawn_at - self._started_at), 60)
+        line = f"[{minutes}:{seconds:02}] {self._step} {self._amount}".rstrip()
         width = shutil.get_terminal_size().columns - 1
         self._out.write(f"\r\x1b[K{line[:width]}" if self._terminal else f"{line}\n")
         self._out.flush()

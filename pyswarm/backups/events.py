@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import Literal
 
 from pyswarm.api.node_commands import Backup, TransferPhase
 from pyswarm.objects import Volume
@@ -64,6 +65,7 @@ class Notice:
     """Something that the user should know, and that does not stop the operation."""
 
     text: str
+    level: Literal["note", "warning"] = "warning"
 
 
 Event = (

@@ -126,20 +126,37 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
         raise Conflict(f"volume {current.spec.name} was not {move_outcome(requested)}: {why}")
 
 
-async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]) -> list[str]:
-    """Say where the data is that a finished move, copy or restore has replaced. `volume` and the list of all volumes
+@dataclass(frozen=True, slots=True)
+class ReplacedData:
+    """Where a volume's previous content is: in the volume `kept_in`, or else unused on the node named `left_on`."""
+
+    volume: Volume
+    kept_in: str = ""
+    left_on: str = ""
+
+    def __str__(self) -> str:
+        place = (
+            f"is kept in volume {self.kept_in}"
+            if self.kept_in
+            else f"stays on {self.left_on}, where it is not in use"
+        )
+        return f"the previous content of {display_name(self.volume)} {place}"
+
+
+async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]) -> list[ReplacedData]:
+    """Find where the data is that a finished move, copy or restore has replaced. `volume` and the list of all volumes
     are from its beginning."""
     if (move := volume.move) is None:
         return []
     group = {old.spec.name: old for old in (volume, *before) if old.move and old.move.group == move.group}
     hosts = {node.id: node.hostname_or_id for node in await client.nodes()}
-    lines = [
-        f"the previous content of {display_name(old)} stays on {hosts[old.node_id]}, where it is not in use"
+    left = [
+        ReplacedData(old, left_on=hosts[old.node_id])
         for old in group.values()
         if move.snapshot and old.node_id != move.to and old.node_id in hosts
     ]
-    return lines + [
-        f"the previous content of {display_name(old)} is kept in volume {kept.spec.name}"
+    return left + [
+        ReplacedData(old, kept_in=kept.spec.name)
         for kept in await client.volumes([("label", KEPT_OF)])
         if kept.meta.created_at >= move.since and (old := group.get(kept.spec.labels[KEPT_OF]))
     ]

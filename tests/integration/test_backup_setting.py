@@ -6,7 +6,7 @@ import asyncio
 import json
 import os
 import re
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -61,14 +61,18 @@ class Agent:
             return NodeReply.of_error(error)
 
     async def serve(self, broker, node: str) -> None:
-        async for demand in broker.listen(node):
-
-            async def messages(demand=demand):
+        async def answer(demand) -> None:
+            async def messages():
                 yield AnswerMessage(demand_id=demand.id)
                 yield AnswerMessage(reply=await self.run(demand.command))
 
-            async for _ in broker.answer(node, messages()):
-                pass
+            with suppress(PyswarmError):  # the client no longer waits
+                async for _ in broker.answer(node, messages()):
+                    pass
+
+        async with asyncio.TaskGroup() as group:
+            async for demand in broker.listen(node):
+                group.create_task(answer(demand))
 
 
 def volume(name: str, **labels: str) -> Volume:

@@ -1,0 +1,179 @@
+"""Backs up a volume or the whole cluster now, and waits for the outcome."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import takewhile
+from typing import TYPE_CHECKING
+
+from pyswarm.api.node_commands import ListBackups
+from pyswarm.backups import events
+from pyswarm.backups.events import Notice, OnEvent, ignore
+from pyswarm.backups.image_rules import pending_images
+from pyswarm.backups.progress import follow_group
+from pyswarm.backups.reference import LATEST
+from pyswarm.backups.series import same_writer
+from pyswarm.backups.setup import left_out_warnings
+from pyswarm.backups.volume_rules import (
+    backup_settings,
+    choose_backup,
+)
+from pyswarm.clock import Clock, SystemClock
+from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import Conflict, PyswarmError
+from pyswarm.objects import ImageBackup, Volume
+from pyswarm.remote import node_client
+from pyswarm.specs import ClusterSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.domains import utc
+from pyswarm.status.reasons import backup_failure
+from pyswarm.volume_owners import display_name
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+IMAGE_POLL = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class BackupReport:
+    volumes: Sequence[Volume]
+    """The volumes that were backed up. `Volume.backups.snapshot` is each one's new backup."""
+    images: Sequence[ImageBackup]
+    state_saved: bool
+    failures: Sequence[str]
+    """A message for each part that was not backed up. The backup is complete if there is none."""
+
+
+async def back_up_volume(
+    client: Client,
+    volume: Volume,
+    on_event: OnEvent = ignore,
+    *,
+    take_over: bool = False,
+    new_repository: bool = False,
+) -> Volume:
+    """Back up a volume with the others of its group, and return its new record. Raises Conflict if that fails."""
+    volume = await client.back_up(volume, take_over=take_over, new_repository=new_repository)
+    requested = volume.backups.asked
+    async with run_concurrently(follow_group(client, [volume], on_event)):
+        while volume.backups.tried < requested:
+            await client.wait_for_change(("type", "volume"))
+            volume = await client.get(Volume, volume.id)
+    failure = backup_failure(volume.backups)
+    if failure is not None and failure.code == Code.PRUNE_FAILED:
+        on_event(Notice(f"volume {volume.spec.name}: {failure.text}", "note"))
+    elif failure is not None:
+        raise Conflict(f"volume {volume.spec.name} was not backed up: {failure.text}")
+    return volume
+
+
+async def back_up_cluster(
+    client: Client, on_event: OnEvent = ignore, *, clock: Clock | None = None
+) -> BackupReport:
+    """Back up the protected volumes, wait for the images, and then back up the state, which records both. A part that
+    fails does not stop the others: see the report's `failures`."""
+    cluster = (await client.cluster()).spec
+    if cluster.data_backup is not None:
+        await client.back_up_images()
+    volumes, failures = await _back_up_volumes(client, cluster, clock or SystemClock(), on_event)
+    images, state_saved = list[ImageBackup](), False
+    for image in await _image_backups(client):
+        if image.reason is not None:
+            failures.append(f"image {image.reference} was not backed up: {image.reason.text}")
+        elif image.snapshot:
+            images.append(image)
+            on_event(events.ImageBackedUp(image.reference))
+    try:
+        await client.send_state()
+    except PyswarmError as error:
+        failures.append(f"the cluster's state was not backed up: {error}")
+    else:
+        state_saved = True
+        on_event(events.StateBackedUp())
+        if cluster.data_backup is None:
+            on_event(
+                Notice("the destination gets only the state: `pyswarm backup --to` adds volumes and images")
+            )
+    for warning in await left_out_warnings(client):
+        on_event(Notice(warning))
+    return BackupReport(volumes, images, state_saved, failures)
+
+
+async def _back_up_volumes(
+    client: Client, cluster: ClusterSpec, clock: Clock, on_event: OnEvent
+) -> tuple[list[Volume], list[str]]:
+    """Back up one group after another, and return the saved volumes and the failures."""
+    pending = {
+        volume.id: volume
+        for volume in sorted(await client.volumes(), key=lambda volume: volume.spec.name)
+        if volume.node_id and backup_settings(volume, cluster) is not None
+    }
+    saved, failures = list[Volume](), list[str]()
+    while pending:
+        first = pending.pop(next(iter(pending)))
+        try:
+            done = await back_up_volume(client, first, on_event)
+        except PyswarmError as error:
+            others = await _failed_with(client, first, pending)
+            names = ", ".join(map(display_name, others))
+            failures.append(f"{error}. The same applies to {names}" if others else str(error))
+        else:
+            others = [v for v in await client.volumes() if v.id in pending and _same_attempt(v, done)]
+            saved += (done, *others)
+            on_event(events.VolumesBackedUp((done, *others)))
+            await _warn_of_predecessor(client, first, clock.now(), on_event)
+        for other in others:
+            del pending[other.id]
+    return saved, failures
+
+
+def _same_attempt(volume: Volume, other: Volume) -> bool:
+    """Return whether the leader last backed these volumes up as one group, which gives them the same times."""
+    own, others = volume.backups, other.backups
+    return volume.node_id == other.node_id and (own.tried, own.at, own.reason) == (
+        others.tried,
+        others.at,
+        others.reason,
+    )
+
+
+async def _failed_with(client: Client, failed: Volume, pending: Collection[str]) -> list[Volume]:
+    """Return the pending volumes that have failed with this one, or that are on the same unreachable node."""
+    volumes = {volume.id: volume for volume in await client.volumes()}
+    neighbours = [volumes[id] for id in pending if id in volumes and volumes[id].node_id == failed.node_id]
+    if all(node.id != failed.node_id for node in await node_client.ready(client)):
+        return neighbours
+    after = volumes.get(failed.id, failed)
+    attempted = after.backups.tried > failed.backups.tried
+    return [volume for volume in neighbours if attempted and _same_attempt(volume, after)]
+
+
+async def _image_backups(client: Client) -> Sequence[ImageBackup]:
+    """Wait until the leader, which uploads images as soon as services use them, has reported on each of them."""
+    while (cluster := await client.cluster()).spec.data_backup is not None:
+        if not pending_images(cluster, await client.services()):
+            return cluster.image_backups
+        await asyncio.sleep(IMAGE_POLL)
+    return ()
+
+
+async def _warn_of_predecessor(client: Client, before: Volume, now: float, on_event: OnEvent) -> None:
+    """Warn if the requested backup of a new volume, which may be empty, has displaced an earlier volume's as `latest`.
+    `before` is the volume's record from before that backup."""
+    name, series = before.spec.name, before.backups.series or before.id
+    if before.backups.series and before.backups.provisional_until <= now:
+        return
+    with suppress(PyswarmError):
+        listed = await node_client.ask(client, ListBackups(name=name))
+        earlier = takewhile(lambda backup: not same_writer(backup["series"], series), listed)
+        last = choose_backup(list(earlier), LATEST)
+        on_event(
+            Notice(
+                f"volume {name} is new, and `latest` is now its own backup. An earlier volume of this name has one "
+                f"from {utc(last['time'])}: `pyswarm volume restore --snapshot {last['id'][:8]} {name}` restores that"
+            )
+        )

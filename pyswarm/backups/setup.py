@@ -1,0 +1,68 @@
+"""Turns the cluster's backups on and off."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from pyswarm.api import SetUpBackupsRequest, SetUpBackupsResponse
+from pyswarm.backups.volume_rules import (
+    Exclusion,
+    as_used_by,
+    backup_settings,
+    exclusion,
+)
+from pyswarm.compatibility import Feature
+from pyswarm.errors import Conflict
+from pyswarm.objects import Volume
+from pyswarm.specs import BackupSpec
+from pyswarm.validation.volume_groups import users_by_volume
+from pyswarm.volume_owners import display_name
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@dataclass(frozen=True, slots=True)
+class TurnedOff:
+    secret: str
+    """The secret that stays because it opens the existing backups; "" if there is none."""
+    still_backed_up: Sequence[Volume]
+    """The volumes that have their own backup settings."""
+
+
+async def set_up_backups(client: Client, request: SetUpBackupsRequest) -> SetUpBackupsResponse:
+    """Check a destination from every node, and back everything up to it from now on."""
+    try:
+        done = await client.set_up_backups(request)
+    except Feature.BACKUP_SETUP.refusal:
+        raise Conflict("the managers are too old for `backup --to`: run `pyswarm upgrade` first") from None
+    return replace(done, warnings=(*done.warnings, *await left_out_warnings(client)))
+
+
+async def turn_off_backups(client: Client) -> TurnedOff:
+    """Stop backing up to the cluster's destination. Existing backups stay there."""
+    cluster = await client.cluster()
+    await client.update(cluster, replace(cluster.spec, backup=BackupSpec(to="", secret="")))
+    own = [volume for volume in await client.volumes() if volume.spec.backup is not None]
+    return TurnedOff(cluster.spec.backup.secret if cluster.spec.backup else "", own)
+
+
+async def left_out_warnings(client: Client) -> list[str]:
+    """Return warnings about the volumes that cannot be backed up."""
+    cluster = (await client.cluster()).spec
+    users = users_by_volume([service.spec for service in await client.services()])
+
+    def kind_of(volume: Volume) -> Exclusion | None:
+        volume = as_used_by(volume, users.get(volume.spec.name, ()))
+        return exclusion(volume) if backup_settings(volume, cluster) is None else None
+
+    volumes, warnings = await client.volumes(), list[str]()
+    for kind, cause in (
+        ("per-node", "each node has its own data"),
+        ("external", "they name a type or device"),
+    ):
+        if names := ", ".join(display_name(volume) for volume in volumes if kind_of(volume) == kind):
+            warnings.append(f"these volumes are not backed up, because {cause}: {names}")
+    return warnings

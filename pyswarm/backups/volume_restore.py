@@ -1,0 +1,121 @@
+"""Lists a volume's backups, and restores one."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pyswarm.api.node_commands import Backup, ListBackups
+from pyswarm.backups import events
+from pyswarm.backups.events import OnEvent, ignore
+from pyswarm.backups.progress import follow_group
+from pyswarm.backups.reference import LATEST, BackupReference
+from pyswarm.backups.series import is_copy, same_writer
+from pyswarm.backups.volume_rules import (
+    choose_backup,
+    choose_group,
+)
+from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.objects import Volume
+from pyswarm.remote import node_client
+from pyswarm.remote.volumes import ReplacedData, arrived, replaced_data
+from pyswarm.volume_owners import display_name
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+LIST_TIMEOUT = 20.0
+
+
+@dataclass(frozen=True, slots=True)
+class ListedBackup:
+    backup: Backup
+    latest: bool
+    """Whether a restore chooses it by default."""
+    own: bool
+    """False if it is of another volume with the same name, or was made by 0.2.0."""
+
+
+@dataclass(frozen=True, slots=True)
+class RestoredVolume:
+    volume: Volume
+    backup: Backup | None
+    """None if the backups could not be listed in time."""
+    group: Sequence[Volume]
+    """The other volumes that go back to the same point in time."""
+    replaced: Sequence[ReplacedData]
+    became_copy: bool
+    """Whether the volume's backups now stay apart from those of the volume that it was restored from."""
+
+
+async def list_backups(client: Client, volume: Volume, *, node: str = "") -> list[ListedBackup]:
+    """Return the backups under a volume's name, newest first. `node` reads the repository instead of its home node."""
+    backups = await node_client.ask(client, ListBackups(name=volume.spec.name), node=node)
+    series, latest = volume.backups.series or volume.id, None
+    with suppress(NotFound):  # there is no backup, or the user has to choose
+        latest = choose_backup(backups, LATEST, series)
+    return [
+        ListedBackup(backup, backup == latest, same_writer(backup["series"], series))
+        for backup in reversed(backups)
+    ]
+
+
+async def restore_volume(
+    client: Client,
+    volume: Volume,
+    on_event: OnEvent = ignore,
+    *,
+    backup: str = LATEST,
+    node: str = "",
+    only: bool = False,
+    detach: bool = False,
+) -> RestoredVolume:
+    """Restore a volume and, unless `only` is set, the others that its services write to. Raises Conflict if that fails.
+
+    `backup` is an id, or the text of a `BackupReference`. With `detach`, this returns when the restore has begun."""
+    started = await client.restore(volume, backup, node, only=only)
+    volumes = await client.volumes()
+    group = [v for v in volumes if v.id != started.id and v.move is not None and v.move.group == started.id]
+    for other in group:
+        on_event(events.AlsoRestoring(other))
+    if chosen := await _chosen_backup(client, started, group, volumes):
+        on_event(chosen)
+    replaced: Sequence[ReplacedData] = ()
+    if not detach:
+        async with run_concurrently(follow_group(client, [started, *group], on_event)):
+            await arrived(client, started, lambda phase: on_event(events.RestorePhase(started, phase)))
+        replaced = await replaced_data(client, started, volumes)
+    restored = await client.get(Volume, started.id)
+    became_copy = is_copy(restored.backups.series) and restored.backups.series != started.backups.series
+    return RestoredVolume(restored, chosen.backup if chosen else None, group, replaced, became_copy)
+
+
+async def _chosen_backup(
+    client: Client, restoring: Volume, others: Sequence[Volume], volumes: Sequence[Volume]
+) -> events.BackupChosen | None:
+    """Return the backup that a restore uses, by the same rule as on the leader. Returns None if the backups cannot be
+    listed, because the restore reports its own errors."""
+    move = restoring.move
+    if move is None:
+        return None
+    source = _source_name(restoring)
+    series = next((v.backups.series or v.id for v in volumes if v.spec.name == source), "")
+    with suppress(PyswarmError, TimeoutError):
+        async with asyncio.timeout(LIST_TIMEOUT):
+            backups = {
+                name: await node_client.ask(client, ListBackups(name=name), node=move.to)
+                for name in sorted({source, *map(_source_name, others)})
+            }
+        backup = choose_group(backups, source, move.snapshot, series)[source]
+        shown = next((display_name(v) for v in volumes if v.spec.name == source), source)
+        return events.BackupChosen(backup, shown)
+    return None
+
+
+def _source_name(volume: Volume) -> str:
+    """Return the name of the volume whose backup is being restored into this one."""
+    return BackupReference.parse(volume.move.snapshot if volume.move else "").volume or volume.spec.name
