@@ -140,6 +140,9 @@ class VolumeCommands:
     def backups(self, name, to, **_):
         return [snapshot.listed() for snapshot in self._snapshots(name, to)]
 
+    def progress(self, name: str) -> None:
+        """Simulated transfers have no size to report."""
+
     def restore(self, name, to, snapshot, source="", **_):
         for stored in reversed(self._snapshots(source or name, to)):
             if snapshot == "latest" or stored.id.startswith(snapshot):
