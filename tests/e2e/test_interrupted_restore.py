@@ -23,7 +23,7 @@ STEPS = {
     "Reading the cluster's state": 1.0,
     "Starting the manager": 1.5,
     "Swarm restored": 1.0,
-    "Loading images and volumes": 4.0,
+    "Loading images and volumes": 3.0,
     "Waiting for the services": 0.9,
 }
 """The lines that begin the steps of a restore, each with the most seconds after which it is killed."""
