@@ -6,10 +6,13 @@ import re
 from dataclasses import replace
 from random import Random
 
+from cli.backups import recovery, volumes
+from cli.backups.survivors import Survey
+from pyswarm.objects import Node, VolumeBackups
 from tests.sim import faults
 from tests.sim.stacks import storm
 from tests.sim.stacks.cluster import ADMIN
-from tests.sim.stacks.model import REPORT, WEB, require
+from tests.sim.stacks.model import NOTICE_DELAY, REPORT, WEB, require
 from tests.sim.stacks.project import AUTOSCALE, FILE_FEATURES, POLL, STACK, image
 from tests.sim.stacks.team import Team
 from tests.sim.stacks.terminal import Result
@@ -277,6 +280,36 @@ def restore(team: Team, rng: Random):
     return True
 
 
+def recover(team: Team, rng: Random):
+    """Lose the database's node, and fetch its volumes to the leader's, as `restore --from` does on a new machine."""
+    database, storage = team.model.database(), team.outside.storage
+    if database is None or not storage.snapshots or not team.is_whole():
+        return False
+    team.terminal.loop.call_soon(lambda: team.cluster.lose(database.node.node_id, power=True))
+    team.terminal.wait(NOTICE_DELAY)
+
+    async def fetch() -> tuple[str, list[str]]:
+        async with team.cluster.client() as client:
+            local = await client.get(Node, "self")
+            lost = [
+                group for group in await volumes.groups(client) if group[0].node_id == database.node.node_id
+            ]
+            # On a new machine, the existing backups are not those of the volumes' own series.
+            lost = [[replace(volume, backups=VolumeBackups()) for volume in group] for group in lost]
+            plan = recovery.plan(lost, local, Survey(), {}, ())
+            await recovery.Downloads(client, None, lambda _: None, lambda _: None).fetch(plan, lost)
+            return local.id, list(plan.restored)
+
+    node, restored = team.terminal.loop.run_until_complete(fetch())
+    team.record(f"a recovery has restored {restored} to {node}")
+    for volume in restored:
+        saved = {snapshot.rows or (0,) for snapshot in storage.snapshots if snapshot.volume == volume}
+        rows = storage.disks[node].get(volume)
+        require("restore", rows == () or rows in saved, f"{volume} is reported as restored, but has {rows}")
+    team.model.give_up(path for path, volume in database.volumes.items() if volume in restored)
+    return True
+
+
 def _check_restored(team: Team, expected: dict[str, tuple]) -> None:
     team.terminal.wait(30.0)
     if (database := team.model.database()) is not None and not team.disturbed:
@@ -392,5 +425,5 @@ COMMANDS = {
 }
 FAULTS = {cut_power: 3, partition: 2, change_leader: 2, kill_container: 1}
 """They also strike while a command runs."""
-ACTIONS = COMMANDS | FAULTS | {change_load: 3, publish_image: 1, repair: 5, suffer_storm: 0.5}
+ACTIONS = COMMANDS | FAULTS | {change_load: 3, publish_image: 1, repair: 5, recover: 2, suffer_storm: 0.5}
 """The weight of each action."""

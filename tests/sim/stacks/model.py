@@ -133,6 +133,11 @@ class Model:
         serving = (c for c in reversed(self._outside.containers) if c.volumes and c.serves)
         return next(serving, None)
 
+    def give_up(self, paths: Iterable[str]) -> None:
+        """Note that the user has declared the rows at these paths lost."""
+        for path in paths:
+            self.rows.pop(path, None)
+
     def is_data_unchanged(self) -> bool:
         database = self.database()
         return database is None or self.rows.items() <= database.content().items()
@@ -151,6 +156,10 @@ class Model:
             database.node.append(volume, next(self._row_numbers))
         self.rows = database.content()
         self._messages.clear()
+        for reader in self._outside.serving(f"{STACK}_dump"):
+            shared = {path: rows for path, rows in self.rows.items() if path not in self._disposable}
+            is_shared = shared.items() <= reader.content().items()
+            require("data", is_shared, f"`volumes_from` gives {reader.content()} in place of {shared}")
 
     def _was_named(self, node: str, volume: str, path: str) -> bool:
         """Whether a message has said that data is in this volume. An anonymous one goes by its path too, and data that

@@ -9,10 +9,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from unittest.mock import patch
 
+from cli.backups import recovery
 from manager import replica_volumes
 from manager.changes import desired, scaling
 from manager.orchestrator import left_data, slots, stop_order, tasks, update, volume_replication
 from manager.scheduler.scheduler import Scheduler
+from pyswarm.objects import Node
+from pyswarm.remote.volumes import arrived
 from pyswarm.status import container_state, jobs, restarts, startup
 from pyswarm.status.convergence import progress
 from tests.sim.stacks.actions import (
@@ -20,6 +23,7 @@ from tests.sim.stacks.actions import (
     cut_power,
     deploy,
     name_volume,
+    recover,
     restore,
     run_job,
     scale,
@@ -72,6 +76,12 @@ async def _always_written(*args):
     return True
 
 
+async def _report_group_of_first(downloads, plan, first, group, moment, *, only):
+    local = await downloads.client.get(Node, "self")
+    await arrived(downloads.client, await downloads.client.restore(first, "latest", local.id, only=True))
+    plan.restored.update({volume.spec.name: moment for volume in group})
+
+
 EMPTY = "starts without the data"
 MUTANTS = {
     "naming a volume empties the database": Mutant(
@@ -83,6 +93,13 @@ MUTANTS = {
         lambda view, name: [s.spec for s in view.services_with_volume(name)],
         "restore:",
         History(("cluster backups", "second volume"), (Step(restore, 1),)),
+    ),
+    "a recovery reports a volume that it left out": Mutant(
+        recovery.Downloads,
+        "_restore",
+        _report_group_of_first,
+        "reported as restored",
+        History(("cluster backups", "second volume"), (Step(recover),)),
     ),
     "a lost run is healthy": Mutant(
         jobs,
@@ -142,7 +159,7 @@ def main() -> int:
     survivors = 0
     for name, mutant in MUTANTS.items():
         if all(part in name for part in sys.argv[1:]):
-            seed = mutant.find_seed(range(300))
+            seed = mutant.find_seed(range(1000))
             survivors += seed is None
             print(f"{name:45}  {'SURVIVES' if seed is None else seed}", flush=True)
     return 1 if survivors else 0

@@ -63,7 +63,11 @@ class Container:
         return self.local.status.state == TaskState.COMPLETE
 
     def content(self) -> dict[str, Rows]:
-        return {path: self.node.volumes.disk[volume] for path, volume in self.volumes.items()}
+        """Return what the container reads at each path."""
+        task = self.local.task
+        mounts = (*task.spec.container.mounts, *task.shared_mounts)
+        volumes = self.volumes or {mount.target: mount.source for mount in mounts}
+        return {path: self.node.volumes.disk.get(volume, ()) for path, volume in volumes.items()}
 
 
 @dataclass

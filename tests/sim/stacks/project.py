@@ -21,7 +21,15 @@ AUTOSCALE = range(1, 6)
 FIXED_FEATURES = ("Swarm's rules", "git", "operator", "cluster backups")
 """They hold for a whole history."""
 FILE_FEATURES = (
-    *("named volume", "second volume", "copies", "failover", "own backups", "per-slot volumes"),
+    *(
+        "named volume",
+        "second volume",
+        "copies",
+        "failover",
+        "own backups",
+        "per-slot volumes",
+        "volumes_from",
+    ),
     *("schedule", "nightly", "job limits", "job", "global"),
     *(
         "autoscale",
@@ -69,6 +77,12 @@ class Project:
         services |= self._with(
             "global", probe={"image": image("probe", "good0"), "deploy": {"mode": "global"}}
         )
+        reader = {
+            "image": image("dump", "good0"),
+            "restart": "always",
+            "volumes_from": [f"{self.db_name}:ro"],
+        }
+        services |= {} if "per-slot volumes" in self.features else self._with("volumes_from", dump=reader)
         updates = {"auto_update": {"every": f"{POLL}s"}}
         services |= self._with("auto_update", api={"image": image("api", "latest"), "x-pyswarm": updates})
         return {"services": services, "volumes": dict.fromkeys(self._volumes().values(), self._volume())}

@@ -106,4 +106,4 @@ def test_a_failing_history_shrinks_to_its_cause() -> None:
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("name", MUTANTS)
 def test_random_histories_find_each_bug(name: str) -> None:
-    assert MUTANTS[name].find_seed(range(300)) is not None
+    assert MUTANTS[name].find_seed(range(1000)) is not None
