@@ -1,0 +1,114 @@
+"""A cluster backs itself up and is destroyed. An empty machine restores its volumes and its built image."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from cli.machine.lab import isolation_flags
+from pyswarm.backups.restic import Repository
+from pyswarm.backups.volume_rules import data_location, data_secret
+from tests.e2e import backup_servers, versions
+from tests.e2e.cluster import busybox_context
+from tests.e2e.lab_cluster import LabCluster
+
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(600)]
+
+STACK = """
+services:
+  db:
+    build: busybox-image
+    command: sleep 1000000
+    stop_signal: SIGKILL
+    volumes: {volumes}
+    deploy: {{replicas: {replicas}}}
+    x-pyswarm: {{volumes_per_slot: {per_slot}}}
+volumes:
+  rows:
+"""
+PASSWORD = "RESTIC_PASSWORD=12345\n"
+
+
+@contextmanager
+def lab(workers: int) -> Iterator[LabCluster]:
+    """The last worker is the empty machine."""
+    swarm = LabCluster("j", 1, workers)
+    try:
+        yield swarm
+    finally:
+        swarm.print_logs()
+        swarm.leave()
+
+
+def deploy(swarm: LabCluster, project: Path, stack: str) -> None:
+    swarm.init()
+    for machine in swarm.lab.machines[1:-1]:
+        swarm.lab.join(machine)
+    busybox_context(project)
+    (project / "compose.yml").write_text(stack)
+    swarm.cli("stack", "deploy", "-p", "shop", str(project / "compose.yml"))
+
+
+def destroy_and_restore(swarm: LabCluster, to: str, secret: Path) -> None:
+    *old, new = swarm.lab.machines
+    for machine in old:
+        machine.kill()
+        machine.clear()
+    restored = new.exec(
+        *("pyswarm", "restore", "--from", to, "--secret-file", str(secret), "--take-over", "--lost", "all"),
+        *("--advertise-addr", new.address, *isolation_flags(new)),
+        timeout=300,
+    )
+    print(restored.stdout, restored.stderr)
+    assert restored.returncode == 0
+
+
+def locks(repository: Repository) -> bytes:
+    command = ["restic", "--quiet", "--no-cache", "--no-lock", "list", "locks"]
+    return subprocess.check_output(command, env=repository.environment(Path("/")))
+
+
+@pytest.mark.needs("weed")
+def test_three_nodes_are_restored_from_s3(tmp_path: Path) -> None:
+    secret, replicas = tmp_path / "restic.env", [f"shop_db.{slot}" for slot in (1, 2, 3)]
+    with lab(3) as swarm, backup_servers.s3(tmp_path / "server", swarm.lab.gateway) as (to, credentials):
+        deploy(swarm, tmp_path, STACK.format(volumes="[rows:/rows]", replicas=3, per_slot="true"))
+        assert sorted(swarm.where(swarm.tasks("shop_db"))) == ["m1", "w1", "w2"]
+        for replica in replicas:
+            swarm.cli("exec", replica, "sh", "-c", f"echo {replica} > /rows/owner")
+        setting = ("backup", "--to", to, "--secret-file", str(secret), "--keep", "all")
+
+        secret.write_text(f"{PASSWORD}{credentials}AWS_SECRET_ACCESS_KEY='quoted'\n")
+        refusal = swarm.run_cli(*setting).stderr
+        assert "cannot be used" in refusal and "quotes around AWS_SECRET_ACCESS_KEY" in refusal
+        assert "Is there a repository" not in refusal
+
+        secret.write_text(f"export {PASSWORD}{credentials}")
+        assert "keeping all" in swarm.cli(*setting)
+        swarm.cli("backup", "--now")
+        swarm.cli("backup", "--status")
+        assert not locks(Repository(to=data_location(to), secret=data_secret(secret.read_text())))
+
+        destroy_and_restore(swarm, to, secret)
+        for replica in replicas:
+            assert swarm.lab.machines[-1].pyswarm("exec", replica, "cat", "/rows/owner").strip() == replica
+
+
+def test_a_destination_that_0_5_0_wrote_restores_whole(tmp_path: Path) -> None:
+    to, secret = str(tmp_path / "backups"), tmp_path / "restic.env"
+    secret.write_text(PASSWORD)
+    with lab(1) as swarm:
+        versions.install([swarm.first], versions.previous_wheel(tmp_path / "wheels", versions.CODE_0_5))
+        deploy(swarm, tmp_path, STACK.format(volumes="[rows:/rows, /log]", replicas=1, per_slot="false"))
+        assert swarm.nodes()["m1"].description.engine_version == "0.5.0"
+        swarm.cli("exec", "shop_db.1", "sh", "-c", "echo named > /rows/kind; echo anonymous > /log/kind")
+        swarm.cli("backup", "--to", to, "--secret-file", str(secret))
+        swarm.cli("backup", "--now")
+
+        destroy_and_restore(swarm, to, secret)
+        kinds = swarm.lab.machines[-1].pyswarm("exec", "shop_db.1", "cat", "/rows/kind", "/log/kind")
+        assert kinds.split() == ["named", "anonymous"]
