@@ -217,6 +217,7 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
         *notice,
     )
     waits_for_volume = any(each.find(Code.WAITING_FOR_VOLUME_NODE) for each in state.reasons)
+    unrestored = any(why.find(Code.WAITING_FOR_CLUSTER_RESTORE) for why in state.reasons)
     image_lost = last is not None and _lacks_built_image(last, found)
     held_back = (each for task in tasks for each in obstacles(task, cluster.now))
     reasons = (*state.reasons, _canary(found), task_error(last.status) if last else None)
@@ -226,8 +227,8 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     todo = (
         _REBUILD if image_lost else advice(*reasons, name=name) or advice(*held_back, name=name),
         _dependency_advice(state),
-        *(_restore_advice(each, cluster) for each in volumes),
-        "" if waits_for_volume or image_lost else _rollback_advice(found),
+        *(_restore_advice(each, cluster) for each in volumes if not unrestored),
+        "" if waits_for_volume or unrestored or image_lost else _rollback_advice(found),
     )
     return Answer(
         about=name,
