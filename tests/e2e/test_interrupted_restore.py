@@ -95,7 +95,6 @@ def test_one_stack_comes_first_and_keeps_its_newer_rows(lost, restore, new):
     assert "Loaded volumes: shop_rows\n" in output and "Left out: blog, wiki." in output
     assert "1 of 1 services are running" in output and "blog" not in new.pyswarm("image", "ls")
     why = new.exec("pyswarm", "why", "blog").stdout
-    print(output, why)
     assert "--stack" in why and "volume restore" not in why
     new.pyswarm("exec", "shop_db.1", "sh", "-c", "echo 10001 >> /data/rows")
     expected = {**lost.checksums, "shop": checksum(new, "shop")}
@@ -106,7 +105,7 @@ def test_one_stack_comes_first_and_keeps_its_newer_rows(lost, restore, new):
 
 def test_the_other_stacks_outlive_a_cluster_that_took_over_with_one(lost, restore, new):
     new.pyswarm(*restore, "--stack", "shop")
-    print(new.exec("pyswarm", "backup", "--now"))
+    assert "Backed up the cluster's state" in new.exec("pyswarm", "backup", "--now").stdout
     erase(new)
     new.start()
     assert "3 of 3 services are running" in new.pyswarm(*lost.restore)
