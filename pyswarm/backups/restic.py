@@ -9,11 +9,12 @@ import os
 import re
 import shutil
 import signal
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
+from typing import TypeVar
 
 from pyswarm.backups.meter import Meter, io_counters
 from pyswarm.backups.secret_file import assignments, without_exports
@@ -23,6 +24,7 @@ from pyswarm.host import node_proxy
 from pyswarm.host.subprocesses import spawn
 
 log = logging.getLogger(__name__)
+_T = TypeVar("_T")
 
 STALL_TIMEOUT = 120.0
 """Seconds without progress after which restic is stopped. A slow backup may take as long as it needs."""
@@ -58,6 +60,9 @@ _MISSING = re.compile(
 """Matches each kind of destination's answer for an absent file. restic itself tells it from other failures only since
 0.17, and until 0.18 asks "Is there a repository" after all of them."""
 _LOST_PACK = re.compile(rb"^pack [0-9a-f]+: (?:does not exist|unexpected file size)", re.MULTILINE)
+_UNINDEXED_PACK = re.compile(rb"not referenced in any index|additional files were found")
+_UNINDEXED_DATA = re.compile(r"Unknown blob|not found in repo|index is not complete")
+"""Matches the error for a snapshot whose data the index does not list. restic refuses to prune such a repository."""
 _WRONG_KEY = re.compile(r"config or key ([0-9a-f]+) is damaged")
 """Matches the error for a key that does not decrypt the repository's config. `init` writes the key first, so an
 interrupted one leaves such a key behind, and restic tries no further key."""
@@ -123,9 +128,46 @@ async def run_restic(
     retry: bool = True,
     meter: Meter | None = None,
 ) -> str:
-    """Run restic and return its standard output. It is started again if it meets another client's lock.
+    """Run restic and return its standard output. It is started again if it meets another client's lock, or if
+    it only reads and the index lacks its data.
 
     Raises Invalid if restic fails or stops making progress, and without `retry` as soon as a request fails."""
+    run = partial(_run_past_locks, repository, cache, directory, arguments, meter, retry=retry)
+    return await _with_returned_packs(repository, run, repeat="--no-lock" in arguments)
+
+
+async def _with_returned_packs(
+    repository: Repository, run: Callable[[], Awaitable[_T]], *, repeat: bool
+) -> _T:
+    """Call `run`. If the index lacks its data, add the files that are back since `repair_index` removed them."""
+    try:
+        return await run()
+    except Invalid as error:
+        if not _UNINDEXED_DATA.search(str(error)):
+            raise
+        remedy = ""
+        try:
+            if _UNINDEXED_PACK.search(await _compare_index(repository, None)):
+                await _rebuild_index(repository)
+        except Invalid as refusal:  # the new index may be there nevertheless, from this client or another
+            remedy = f". Run `restic rebuild-index` on the repository, which failed here ({refusal})"
+        if not repeat:
+            raise
+    try:
+        return await run()
+    except Invalid as error:
+        raise Invalid(f"{error}{remedy}") from None
+
+
+async def _run_past_locks(
+    repository: Repository,
+    cache: Path,
+    directory: Path,
+    arguments: Sequence[str],
+    meter: Meter | None,
+    *,
+    retry: bool,
+) -> str:
     attempt = partial(_attempt, repository, cache, directory, retry=retry)
     for pause in _LOCK_PAUSES:
         with suppress(_LockConflict):
@@ -181,9 +223,13 @@ async def stream_restic(repository: Repository, cache: Path, *arguments: str) ->
 async def read_snapshot(repository: Repository, snapshot: str) -> None:
     """Download a whole snapshot and discard it. restic checks each blob against its hash. Raises Invalid."""
     arguments = ("--no-cache", "dump", "--no-lock", "--", snapshot, "/")
-    async with aclosing(stream_restic(repository, Path("/"), *arguments)) as chunks:
-        async for _ in chunks:
-            pass
+
+    async def read() -> None:
+        async with aclosing(stream_restic(repository, Path("/"), *arguments)) as chunks:
+            async for _ in chunks:
+                pass
+
+    await _with_returned_packs(repository, read, repeat=True)
 
 
 @asynccontextmanager
@@ -294,11 +340,11 @@ async def prepare_repository(
 async def repair_index(repository: Repository, cache: Path | None = None) -> None:
     """Remove lost files from the repository's index, because restic uploads no data that the index lists. Raises
     Invalid."""
-    if not (lost := await _count_lost_packs(repository, cache)):
+    if not (lost := len(_LOST_PACK.findall(await _compare_index(repository, cache)))):
         return
     log.warning("the backup destination has lost %d file(s): earlier backups may be unreadable", lost)
     try:
-        await run_restic(repository, Path("/"), Path("/"), "--no-cache", "rebuild-index")
+        await _rebuild_index(repository)
     except Invalid as error:
         raise Invalid(
             "the destination has lost data that a new backup may need: run `restic rebuild-index` on the repository, "
@@ -306,8 +352,14 @@ async def repair_index(repository: Repository, cache: Path | None = None) -> Non
         ) from None
 
 
-async def _count_lost_packs(repository: Repository, cache: Path | None) -> int:
-    """Run the first part of `restic check`, which compares the index with a listing. The rest reads every snapshot."""
+async def _rebuild_index(repository: Repository) -> None:
+    await _run_past_locks(repository, Path("/"), Path("/"), ("--no-cache", "rebuild-index"), None, retry=True)
+
+
+async def _compare_index(repository: Repository, cache: Path | None) -> bytes:
+    """Return what the first part of `restic check` prints, which compares the index with a listing. The rest would read
+    every snapshot."""
+    output = bytearray()
     arguments = ("check", "--quiet=false", "--no-lock", "--with-cache" if cache else "--no-cache")
     async with _spawn(repository, cache or Path("/"), Path("/"), arguments) as process:
         stdout, stderr = process.stdout, process.stderr
@@ -315,6 +367,7 @@ async def _count_lost_packs(repository: Repository, cache: Path | None) -> int:
 
         async def stop_after_listing() -> bool:
             async for line in stdout:
+                output.extend(line)
                 if line.startswith(b"check snapshots"):
                     await _interrupt(process)
                     return True
@@ -326,7 +379,7 @@ async def _count_lost_packs(repository: Repository, cache: Path | None) -> int:
     compared, errors = outcome
     if not compared:
         raise _failure(errors, process.returncode)
-    return len(_LOST_PACK.findall(errors))
+    return errors + output
 
 
 def is_missing(error: Exception) -> bool:

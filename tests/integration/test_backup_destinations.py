@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from contextlib import nullcontext
 from dataclasses import replace
 
@@ -11,7 +12,14 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from node_agent.volumes.backup import BackupJob, VolumeBackups
-from pyswarm.backups.restic import Repository, check_repository, is_missing, run_once
+from pyswarm.backups.restic import (
+    Repository,
+    check_repository,
+    is_missing,
+    read_snapshot,
+    repair_index,
+    run_once,
+)
 from pyswarm.errors import Invalid
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
@@ -105,3 +113,22 @@ async def test_the_backup_after_a_loss_is_readable_or_fails(server, job, tmp_pat
     server.append_only = False
     (snapshot,) = await backups.save([job], nullcontext)
     await VolumeBackups(tmp_path / "other node" / "volumes").verify(job.repository, snapshot)
+
+
+@pytest.mark.parametrize("pick", [min, max], ids=["directories", "content"])
+async def test_a_file_that_comes_back_survives_pruning_and_is_read_again(server, job, tmp_path, pick):
+    backups = VolumeBackups(tmp_path / "volumes")
+    (job.data / "rows").write_bytes(os.urandom(50_000))
+    (snapshot,) = await backups.save([job], nullcontext)
+    path = pick(server.under("/data/"), key=lambda path: len(server.objects[path]))
+    content = server.objects.pop(path)
+    await repair_index(job.repository)
+    server.objects[path] = content
+    returned = dict(server.objects)
+    with pytest.raises(Invalid):
+        await run_once(job.repository, "prune")
+    assert path in server.objects
+    server.objects = dict(returned)
+    await backups.verify(job.repository, snapshot)
+    server.objects, server.append_only = dict(returned), True
+    await read_snapshot(job.repository, snapshot)
