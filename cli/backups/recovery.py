@@ -19,8 +19,9 @@ from pyswarm.api.node_commands import Backup as VolumeBackup
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.backups.events import Notice, Transferring
 from pyswarm.backups.progress import follow_group
-from pyswarm.backups.reference import BackupReference
+from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.restic import Repository
+from pyswarm.backups.volume_restore import older_backup_remedy
 from pyswarm.backups.volume_rules import backup_settings, choose_backup, choose_group
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently
@@ -34,6 +35,8 @@ from pyswarm.volume_owners import display_name
 
 AT_ONCE = 4
 """The number of groups that are downloaded concurrently."""
+_Listings = Mapping[str, Sequence[VolumeBackup] | None]
+"""Backups by volume name; None if the repository does not answer."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -205,7 +208,6 @@ class Downloads:
     async def _fetch_group(
         self, recovery: VolumeRecovery, group: Sequence[Volume], cluster: ClusterSpec
     ) -> None:
-        wanted = BackupReference(at=self.at)
         backed_up = [volume for volume in group if backup_settings(volume, cluster) is not None]
         missing = [
             v for v in group if v.spec.name in recovery.needed and v.spec.name not in recovery.restored
@@ -224,25 +226,37 @@ class Downloads:
             names = [
                 v.spec.name for v in restore_group(view, first) if backup_settings(v, cluster) is not None
             ]
-            # Restoring a whole group must not replace data that has come from elsewhere.
-            only = not pending.keys() >= set(names)
-            moment = (
-                0.0
-                if only
-                else _backup_time(first, {name: backups[name] for name in names}, wanted, self.on_event)
-            )
-            if (
-                not only
-                and not moment
-                and len(names) > 1
-                and all(backups[name] is not None for name in names)
-            ):
-                only, shown = True, ", ".join(map(recovery.shown, names))
-                self.on_event(Notice(f"volumes {shown} have no backup from one moment: restoring each alone"))
-            if only:
-                names = [first.spec.name]
-                moment = _backup_time(first, {names[0]: backups[names[0]]}, wanted, self.on_event)
-            await self._restore(recovery, first, [pending.pop(name) for name in names], moment, only=only)
+            only = self._must_restore_alone(recovery, first, names, {name: backups[name] for name in pending})
+            members = [pending.pop(name) for name in ([first.spec.name] if only else names)]
+            moment = _backup_time(first, {v.spec.name: backups[v.spec.name] for v in members}, self.at)
+            await self._restore(recovery, first, members, moment, only=only)
+            if self.at is None and first.spec.name in recovery.restored:
+                self._mention_newer_backup(first, backups[first.spec.name] or ())
+
+    def _must_restore_alone(
+        self, recovery: VolumeRecovery, volume: Volume, group: Sequence[str], pending: _Listings
+    ) -> bool:
+        """Return whether the volume's group has data from elsewhere, which must stay, or has no common backup."""
+        if not pending.keys() >= set(group):
+            return True
+        backups = {name: pending[name] for name in group}
+        if len(group) == 1 or None in backups.values() or _backup_time(volume, backups, self.at):
+            return False
+        shown = ", ".join(map(recovery.shown, group))
+        self.on_event(Notice(f"volumes {shown} have no backup from one moment: restoring each alone"))
+        return True
+
+    def _mention_newer_backup(self, volume: Volume, backups: Sequence[VolumeBackup]) -> None:
+        with suppress(PyswarmError):
+            latest = choose_backup(backups, LATEST, volume.backups.series)
+            if newer := [b for b in backups if b["time"] > latest["time"] and not b["provisional"]]:
+                self.on_event(
+                    Notice(
+                        f"volume {display_name(volume)} has the data of its latest backup, but another volume of this "
+                        "name made a newer one, perhaps in a rehearsal. If that has the real data, run "
+                        f"`pyswarm volume restore --snapshot {newer[-1]['id'][:8]} {volume.spec.name}`"
+                    )
+                )
 
     async def _restore(
         self, recovery: VolumeRecovery, first: Volume, group: Sequence[Volume], moment: float, *, only: bool
@@ -263,6 +277,7 @@ class Downloads:
         except PyswarmError as error:
             recovery.failed = True
             flags = ("" if self.at is None else f"--at {self.at} ") + "--only " * only
+            older = f". {older_backup_remedy(first, local.id, only=only)}" if moment else ""
             for name in (name for name in names if name not in recovery.restored):
                 # A repeated command keeps the data that is on this machine.
                 again = (
@@ -270,7 +285,7 @@ class Downloads:
                     if first.node_id == local.id
                     else "repeat this command"
                 )
-                recovery.lost[name] = f"{error}. To try again, {again}"
+                recovery.lost[name] = f"{error}. To try again, {again}{older}"
 
     async def _follow(self, volume: Volume, group: Sequence[Volume]) -> None:
         """Wait for the volume's restore, and report the bytes of each volume in its group."""
@@ -295,27 +310,9 @@ async def _earlier_backups(client: Client, volume: Volume) -> Sequence[VolumeBac
     return None
 
 
-def _backup_time(
-    volume: Volume,
-    group: Mapping[str, Sequence[VolumeBackup] | None],
-    wanted: BackupReference,
-    on_event: OnEvent,
-) -> float:
-    """Return the moment to which the volume is restored, given its group's backups by name, or 0 if there is none.
-
-    Warns of a newer backup, which an earlier recovery that did not take over may have made."""
+def _backup_time(volume: Volume, group: _Listings, at: int | None) -> float:
+    """Return the moment to which the volume is restored with its group, or 0 if there is none."""
     name, backups = volume.spec.name, {name: listing or () for name, listing in group.items()}
     with suppress(PyswarmError):
-        latest = choose_backup(backups[name], str(wanted), volume.backups.series)
-        restored = choose_group(backups, name, str(wanted), volume.backups.series)[name]
-        newer = [b for b in backups[name] if b["time"] > latest["time"] and not b["provisional"]]
-        if newer and wanted.at is None:
-            on_event(
-                Notice(
-                    f"volume {name} has the data of its latest backup, "
-                    "but another volume of this name made a newer one: "
-                    f"`pyswarm volume restore --snapshot {newer[-1]['id'][:8]} {name}` restores that instead"
-                )
-            )
-        return restored["time"]
+        return choose_group(backups, name, str(BackupReference(at=at)), volume.backups.series)[name]["time"]
     return 0.0

@@ -273,7 +273,15 @@ def last_replica(view: View, volume: Volume) -> str:
 def record_move(tx: Transaction, volume: Volume, move: VolumeMove) -> None:
     now = tx.view.get(Volume, volume.id)
     if now is not None and now.move == volume.move:
+        if move.error and _restores_newest(now, move) and now.verification.reason is None:
+            now = replace(now, verification=replace(now.verification, tried=0.0))  # makes it due
         tx.put(replace(now, move=move))
+
+
+def _restores_newest(volume: Volume, move: VolumeMove) -> bool:
+    return bool(move.snapshot) and (
+        move.snapshot == LATEST or volume.backups.snapshot.startswith(move.snapshot[:8])
+    )
 
 
 def _arrived(before: Volume, after: Volume) -> bool:

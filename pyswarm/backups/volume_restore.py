@@ -19,7 +19,7 @@ from pyswarm.backups.volume_rules import (
     choose_group,
 )
 from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import ReplacedData, arrived, replaced_data
@@ -86,12 +86,30 @@ async def restore_volume(
         on_event(chosen)
     replaced: Sequence[ReplacedData] = ()
     if not detach:
-        async with run_concurrently(follow_group(client, [started, *group], on_event)):
-            await arrived(client, started, lambda phase: on_event(events.RestorePhase(started, phase)))
+        try:
+            async with run_concurrently(follow_group(client, [started, *group], on_event)):
+                await arrived(client, started, lambda phase: on_event(events.RestorePhase(started, phase)))
+        except Conflict as error:
+            if chosen is None:
+                raise
+            remedy = older_backup_remedy(
+                started, node, only=only, source=BackupReference.parse(backup).volume
+            )
+            raise Conflict(f"{error}. {remedy}") from error
         replaced = await replaced_data(client, started, volumes)
     restored = await client.get(Volume, started.id)
     became_copy = is_copy(restored.backups.series) and restored.backups.series != started.backups.series
     return RestoredVolume(restored, chosen.backup if chosen else None, group, replaced, became_copy)
+
+
+def older_backup_remedy(volume: Volume, node: str, *, only: bool, source: str = "") -> str:
+    """Return how to repeat a failed restore with another backup. `source` is the volume of `--from-volume`."""
+    name = volume.spec.name
+    flags = (node and f"--node {node} ") + (source and f"--from-volume {source} ") + "--only " * only
+    return (
+        f"If the backup is damaged, choose an older one from `pyswarm volume backups {source or name}` "
+        f"and run `pyswarm volume restore {flags}--snapshot ID {name}`"
+    )
 
 
 async def _chosen_backup(
