@@ -46,6 +46,10 @@ async def check_volumes(
             outcome = "delete the data" if purge else "leave with the data on this disk, as before a rejoin"
             raise refusal(held, blocking, f"{move_remedy(held)}. To {outcome}, use `{override}`")
     warnings = [describe(volume, held.hostname) for volume in held.volumes]
+    warnings += [
+        f"{held.hostname} has the only copy of {title}, with data that a service has left behind"
+        for title in held.left_data
+    ]
     return [*warnings, KEEP_THE_DISK] if warnings and not (purge or held.last_node) else warnings
 
 

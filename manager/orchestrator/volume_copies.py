@@ -12,6 +12,7 @@ from manager.scheduler.volume_affinity import writers
 from manager.state import View
 from pyswarm.anonymous_volumes import clean_path, mounts_of
 from pyswarm.api.node_commands import CloneVolume
+from pyswarm.backups.reference import BackupReference
 from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.objects import SLOT_OF_LABEL, Task, Volume, VolumeMove, volume_name
 from pyswarm.status.tasks import holds_resources
@@ -86,6 +87,15 @@ def failure(view: View, move: VolumeMove) -> str:
 def settled(source: Volume) -> Volume:
     """Return the source of a finished copy, whose data no longer counts as left behind."""
     return replace(source, uses=tuple(replace(use, left=None, settled=True) for use in source.uses))
+
+
+def settled_by_restore(view: View, target: Volume, move: VolumeMove) -> Volume | None:
+    """Return the source of a finished `restore --from-volume`, if that has brought left data to its service."""
+    source = view.by_name(Volume, BackupReference.parse(move.snapshot).volume)
+    if source is None or source.move is not None:
+        return None
+    heirs = {use.left.argument("heir") for use in source.uses if use.left}
+    return None if heirs.isdisjoint(writing_services(view, target)) else settled(source)
 
 
 def mounted_part(view: View, name: str) -> str:

@@ -278,6 +278,8 @@ def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> N
             plan.put(volume_copies.settled(source))
         for volume in volumes:
             assert volume.move is not None, "it moves"
+            if source := volume_copies.settled_by_restore(view, volume, volume.move):
+                plan.put(source)
             plan.put(_arrived(view, volume, volume.move, now))
 
 

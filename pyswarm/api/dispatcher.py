@@ -215,3 +215,5 @@ class HeldVolumesResponse(Message):
     drained: bool = False
     last_node: bool = False
     """Whether all other nodes, if any, are down."""
+    left_data: tuple[str, ...] = ()
+    """The titles of the other volumes that only this node has, and in which a service has left data behind."""

@@ -284,6 +284,8 @@ def _users(volume: Volume, services: Iterable[Service]) -> str:
     """Return the names of the services that mount the volume, joined by commas."""
     source = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
     owner = volume.owner.service if volume.owner else None
+    if any(use.service == owner and (use.left or use.settled) for use in volume.uses):
+        owner = None  # it has stopped mounting its inherited volume
     mounting = (
         s
         for s in services

@@ -35,11 +35,15 @@ def held_volumes(
     }
     leaving = {volume_name(task, mount) for task in tasks_to_drain(node, tasks) for mount in mounts_of(task)}
     held: list[HeldVolume] = []
+    left_data: list[str] = []
     for volume in sorted(volumes, key=lambda volume: volume.spec.name):
         is_home = volume.node_id == node.id
         if not (is_home or _has_last_replica(node, volume, others)):
             continue
+        replica_on = next((others[c.node_id] for c in volume.copies if c.node_id in others), "")
         if not (users := services_needing(volume, services, tasks)):
+            if not replica_on and any(use.left for use in volume.uses):
+                left_data.append(title(volume))
             continue
         move = volume.move if node.status.state != NodeState.DOWN else None
         failed = is_home and volume.stranded and bool(volume.trouble)
@@ -48,7 +52,7 @@ def held_volumes(
                 name=volume.spec.name,
                 title=title(volume),
                 services=users,
-                replica_on=next((others[c.node_id] for c in volume.copies if c.node_id in others), ""),
+                replica_on=replica_on,
                 home_lost=not is_home,
                 moving=move is not None or (is_home and volume.spec.name in leaving and not failed),
                 move_to=others.get(move.to, "") if move else "",
@@ -61,6 +65,7 @@ def held_volumes(
         hostname=node.hostname_or_id,
         drained=node.spec.availability == "drain",
         last_node=not others,
+        left_data=tuple(left_data),
     )
 
 

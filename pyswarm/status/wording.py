@@ -57,7 +57,7 @@ def _data_left_in_volume(fields: Fields) -> str:
         text += "{heir} has the earlier data of {target}. To replace that, run `pyswarm volume copy {volume} {target}`"
     elif fields["target"]:
         text += "To bring it over" if same_service else "If {heir} needs it"
-        text += ", run `pyswarm volume copy {volume} {target}`"
+        text += ", run `pyswarm volume copy {volume} {target}`, which replaces any data in {target}"
     else:
         text += (
             "To use it again, put the mount back" if same_service else "To use it again, put the service back"

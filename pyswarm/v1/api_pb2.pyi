@@ -1479,16 +1479,18 @@ class HeldVolume(_message.Message):
     def __init__(self, name: _Optional[str] = ..., title: _Optional[str] = ..., services: _Optional[_Iterable[str]] = ..., replica_on: _Optional[str] = ..., home_lost: _Optional[bool] = ..., moving: _Optional[bool] = ..., move_to: _Optional[str] = ..., move_phase: _Optional[str] = ..., move_error: _Optional[str] = ...) -> None: ...
 
 class HeldVolumesResponse(_message.Message):
-    __slots__ = ("volumes", "hostname", "drained", "last_node")
+    __slots__ = ("volumes", "hostname", "drained", "last_node", "left_data")
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     HOSTNAME_FIELD_NUMBER: _ClassVar[int]
     DRAINED_FIELD_NUMBER: _ClassVar[int]
     LAST_NODE_FIELD_NUMBER: _ClassVar[int]
+    LEFT_DATA_FIELD_NUMBER: _ClassVar[int]
     volumes: _containers.RepeatedCompositeFieldContainer[HeldVolume]
     hostname: str
     drained: bool
     last_node: bool
-    def __init__(self, volumes: _Optional[_Iterable[_Union[HeldVolume, _Mapping]]] = ..., hostname: _Optional[str] = ..., drained: _Optional[bool] = ..., last_node: _Optional[bool] = ...) -> None: ...
+    left_data: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, volumes: _Optional[_Iterable[_Union[HeldVolume, _Mapping]]] = ..., hostname: _Optional[str] = ..., drained: _Optional[bool] = ..., last_node: _Optional[bool] = ..., left_data: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RootCAResponse(_message.Message):
     __slots__ = ("cert",)

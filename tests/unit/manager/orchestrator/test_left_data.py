@@ -1,23 +1,29 @@
 """Data that a service wrote is still at its path, unless a notice says where it is."""
 
+import io
 from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
+from cli.machine.status_line import StatusLine
+from cli.machine.volume_guard import check_volumes
 from manager import query
 from manager.changes import stacks
 from manager.changes.factory import ObjectFactory
+from manager.changes.nodes import volumes_held_by
 from manager.changes.volume_copy import copy_volume
 from manager.dispatcher.records import report
 from manager.notifications import problems
 from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api import DeployRequest
+from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict
-from pyswarm.objects import TaskStatusUpdate, volume_name
+from pyswarm.objects import TaskStatusUpdate, VolumeMove, volume_name
 from pyswarm.specs import STACK_LABEL, Mount, ServiceSpec, UpdateConfig, VolumeSpec, with_container
 from pyswarm.status import left_data
 from pyswarm.status.codes import Code
+from pyswarm.status.data_loss import removal_warnings
 from pyswarm.status.tasks import running
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden.stage import Stage
@@ -154,3 +160,36 @@ def test_a_new_service_without_a_volume_at_the_path_is_not_offered_the_data():
     shop = Shop(service(OLD))
     shop.deploy(service(name="web"))
     assert [notice.argument("target") for notice in shop.notices] == [""]
+
+
+@pytest.mark.parametrize(("target", "stays"), [("new", False), ("trial", True)])
+def test_a_notice_ends_when_its_service_gets_the_data_from_a_backup(target, stays):
+    other = service(replace(NEW, source="trial"), name="other")
+    shop = Shop(service(OLD), other)
+    assert "which replaces any data in new" in shop.deploy(service(NEW), other)[0].text
+    volume = query.find(shop.view, "volume", target)
+    move = VolumeMove(to=volume.node_id, group=volume.id, phase="finished", snapshot="old:latest")
+    shop.apply(lambda tx: tx.put(replace(volume, move=move)))
+    assert bool(shop.notices) == stays
+
+
+def test_removing_the_node_of_a_former_volume_stops_no_service():
+    shop = Shop(service(ANONYMOUS))
+    shop.deploy(service(NEW))
+    view, former = shop.view, query.find(shop.view, "volume", "db:/db")
+    (warning,) = removal_warnings(
+        view.node(former.node_id), list(view.nodes()), [former], list(view.services())
+    )
+    assert "stays down" not in warning
+
+
+async def test_leaving_with_left_data_warns():
+    shop = Shop(service(OLD))
+    shop.deploy(service())
+
+    async def ask():
+        return volumes_held_by(shop.view, query.find(shop.view, "volume", "old").node_id)
+
+    status = StatusLine(io.StringIO(), SystemClock())
+    warnings = await check_volumes(ask, status, manager=False, force=False, abandon=False, purge=False)
+    assert "only copy of volume old, with data that a service has left behind" in warnings[0]
