@@ -15,7 +15,7 @@ from tests.sim.stacks.mutants import MUTANTS, storm
 from tests.sim.stacks.project import FEATURES, Project
 from tests.suites import parameters
 
-BATCHES = range(0, 200, 20)
+BATCHES = range(0, 200, 10)
 REGRESSIONS = {
     "a restore does not name the replaced data": History(("cluster backups",), (Step(actions.restore, 1),)),
     "a failover loses writes in silence": History(("named volume", "failover"), (Step(actions.cut_power),)),
