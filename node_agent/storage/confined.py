@@ -75,7 +75,9 @@ def open_in_root(root: Path | str, name: str, flags: int = 0, *, symlinks: bool 
                 return descriptor
             if ctypes.get_errno() != errno.EAGAIN:
                 break
-        raise OSError(code := ctypes.get_errno(), os.strerror(code), name)
+        # EXDEV: the name was moved out of `root` during the lookup.
+        code = errno.ENOENT if ctypes.get_errno() == errno.EXDEV else ctypes.get_errno()
+        raise OSError(code, os.strerror(code), name)
     finally:
         os.close(base)
 

@@ -5,6 +5,7 @@ The markers lie outside: a directory, of which inotify reports every use, and th
 from __future__ import annotations
 
 import ctypes
+import errno
 import hashlib
 import io
 import os
@@ -545,3 +546,15 @@ def test_the_client_packs_a_project_directory(node: Node, pack, monkeypatch) -> 
         for _ in range(6 * ROUNDS):
             with suppress(OSError, PyswarmError):
                 assert SECRET not in pack(node.data)
+
+
+def test_a_name_that_leaves_the_root_during_the_lookup_is_missing(tmp_path, monkeypatch) -> None:
+    """The swapping tests hit this moment too seldom, so the kernel's answer is injected."""
+
+    def escaped(*_):
+        ctypes.set_errno(errno.EXDEV)
+        return -1
+
+    monkeypatch.setattr(confined, "_libc", SimpleNamespace(syscall=escaped))
+    with confined.pinned(tmp_path, "moved") as path:
+        assert path is None
