@@ -188,16 +188,23 @@ def test_a_machine_whose_clock_is_two_minutes_wrong_joins_and_works(swarm: LabCl
     assert swarm.nodes()[name].status.state == NodeState.READY
 
 
+def damage_an_entry(log: Path) -> None:
+    """Overwrite the middle of the first large record. Its length stays intact, so only etcd's checksum can tell."""
+    with log.open("r+b") as file:
+        while (length := int.from_bytes(file.read(8)[:7], "little")) < 600:
+            assert length, "the log has no large record"
+            file.seek(length + -length % 8, 1)
+        file.seek(200, 1)
+        file.write(b"\xff" * 200)
+
+
 def test_damaged_data(swarm: LabCluster, tmp_path: Path) -> None:
     assert write(swarm, "before-damage") == ""
     kept = configs(swarm)
     backup = tmp_path / "backup"
     swarm.cli("backup", str(backup))
     swarm.first.kill()
-    log = sorted((swarm.state / "etcd/data/member/wal").glob("*.wal"))[0]
-    with log.open("r+b") as file:
-        file.seek(5000)
-        file.write(b"\xff" * 200)
+    damage_an_entry(min((swarm.state / "etcd/data/member/wal").glob("*.wal")))
     swarm.first.start()
 
     def told() -> str:
