@@ -15,7 +15,7 @@ from manager.orchestrator.slots import ServiceContext, Slot, create, group, rele
 from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Key, Plan, View
 from pyswarm.objects import Node, Service, Task, TaskState
-from pyswarm.status.convergence.deadline import DEADLINE
+from pyswarm.status.convergence.progress import DEADLINE
 from pyswarm.status.tasks import SELF_ENDED, age_order, live, running, slot_key
 
 START_TIMEOUT = 60.0

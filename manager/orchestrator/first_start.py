@@ -6,8 +6,7 @@ never stops such a container, so Compose files rarely set a `start_period` that 
 from __future__ import annotations
 
 from pyswarm.objects import Service, Task
-from pyswarm.specs import update_config
-from pyswarm.status.convergence.deadline import DEADLINE
+from pyswarm.status.convergence.progress import progress_deadline
 from pyswarm.status.tasks import is_job, ran_for
 from pyswarm.workloads import HAS_FIRST_START_GRACE
 
@@ -17,8 +16,7 @@ def deadline(service: Service) -> float | None:
     `compose up`, which report an unhealthy container as soon as Docker would."""
     if is_job(service) or not HAS_FIRST_START_GRACE.holds(service.spec):
         return None
-    configured = update_config(service.spec.update).progress_deadline
-    return DEADLINE if configured is None else configured
+    return progress_deadline(service)
 
 
 def continues(task: Task) -> bool:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.specs import update_config
-from pyswarm.status.convergence.progress import Progress, monitor, refused_for_good
+from pyswarm.status.convergence.progress import Progress, monitor, progress_deadline, refused_for_good
 from pyswarm.status.restarts import CRASHES, REJECTIONS, crash_delay, followed
 from pyswarm.status.stopping import drain_allowance
 from pyswarm.status.tasks import updating
@@ -20,8 +20,6 @@ from pyswarm.status.tasks import updating
 BLOCKED_TIMEOUT = 30.0
 """Seconds to keep waiting while all remaining tasks are blocked, because a node may still join or another task may
 stop."""
-DEADLINE = 600.0
-"""The default `progress_deadline`, in seconds."""
 _MAX_DOUBLINGS = 30
 FITS_NOWHERE = (
     "No node can run the remaining tasks. They start as soon as a node can. Add a node or a label, reserve "
@@ -141,7 +139,7 @@ def _is_advancing(each: Progress, service: Service, now: float) -> bool:
 def _deadline(service: Service) -> float:
     """Return the seconds without progress after which to stop waiting for a service; 0 means never."""
     config = update_config(service.spec.update)
-    configured = DEADLINE if config.progress_deadline is None else config.progress_deadline
+    configured = progress_deadline(service)
     draining = drain_allowance(service.spec, service.previous_spec)
     return configured and configured + draining + config.delay + monitor(service) + _canary_time(service)
 

@@ -55,8 +55,8 @@ depends on. `deploy`: a service that it depends on but that is not deployed. `pl
 for a task that fails on every start."""
 _SLOW_START = 120.0
 """Seconds for which a starting task's closed port does not make its service unhealthy."""
-_LONG_WAIT = 600.0
-"""Seconds for which a new replica without a `progress_deadline` may wait for another service."""
+DEADLINE = 600.0
+"""The default `progress_deadline`, in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,6 +130,12 @@ def monitor(service: Service) -> float:
     config, or Swarm's default of 5."""
     configured = update_config(service.spec.update).monitor
     return 5.0 if configured is None else configured
+
+
+def progress_deadline(service: Service) -> float:
+    """Return the seconds for which the service may make no progress; 0 means no limit."""
+    configured = update_config(service.spec.update).progress_deadline
+    return DEADLINE if configured is None else configured
 
 
 def assess(
@@ -399,8 +405,7 @@ def _is_overdue(snapshot: _Snapshot, slot: Sequence[Task], task: Task) -> bool:
     if any(map(running, slot)):
         return False
     has_run = not is_job(snapshot.service) and (task.slot or task.node_id) in snapshot.started_slots
-    limit = update_config(snapshot.service.spec.update).progress_deadline or _LONG_WAIT
-    return has_run or snapshot.now - task.meta.created_at > limit
+    return has_run or 0 < progress_deadline(snapshot.service) < snapshot.now - task.meta.created_at
 
 
 def _has_error(task: Task, now: float) -> bool:

@@ -29,7 +29,7 @@ TIMINGS = {
     "pyswarm.remote.releases.POLL": 3.0,
     "manager.releases.supervisor.PERIOD": 2.0,
     "pyswarm.status.convergence.wait.TICK": 10.0,
-    "pyswarm.status.convergence.deadline.DEADLINE": 60.0,
+    "pyswarm.status.convergence.progress.DEADLINE": 60.0,
     "manager.releases.outcome.PHASE_LIMIT": 70.0,
     "manager.notifications.watcher.PERIOD": 30.0,
 }

@@ -137,6 +137,13 @@ def test_waiting_for_a_dependency_is_the_reason() -> None:
     assert found.lagging[0].reason == "waiting for db (healthy)"
 
 
+@pytest.mark.parametrize(("deadline", "overdue"), [(None, True), (3600.0, False), (0.0, False)])
+def test_a_first_wait_for_a_dependency_follows_the_progress_deadline(deadline, overdue) -> None:
+    web = Service(id="s", spec=replace(service().spec, update=UpdateConfig(progress_deadline=deadline)))
+    waiting = task(1, TaskState.READY, waiting_for="waiting for db (healthy)")
+    assert assess(web, [waiting], 1000.0).lagging[0].held_down == overdue
+
+
 def test_a_crash_loop_reports_the_previous_failure() -> None:
     tasks = [
         task(1, RUNNING),
