@@ -69,6 +69,15 @@ interrupted one leaves such a key behind, and restic tries no further key."""
 _VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|GOGC|GOMEMLIMIT|GOMAXPROCS)\Z")
 """Matches the environment variables that restic reads, and the Go variables that limit its memory."""
 _PROXY_VARIABLES = ("HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY")
+_JAIL = """
+target=$(pwd -P)
+mount --no-mtab --bind "$target" "$target"
+mount --no-mtab -o remount,bind,nodev,nosymfollow "$target"
+cd "$target"
+exec "$@"
+"""
+"""Runs a command for which no link or device in the working directory leads out of it. Any node can forge a snapshot,
+and restic restores as root. There is no chroot, because ssh, rclone and password commands need the node's files."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,7 +94,7 @@ class Repository:
     """
 
     stack: str = ""
-    """The volume's stack, in a repository that all stacks share. The backups of other stacks are hidden."""
+    """The volume's stack, in a repository that all stacks share. Backups from outside that stack are hidden."""
 
     def environment(self, cache: Path) -> Mapping[str, str]:
         """Return the environment variables for running restic, including those in the backup secret (`NAME=value`
@@ -242,11 +251,20 @@ async def _spawn(
     environment = repository.environment(cache)
     if metered:  # status lines in spite of --quiet
         environment = {**environment, "RESTIC_PROGRESS_FPS": "1"}
-    async with spawn(program, "--quiet", *arguments, cwd=directory, env=environment) as process:
+    command = (*_jail_for(arguments), program, "--quiet", *arguments)
+    async with spawn(*command, cwd=directory, env=environment) as process:
         try:
             yield process
         finally:
             await unbroken(_interrupt(process))
+
+
+def _jail_for(arguments: Sequence[str]) -> Sequence[str]:
+    """Return the command prefix that confines root's `restore`, whose target must be in the working directory."""
+    if next(word for word in arguments if not word.startswith("-")) != "restore" or os.geteuid():
+        return ()
+    # As a slave, the namespace still gets a repository that is mounted on demand.
+    return ("unshare", "--mount", "--propagation", "slave", "--", "sh", "-e", "-c", _JAIL, "sh")
 
 
 def _failure(errors: bytes | bytearray, code: int | None) -> Invalid:
