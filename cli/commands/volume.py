@@ -370,8 +370,11 @@ repository_node_option = click.option(
 @format_option
 @repository_node_option
 @quiet_option("Only display backup IDs.")
+@click.option(
+    "--all-stacks", is_flag=True, help="Include backups from outside the volume's stack (admin role)."
+)
 @connected
-async def backups(client: Client, ref: str, format: str, node: str, quiet: bool) -> None:
+async def backups(client: Client, ref: str, format: str, node: str, quiet: bool, all_stacks: bool) -> None:
     """List the backups of a volume, newest first."""
 
     def notes(listed: ListedBackup) -> Iterator[str]:
@@ -389,7 +392,9 @@ async def backups(client: Client, ref: str, format: str, node: str, quiet: bool)
             Created=human.ago(listed.backup["time"], current_app().now()),
             Notes=", ".join(notes(listed)),
         )
-        for listed in await list_backups(client, await client.get(Volume, ref), node=node)
+        for listed in await list_backups(
+            client, await client.get(Volume, ref), node=node, all_stacks=all_stacks
+        )
     ]
     click.echo(formatted(rows, BACKUPS_LAYOUT, format, quiet), nl=False)
 

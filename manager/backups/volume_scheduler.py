@@ -12,7 +12,7 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequenc
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 
-from manager.backup_series import destination_of, expects_repository, series_of, with_destination
+from manager.backup_series import destination_of, expects_repository, with_destination
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.orchestrator.volume_replication import backups_due, next_backup
@@ -29,11 +29,11 @@ from pyswarm.api.node_commands import (
     VerifyBackup,
     read,
 )
-from pyswarm.backups.reference import LATEST
+from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.volume_rules import choose_backup
 from pyswarm.clock import rfc3339
 from pyswarm.compatibility import Feature, supports
-from pyswarm.errors import NoSuchObject, NotFound, PyswarmError
+from pyswarm.errors import NoSuchObject, NotFound, PermissionDenied, PyswarmError
 from pyswarm.objects import Volume, VolumeBackups
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_backup_failure
@@ -142,11 +142,12 @@ class BackupScheduler(ScheduledWork):
             release()
 
 
-def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCommand:
+def with_repository(view: View, command: NodeCommand, unseal: Unseal, *, admin: bool = False) -> NodeCommand:
     """Fill in the backup repository and its credentials in a client's command about a volume's backups.
 
     Both come from the volume's settings, and replace any that the client gave. If the client named no node to run the
     command, the node with the volume's data is chosen if it is ready, because it is known to reach the repository.
+    An `admin` reaches backups from outside the volume's stack, but only by asking for them, and never as `latest`.
     """
     # VerifyBackup's arguments cover those of ListBackups.
     request = (
@@ -159,9 +160,12 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCom
         raise NoSuchObject("volume", request.name)
     backup = backup_of(view, volume, unseal)
     node = command.node or (volume.node_id if view.is_ready(volume.node_id) else "")
-    request = replace(
-        request, to=backup.to, secret=backup.secret, series=series_of(volume), stack=backup.stack
-    )
+    all_stacks = read(ListBackups, command.args).all_stacks
+    if all_stacks and not admin:
+        raise PermissionDenied("listing the backups of all stacks requires the admin role")
+    by_id = BackupReference.parse(request.snapshot).snapshot != LATEST
+    stack = "" if admin and (all_stacks or by_id) else backup.stack
+    request = replace(request, to=backup.to, secret=backup.secret, series=backup.series, stack=stack)
     return replace(command, node=node, args=request.arguments())
 
 

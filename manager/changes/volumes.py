@@ -27,7 +27,7 @@ from manager.scheduler.volume_affinity import (
     writers,
 )
 from manager.state import View
-from pyswarm.backups.reference import BackupReference
+from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.series import is_copy
 from pyswarm.backups.volume_rules import OPTED_OUT, exclusion
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
@@ -139,12 +139,13 @@ def request_backup(
 
 
 def restore_volume(
-    tx: Transaction, volume: Volume, snapshot: str, node: str, *, only: bool = False
+    tx: Transaction, volume: Volume, snapshot: str, node: str, *, only: bool = False, admin: bool = False
 ) -> Volume:
     """Start restoring a volume from `snapshot`, a `BackupReference`. Tasks keep running until it is downloaded.
 
     Unless `only` is set, the other volumes of its `restore_group` are restored to the same point in time. The data is
     restored on `node`. The default is the node that has the volume now, or else any node on which its services can run.
+    An `admin` may give the id of a backup from outside the volume's stack.
 
     Raises Conflict if the volume has no backup configured, or if there is no suitable node.
     """
@@ -189,11 +190,11 @@ def restore_volume(
         _refuse_split(tx.view, volume, members, hostname)
     # A group always fetches first, so that no volume is replaced unless all backups are there.
     phase = "copying" if len(group) > 1 or (in_use and not in_final_sync(volume)) else "stopping"
-    absent = tx.view.by_name(Volume, source.spec.name) is None
+    any_stack = tx.view.by_name(Volume, source.spec.name) is None or (admin and reference.snapshot != LATEST)
     for each in group:
         backup = str(replace(reference, volume=names[each.id]))
         move = VolumeMove(
-            to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=backup, any_stack=absent
+            to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=backup, any_stack=any_stack
         )
         tx.put(
             replace(

@@ -200,7 +200,7 @@ class ObjectService:
                 if source := BackupReference.parse(request.snapshot).volume:
                     access.authorize_backups(tx.view, source)
                 return volumes.restore_volume(
-                    tx, obj, request.snapshot, request.node or "", only=request.only
+                    tx, obj, request.snapshot, request.node or "", only=request.only, admin=access.everything
                 )
             case Volume() if request.node is not None:
                 if request.move:

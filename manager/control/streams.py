@@ -109,8 +109,9 @@ class AgentStreams:
             yield NodeReply(kind="result", text=json.dumps(Transfer(phase="waiting", done=0, total=0)))
             return
         if first.verb in REPOSITORY_VERBS:
+            access = await self.controller.read(partial(self.permissions.access, peer=peer))
             first = await self.controller.read(
-                partial(with_repository, command=first, unseal=self.factory.unseal)
+                partial(with_repository, command=first, unseal=self.factory.unseal, admin=access.everything)
             )
         if first.verb == PruneImages.verb:
             first = await self.controller.read(partial(reading.keeping_images, command=first))

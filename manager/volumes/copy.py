@@ -14,6 +14,7 @@ from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import Any
 
+from manager.backup_series import series_of
 from manager.data_path.addressing import transfer_address
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.orchestrator.volume_replication import backup_secret
@@ -107,6 +108,7 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
         secret=data_repository(view, unseal).secret if shared else _own_secret(view, volume, backup, unseal),
         keep=dict(backup.keep),
         still=freeze_hooks_of(volume.spec),
+        series=series_of(volume),
         shared=shared,
         stack=volume.spec.labels.get(STACK_LABEL, "") if shared else "",
     )
@@ -116,7 +118,9 @@ def list_request(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -
     """Return the node command that lists the volume's backups. Raises Invalid if the volume has no backup repository or
     its secret is missing."""
     backup = backup_of(view, volume, unseal)
-    return ListBackups(name=backup.name, to=backup.to, secret=backup.secret, stack=backup.stack)
+    return ListBackups(
+        name=backup.name, to=backup.to, secret=backup.secret, series=backup.series, stack=backup.stack
+    )
 
 
 def _own_secret(view: View, volume: Volume, backup: BackupSpec, unseal: Callable[[bytes], bytes]) -> str:
@@ -305,6 +309,7 @@ class Copy:
                 secret=request.secret,
                 snapshot=snapshot,
                 number=number,
+                series=request.series,
                 stack=request.stack,
                 source="" if request.name == self.name else request.name,
             ),

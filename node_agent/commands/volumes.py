@@ -257,7 +257,11 @@ class VolumeCommands:
 
     async def _list_backups(self, request: ask.ListBackups, exchange: Exchange) -> Sequence[ask.Backup]:
         repository = Repository(
-            to=request.to, secret=request.secret, volume=request.name, stack=request.stack
+            to=request.to,
+            secret=request.secret,
+            volume=request.name,
+            series=request.series,
+            stack=request.stack,
         )
         try:
             return await self._moves.backups.list(repository)
@@ -296,7 +300,11 @@ class VolumeCommands:
 
     async def _restore(self, request: ask.RestoreVolume, exchange: Exchange) -> ask.Restored:
         repository = Repository(
-            to=request.to, secret=request.secret, volume=request.source or request.name, stack=request.stack
+            to=request.to,
+            secret=request.secret,
+            volume=request.source or request.name,
+            series=request.series,
+            stack=request.stack,
         )
         return {
             "series": await self._moves.restore(request.name, repository, request.snapshot, request.number)

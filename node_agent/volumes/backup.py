@@ -26,7 +26,7 @@ from node_agent.volumes.trash import Trash
 from pyswarm.api.node_commands import Backup, Extracted, Transfer, Verified
 from pyswarm.backups.meter import Meter
 from pyswarm.backups.restic import Repository, prepare_repository, run_restic, stream_restic
-from pyswarm.backups.series import own_ids
+from pyswarm.backups.series import descends_from, own_ids, same_writer
 from pyswarm.backups.volume_rules import choose_backup
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import run_concurrently
@@ -280,11 +280,11 @@ class VolumeBackups:
 
     async def list(self, repository: Repository) -> Sequence[Backup]:
         """Return the backups of the volume named `repository.volume`, oldest first. They include the backups of any
-        earlier volume that had the same name, unless it belonged to another stack."""
+        earlier volume that had the same name, unless it was outside this volume's stack."""
         chosen = ("--host", "pyswarm", "--tag", repository.volume)
         output = await self._run(repository, Path("/"), "snapshots", "--no-lock", "--json", *chosen)
         snapshots: Sequence[Mapping[str, Any]] = json.loads(output or "[]") or ()
-        visible = (each for each in snapshots if not _is_of_other_stack(each["tags"], repository.stack))
+        visible = (snapshot for snapshot in snapshots if _is_visible(snapshot, repository))
         return sorted(map(_backup, visible), key=lambda backup: backup["time"])
 
     @asynccontextmanager
@@ -311,8 +311,14 @@ def _is_real_directory(path: Path) -> bool:
     return not path.is_symlink() and path.is_dir()
 
 
-def _is_of_other_stack(tags: Sequence[str], stack: str) -> bool:
-    return bool(stack) and any(tag.startswith(_STACK) and tag != _STACK + stack for tag in tags)
+def _is_visible(snapshot: Mapping[str, Any], repository: Repository) -> bool:
+    """A stack's volume reaches that stack's backups, and its own from before it joined a stack."""
+    if not repository.stack:
+        return True
+    if stacks := [tag for tag in snapshot["tags"] if tag.startswith(_STACK)]:
+        return stacks == [_STACK + repository.stack]
+    own, series = repository.series, _backup(snapshot)["series"]
+    return bool(series) and (same_writer(own, series) or descends_from(own, series))
 
 
 def _selection(volume: str, series: Sequence[str]) -> tuple[str, ...]:

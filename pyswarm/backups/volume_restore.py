@@ -52,12 +52,20 @@ class RestoredVolume:
     """Whether the volume's backups now stay apart from those of the volume that it was restored from."""
 
 
-async def list_backups(client: Client, volume: Volume, *, node: str = "") -> list[ListedBackup]:
-    """Return the backups under a volume's name, newest first. `node` reads the repository instead of its home node."""
+async def list_backups(
+    client: Client, volume: Volume, *, node: str = "", all_stacks: bool = False
+) -> list[ListedBackup]:
+    """Return the backups under a volume's name, newest first. `node` reads the repository instead of its home node.
+
+    With `all_stacks`, an administrator also gets the backups from outside the volume's stack."""
     backups = await node_client.ask(client, ListBackups(name=volume.spec.name), node=node)
     series, latest = volume.backups.series or volume.id, None
     with suppress(NotFound):  # there is no backup, or the user has to choose
         latest = choose_backup(backups, LATEST, series)
+    if all_stacks:
+        backups = await node_client.ask(
+            client, ListBackups(name=volume.spec.name, all_stacks=True), node=node
+        )
     return [
         ListedBackup(backup, backup == latest, same_writer(backup["series"], series))
         for backup in reversed(backups)

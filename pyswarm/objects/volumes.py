@@ -40,7 +40,7 @@ class VolumeMove(Message):
     downloaded."""
     any_stack: bool = False
     """For a restore: whether the backup may be that of another stack, because an administrator has named a volume
-    that the cluster does not have."""
+    that the cluster does not have, or the backup's id."""
     source: str = ""
     """For `volume copy`: the name of the volume that the data comes from. The home node does not change."""
 

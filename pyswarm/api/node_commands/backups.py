@@ -81,7 +81,10 @@ class ListBackups(NodeRequest[Sequence[Backup]]):
     to: str = ""
     secret: str = ""
     stack: str = ""
-    """See `BackUpVolume.stack`. The manager fills it in."""
+    """See `BackUpVolume.stack`. The manager fills it in, and `series`."""
+    series: str = ""
+    all_stacks: bool = False
+    """Include the backups from outside the volume's stack. Only administrators may."""
 
 
 class Verified(TypedDict):
@@ -172,6 +175,8 @@ class RestoreVolume(NodeRequest[Restored]):
     """The id of this transfer. Data that has already arrived under this id is not downloaded again."""
     source: str = ""
     """The name of the volume that was backed up, if it is not `name`."""
+    series: str = ""
+    """The series of the volume whose backups are read."""
     stack: str = ""
     """See `BackUpVolume.stack`. The manager fills it in."""
 

@@ -119,6 +119,16 @@ async def test_a_volume_is_restored_alone_on_request_or_under_another_key(restor
     assert list(await restore(snapshot, only=only)) == ["staging_db"]
 
 
+@pytest.mark.parametrize(
+    ("snapshot", "stacks", "any_stack"),
+    [("ab12", (), True), ("latest@7", (), False), ("ab12", ("shop",), False)],
+)
+async def test_only_an_id_from_an_administrator_leaves_the_stack(
+    restore, snapshot, stacks, any_stack
+) -> None:
+    assert (await restore(snapshot, *stacks, target="shop_db"))["shop_db"].move.any_stack == any_stack
+
+
 async def test_only_an_administrator_reads_the_backups_of_a_volume_that_is_not_in_the_cluster(
     restore,
 ) -> None:
