@@ -48,7 +48,16 @@ _STEPS = {
     TaskState.REJECTED: "was rejected",
     TaskState.ORPHANED: "was lost with its node",
 }
-_ACTIONS: dict[str, Description] = {"create": ("was created", "good"), "remove": ("was removed", "idle")}
+_ACTIONS: dict[str, Description] = {
+    "create": ("was created", "good"),
+    "remove": ("was removed", "idle"),
+    "exec": ("was sent a command", "idle"),
+    "attach": ("was attached to", "idle"),
+    "copy-from": ("was asked for files", "idle"),
+    "copy-to": ("was sent files", "idle"),
+    "rm": ("removal was requested", "idle"),
+    "prune": ("pruning was requested", "idle"),
+}
 _PARTS_OF_A_DEPLOY = ("revision", "stackorder", "bundle", "imagewatch")
 _PARTS = {"task": "task template", "mode": "mode", "endpoint": "ports"}
 
@@ -70,7 +79,7 @@ class EventFormatter:
             return None
         if event.kind == "user" or event.object == ObjectBox():
             description = _ACTIONS.get(event.action, ("was changed", "busy"))
-            return _line(event, event.id, description, [event.stack] if event.stack else [])
+            return _line(event, event.id, description, list(filter(None, (event.stack, event.node))))
         obj = unbox(event.object)
         before = self._known.get(obj.id)
         self._known[obj.id] = obj

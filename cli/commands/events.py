@@ -28,6 +28,8 @@ def event_attributes(event: EventMessage) -> dict[str, str]:
     """Return an event's attributes: the object's name, the user who made the change, the object's new state and, for a
     stopped task, its exit code and error."""
     found = {"name": event.name, "by": event.by}
+    if event.node:
+        found["node"] = event.node
     task, node, service = event.object.task, event.object.node, event.object.service
     if node is not None:
         found |= {"state": node.status.state.name.lower(), "availability": node.spec.availability}

@@ -145,22 +145,27 @@ RULES: Mapping[str, Rule] = {
 }
 
 
-def authorize(access: Access, view: View, command: NodeCommand) -> NodeCommand:
-    """Return the command to send to the node. Raises PermissionDenied unless the user may run it."""
-    if access.everything:
-        return command
+def arguments_of(command: NodeCommand) -> Arguments:
     try:
         arguments = json.loads(command.args or "{}")
     except ValueError:
         arguments = None
     if not isinstance(arguments, dict):
         raise Invalid(f"{command.verb}: the arguments are not a JSON object")
+    return cast("Arguments", arguments)
+
+
+def authorize(access: Access, view: View, command: NodeCommand) -> NodeCommand:
+    """Return the command to send to the node. Raises PermissionDenied unless the user may run it."""
+    if access.everything:
+        return command
+    arguments = arguments_of(command)
     if command.verb == BuildImage.verb:
-        return builds.sandboxed(access, view, command, cast("Arguments", arguments))
+        return builds.sandboxed(access, view, command, arguments)
     rule = RULES.get(command.verb)
     if rule is None:
         raise PermissionDenied(f"{access.name} may not do this on a node: this requires the admin role")
-    if not rule(access, view, cast("Arguments", arguments)):
+    if not rule(access, view, arguments):
         raise PermissionDenied(
             f"{access.name} has no role that allows this on the requested object: ask an "
             "administrator for access"

@@ -15,6 +15,7 @@ from itertools import islice
 from manager import query
 from manager.auth.rbac import Access, access_of, stack_of
 from manager.auth.redaction import box, redacted
+from manager.control.command_events import COMMAND_KINDS
 from manager.controller import Controller
 from manager.history.events import EventHistory
 from manager.state import Changed, View
@@ -51,6 +52,8 @@ REPLAY_BATCH = 32
 """The number of past commits sent to a subscriber per read of the cluster state."""
 Commit = tuple[int, float, tuple[Changed, ...]]
 """One committed transaction: its store revision, its Unix time and the changed objects."""
+Entry = tuple[int, float, tuple[Changed, ...] | EventMessage]
+"""A commit, or the event of a command on a node in place of the changes."""
 SNAPSHOT_BATCH = 250
 """The number of objects per message when the existing objects are sent to a new subscriber."""
 _NO_SPEC = TaskSpec()
@@ -76,20 +79,31 @@ class Events:
         self._stored = stored
         self._controller = controller
         self._clock = clock
-        self._history: deque[Commit] = deque()
+        self._history: deque[Entry] = deque()
         self._history_sizes: deque[int] = deque()
         self._history_bytes = 0
-        self._subscribers: set[asyncio.Queue[Commit | None]] = set()
+        self._subscribers: set[asyncio.Queue[Entry | None]] = set()
         controller.observe(self._observe)
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         if not self._controller.loaded.is_set():
             return  # a new leader's initial load is not an event
         entry = (revision, self._clock.now(), tuple(changes))
-        self._remember(entry)
         for changed in changes:
             if changed.by or kind_of(changed.obj) in _EVENT_KINDS:
                 self._stored.add(changed, revision, entry[1])
+        view = self._controller.state.view
+        self._publish(entry, sum(view.sizes(changed.obj)[0] for changed in changes if changed.by))
+
+    def record(self, command: EventMessage) -> None:
+        """Publish the event of a command on a node. It gets the next revision, because a client that resumes a stream
+        asks for the events after the last commit."""
+        event = replace(command, revision=self._controller.state.revision + 1, time=self._clock.now())
+        self._stored.add(event, event.revision, event.time)
+        self._publish((event.revision, event.time, event), 0)
+
+    def _publish(self, entry: Entry, size: int) -> None:
+        self._remember(entry, size)
         for queue in tuple(self._subscribers):
             if queue.qsize() < min(EVENT_QUEUE, len(self._history)):
                 queue.put_nowait(entry)
@@ -99,9 +113,7 @@ class Events:
                     queue.get_nowait()
                 queue.put_nowait(None)
 
-    def _remember(self, entry: Commit) -> None:
-        view = self._controller.state.view
-        size = sum(view.sizes(changed.obj)[0] for changed in entry[2] if changed.by)
+    def _remember(self, entry: Entry, size: int) -> None:
         self._history.append(entry)
         self._history_sizes.append(size)
         self._history_bytes += size
@@ -112,18 +124,20 @@ class Events:
     async def stream(self, request: EventsRequest, peer: Peer) -> AsyncIterator[EventMessage]:
         filters = tuple(f for f in request.filters if f.key != "type")
         wanted = {f.value for f in request.filters if f.key == "type"}
-        offered: set[str] = {"user", *(_RECORD_KINDS if request.records else ())}
+        offered: set[str] = {"user", *_RECORD_KINDS, *COMMAND_KINDS} if request.records else {"user"}
         others = offered & wanted if wanted or filters else offered
         kinds = event_kinds(wanted - others, filters) if not wanted or wanted - others else []
-        queue: asyncio.Queue[Commit | None] = asyncio.Queue()
-        replay: list[Commit] = []
-        first_in_memory = 0
+        queue: asyncio.Queue[Entry | None] = asyncio.Queue()
+        replay: list[Entry] = []
+        first_in_memory = (0, 0.0)
         replayed = EventMessage(action="replayed")
 
         def subscribe(view: View) -> list[EventMessage]:
             nonlocal first_in_memory, replayed
             replayed = replace(replayed, time=self._clock.now(), revision=self._controller.state.revision)
-            first_in_memory = self._history[0][0] if self._history else self._controller.state.revision + 1
+            first_in_memory = (
+                self._history[0][:2] if self._history else (replayed.revision + 1, replayed.time)
+            )
             self._subscribers.add(queue)
             if request.after:
                 replay[:] = (entry for entry in self._history if entry[0] > request.after)
@@ -133,13 +147,18 @@ class Events:
                 view, kinds, filters, access_of(view, peer, self._clock.now()), request.brief
             )
 
-        def passed(*entries: Commit) -> Callable[[View], list[EventMessage]]:
+        def passed(*entries: Entry) -> Callable[[View], list[EventMessage]]:
             def select(view: View) -> list[EventMessage]:
                 access = access_of(view, peer, self._clock.now())
                 reported: list[EventMessage] = []
-                for entry in entries:
-                    reported += matching(entry, kinds, filters, view, access, request.brief)
-                    reported += (e for e in _other_events(entry) if e.kind in others and _may_see(access, e))
+                for revision, time, content in entries:
+                    if isinstance(content, EventMessage):
+                        events = [content]
+                    else:
+                        commit = (revision, time, content)
+                        reported += matching(commit, kinds, filters, view, access, request.brief)
+                        events = _other_events(commit)
+                    reported += (e for e in events if e.kind in others and _may_see(access, e))
                 return reported
 
             return select
@@ -169,13 +188,13 @@ class Events:
     async def _replay_stored(
         self,
         request: EventsRequest,
-        before: int,
+        before: tuple[int, float],
         select: Callable[[list[EventMessage], View], list[EventMessage]],
     ) -> AsyncIterator[EventMessage]:
         last_signal = self._clock.monotonic()
-        async for batch in self._stored.read(request.since, request.until or math.inf, before):
+        async for batch in self._stored.read(request.since, request.until or math.inf, before[0] + 1):
             for event in await self._controller.read(partial(select, batch)):
-                if event.revision > request.after:
+                if event.revision > request.after and (event.revision, event.time) < before:
                     yield event
             if request.marked and self._clock.monotonic() - last_signal > 1:
                 last_signal = self._clock.monotonic()
@@ -307,7 +326,7 @@ def _other_events(entry: Commit) -> list[EventMessage]:
 
 
 def _may_see(access: Access, event: EventMessage) -> bool:
-    """Return whether the user may see an event about an account or record. Outside stacks, only administrators may."""
+    """Return whether the user may see an event that is not about an object. Outside stacks, only administrators may."""
     return access.may("viewer", event.stack) if event.stack else access.everything
 
 

@@ -12,6 +12,8 @@ from manager.backups.volume_scheduler import REPOSITORY_VERBS, with_repository
 from manager.backups.volume_verifier import record_manual_verification
 from manager.changes.factory import ObjectFactory
 from manager.control.builds import BuildTracker
+from manager.control.command_events import RECORDED, event_of_demand
+from manager.control.events import Events
 from manager.control.history import HistoryService
 from manager.control.permissions import Permissions
 from manager.controller import Controller
@@ -59,6 +61,7 @@ class AgentStreams:
     factory: ObjectFactory
     broker: LogBroker
     history: HistoryService
+    events: Events
     builds: BuildTracker
     node_id: str
     on_images_changed: Callable[[], None]
@@ -85,6 +88,7 @@ class AgentStreams:
             why = f": {task.status.err}" if task.status.err else ""
             raise Conflict(f"task {task.name} is not running (it is {task.status.state.name.lower()}{why})")
         demand = Demand(id="", exec=replace(first.start, task=task.id))
+        await self._record(demand, task.node_id, peer)
         async with (
             self.broker.ask(task.node_id, demand) as conversation,
             run_concurrently(_feed_exec(conversation, messages)),
@@ -121,8 +125,10 @@ class AgentStreams:
             )
         node_id = (await self.permissions.find("node", first.node, peer)).id if first.node else self.node_id
         first = replace(first, node=node_id)
+        demand = Demand(id="", command=first)
+        await self._record(demand, node_id, peer)
         async with (
-            self.broker.ask(node_id, Demand(id="", command=first), COMMAND_DEPTH) as conversation,
+            self.broker.ask(node_id, demand, COMMAND_DEPTH) as conversation,
             run_concurrently(_feed_command(conversation, messages)),
         ):
             with self.builds.tracking(first, peer) as note:
@@ -137,6 +143,16 @@ class AgentStreams:
                         if reply.kind in ("result", "error"):
                             return
             raise Unavailable(f"the connection to node {conversation.node_name} was lost")
+
+    async def _record(self, demand: Demand, node_id: str, peer: Peer) -> None:
+        """Make the event before the node acts, so that neither a failure nor a disconnection hides a command."""
+
+        def record(view: View) -> None:
+            if event := event_of_demand(view, demand):
+                self.events.record(replace(event, node=node_id, by=self.permissions.access(view, peer).name))
+
+        if demand.command is None or demand.command.verb in RECORDED:
+            await self.controller.read(record)
 
     async def _filter_reply(self, verb: str, reply: NodeReply, peer: Peer) -> NodeReply:
         if verb not in command_permissions.ROW_FILTERS or reply.kind != "result":

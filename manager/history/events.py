@@ -26,7 +26,7 @@ BATCH_SECONDS = 2.0
 """The longest that an event waits for its batch. A user's action or a failure ends the batch at once."""
 PAUSE = 0.1
 """The shortest time between batches."""
-MAX_PER_BATCH = {"action": 10_000, "failure": 1_000, "change": 2_000, "step": 500}
+MAX_PER_BATCH = {"action": 10_000, "command": 10_000, "failure": 1_000, "change": 2_000, "step": 500}
 """The most changes of each class in a batch, which bounds the work during a very large rollout."""
 MAX_PER_TASK_OWNER = 200
 
@@ -34,7 +34,9 @@ Describe = Callable[[Changed, int, float], list[EventMessage]]
 """Returns the events of a change, given its revision and time."""
 
 
-def _class_of(changed: Changed) -> str:
+def _class_of(changed: Changed | EventMessage) -> str:
+    if isinstance(changed, EventMessage):
+        return "command"
     if changed.by:
         return "action"
     if not isinstance(changed.obj, Task):
@@ -45,26 +47,28 @@ def _class_of(changed: Changed) -> str:
 class EventHistory:
     def __init__(self, archive: Archive, describe: Describe) -> None:
         self._archive, self._describe = archive, describe
-        self._batch: dict[tuple[str, str], list[tuple[int, Changed, int, float]]] = {}
+        self._batch: dict[tuple[str, str], list[tuple[int, Changed | EventMessage, int, float]]] = {}
         """The position, change, revision and time of the waiting changes, by series and owner."""
         self._counts = Counter[str]()
         self._omitted = 0
         self._waiting, self._urgent = asyncio.Event(), asyncio.Event()
 
-    def add(self, changed: Changed, revision: int, time: float) -> None:
+    def add(self, changed: Changed | EventMessage, revision: int, time: float) -> None:
+        """Add a change, or the event of a command on a node, to the batch."""
         category = _class_of(changed)
         if self._counts[category] >= MAX_PER_BATCH[category]:
             self._omitted += 1
             return
-        owner = f"{changed.by or category}:{owner_of(changed.obj)}"
+        obj = changed.obj if isinstance(changed, Changed) else None
+        owner = f"{changed.by or category}:{owner_of(obj) if obj else 'commands:'}"
         entries = self._batch.setdefault(("actions" if changed.by else "events", owner), [])
-        if isinstance(changed.obj, Task) and len(entries) >= MAX_PER_TASK_OWNER:
+        if isinstance(obj, Task) and len(entries) >= MAX_PER_TASK_OWNER:
             self._omitted += 1
             return
         entries.append((self._counts.total(), changed, revision, time))
         self._counts[category] += 1
         self._waiting.set()
-        if category in ("action", "failure"):
+        if category in ("action", "command", "failure"):
             self._urgent.set()
 
     async def run(self) -> None:
@@ -86,14 +90,19 @@ class EventHistory:
         first_revision, first_time = min((entries[0][2:] for entries in batch.values()), default=(0, 0.0))
         for (series, owner), entries in batch.items():
             events = [
-                (position, _abridged(event, changed))
+                (position, event)
                 for position, changed, revision, time in entries
-                for event in self._describe(changed, revision, time)
+                for event in self._events(changed, revision, time)
             ]
             if events:
                 name = f"{first_revision}_{int(first_time)}"
                 self._archive.add(series, events[-1][1].time, owner, name, to_bytes(_stored(events)))
             await asyncio.sleep(0)
+
+    def _events(self, changed: Changed | EventMessage, revision: int, time: float) -> list[EventMessage]:
+        if isinstance(changed, EventMessage):
+            return [changed]
+        return [_abridged(event, changed) for event in self._describe(changed, revision, time)]
 
     async def read(self, since: float, until: float, before: float) -> AsyncIterator[list[EventMessage]]:
         """Yield the batches that overlap a period, without the events from the revision `before` on."""
@@ -136,4 +145,6 @@ def _start(record: Record) -> tuple[int, int]:
 
 
 def _in_order(batch: list[tuple[int, EventMessage]], before: float) -> list[EventMessage]:
-    return [event for _, event in sorted(batch, key=lambda entry: entry[0]) if event.revision < before]
+    # Commands have no revision of their own, so several batches can have one name.
+    ordered = sorted(batch, key=lambda entry: (entry[1].revision, entry[1].time, entry[0]))
+    return [event for _, event in ordered if event.revision < before]

@@ -11,7 +11,6 @@ from manager.control.certificates import DomainService
 from manager.control.cluster import ClusterService
 from manager.control.deploys import DeployService
 from manager.control.dns import DnsService
-from manager.control.events import Events
 from manager.control.git import GitService
 from manager.control.notifications import ChannelService
 from manager.control.objects import ObjectService
@@ -52,7 +51,6 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     variables = VariableService(controller, factory, clock, follower.check_soon)
     backups = BackupService(controller, permissions, factory, dispatcher.broker, parts.info)
     channels = ChannelService(controller, factory)
-    events = Events(controller, clock, history.events)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
     domains = DomainService(controller, clock, dispatcher.proxies, factory.seal)
     dns = DnsService(controller, clock, permissions, factory)
@@ -94,7 +92,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.ADD_CHANNEL, channels.add),
         bind(methods.REMOVE_CHANNEL, channels.remove),
         bind(methods.TEST_CHANNEL, channels.test),
-        bind(methods.EVENTS, events.stream),
+        bind(methods.EVENTS, parts.events.stream),
         bind(methods.LOGS, parts.streams.logs),
         bind(methods.EXEC, parts.streams.exec),
         bind(methods.COMMAND, parts.streams.command),

@@ -9,6 +9,7 @@ from manager.allocator import Allocator
 from manager.bundles.storage import BundleStorage
 from manager.changes.factory import ObjectFactory
 from manager.control.builds import BuildTracker
+from manager.control.events import Events
 from manager.control.history import HistoryService
 from manager.control.manager_info import ManagerInfo
 from manager.control.permissions import Permissions
@@ -82,6 +83,7 @@ class LeaderParts:
         self.reports = reports
         self.permissions = Permissions(controller, clock, self.factory.unseal)
         self.history = HistoryService(controller, dispatcher.broker, factory, clock, dispatcher.usage_history)
+        self.events = Events(controller, clock, self.history.events)
         self.builds = BuildTracker(controller, clock)
         self.streams = streams(
             controller,
@@ -89,6 +91,7 @@ class LeaderParts:
             factory,
             dispatcher.broker,
             self.history,
+            self.events,
             self.builds,
             info.node_id,
             # The image keeper is built below, because it sends its own commands through these streams.

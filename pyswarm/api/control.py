@@ -327,9 +327,12 @@ class EventsRequest(Message):
     no `object`. Managers before 0.5.0 ignore this field."""
 
 
+CommandAction = Literal["exec", "attach", "copy-from", "copy-to", "rm", "prune"]
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EventMessage(Message):
-    action: Literal["create", "update", "remove", "exists", "synced", "replayed", "replaying"]
+    action: Literal["create", "update", "remove", "exists", "synced", "replayed", "replaying", CommandAction]
     time: float = 0.0
     revision: int = 0
     kind: str = ""
@@ -346,6 +349,8 @@ class EventMessage(Message):
     """Whether the event comes from the stored history, whose objects lack most of their specs."""
     stack: str = ""
     """In the event of a record (see `EventsRequest.records`): the record's stack, if it has one."""
+    node: str = ""
+    """In the event of a user's command on a node: the node's id. Such events are sent with those of records."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

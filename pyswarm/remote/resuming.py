@@ -133,8 +133,8 @@ class _EventPosition:
         self.since = since
         self._earliest = since
         self._revision = 0
-        self._delivered: set[tuple[str, str]] = set()
-        """The objects of `_revision` whose events were delivered. A stream can end in the middle of a revision."""
+        self._delivered: set[tuple[str, str, float]] = set()
+        """The events of `_revision` that were delivered. A stream can end in the middle of a revision."""
 
     def is_new(self, event: EventMessage) -> bool:
         """Return whether the event has not been delivered yet, and record it as delivered."""
@@ -152,8 +152,8 @@ class _EventPosition:
         if event.revision > self._revision:
             self._revision, self._delivered = event.revision, set()
             self._advance(event.revision - 1, event.time)
-        is_new = (event.kind, event.id) not in self._delivered
-        self._delivered.add((event.kind, event.id))
+        is_new = (event.kind, event.id, event.time) not in self._delivered
+        self._delivered.add((event.kind, event.id, event.time))
         return is_new
 
     def _advance(self, revision: int, time: float) -> None:

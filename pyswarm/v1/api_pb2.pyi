@@ -326,7 +326,7 @@ class EventsRequest(_message.Message):
     def __init__(self, filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[int] = ..., snapshot: _Optional[bool] = ..., brief: _Optional[bool] = ..., marked: _Optional[bool] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., records: _Optional[bool] = ...) -> None: ...
 
 class EventMessage(_message.Message):
-    __slots__ = ("action", "time", "revision", "kind", "id", "name", "object", "by", "found", "abridged", "stack")
+    __slots__ = ("action", "time", "revision", "kind", "id", "name", "object", "by", "found", "abridged", "stack", "node")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     TIME_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -338,6 +338,7 @@ class EventMessage(_message.Message):
     FOUND_FIELD_NUMBER: _ClassVar[int]
     ABRIDGED_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
     action: str
     time: float
     revision: int
@@ -349,7 +350,8 @@ class EventMessage(_message.Message):
     found: ListResponse
     abridged: bool
     stack: str
-    def __init__(self, action: _Optional[str] = ..., time: _Optional[float] = ..., revision: _Optional[int] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., object: _Optional[_Union[ObjectBox, _Mapping]] = ..., by: _Optional[str] = ..., found: _Optional[_Union[ListResponse, _Mapping]] = ..., abridged: _Optional[bool] = ..., stack: _Optional[str] = ...) -> None: ...
+    node: str
+    def __init__(self, action: _Optional[str] = ..., time: _Optional[float] = ..., revision: _Optional[int] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., object: _Optional[_Union[ObjectBox, _Mapping]] = ..., by: _Optional[str] = ..., found: _Optional[_Union[ListResponse, _Mapping]] = ..., abridged: _Optional[bool] = ..., stack: _Optional[str] = ..., node: _Optional[str] = ...) -> None: ...
 
 class StateBackup(_message.Message):
     __slots__ = ("destination", "sent_at", "late_at", "error", "prune_error")

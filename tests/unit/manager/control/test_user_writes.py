@@ -9,12 +9,24 @@ import pytest
 
 from manager.control.authorization import Authorizer
 from manager.control.events import Events
-from pyswarm.api import ChangeVariablesRequest, Empty, EventsRequest, Filter, methods
+from pyswarm.api import (
+    ChangeVariablesRequest,
+    Empty,
+    EventsRequest,
+    ExecInputMessage,
+    ExecStart,
+    Filter,
+    methods,
+)
+from pyswarm.api.node_commands import ReadFiles, RemoveImages, WriteFiles
 from pyswarm.clock import SystemClock
+from pyswarm.errors import Unavailable
 from pyswarm.objects import KINDS, Channel, Cluster, Grant, Network, Service, StackVariables
+from pyswarm.specs import STACK_LABEL
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from tests.unit.cli_manager import CliManager
+from tests.unit.leader import task
 from tests.unit.manager.auth.test_rbac import ROOT, SHOP, cheap_hashing, cluster  # noqa: F401
 from web.event_text import EventFormatter
 
@@ -102,3 +114,36 @@ def test_the_events_command_shows_a_change_of_variables(tmp_path, monkeypatch):
         swarm("stack", "env", "set", "shop", "A=hunter2")
         output = swarm("events", "--since", "1h", "--until", "0s").stdout
         assert "variables create shop (name=shop, by=root)" in output and "hunter2" not in output
+
+
+@pytest.mark.parametrize("stored", [False, True])
+async def test_a_command_on_a_node_names_its_user_and_no_argument(stored):
+    async def only(message):
+        yield message
+
+    async with cluster() as c:
+        ann, bob = await c.user("ann", SHOP), await c.user("bob", Grant(role="operator", stack="blog"))
+        await c.leader.put(dataclasses.replace(task("t1", "n1"), service_labels={STACK_LABEL: "shop"}))
+        stream, history = c.api.events, c.leader.parts.history.events
+        start = ExecStart(task="t1", argv=("hunter2",), env=("A=hunter2",))
+        for method, message, peer in (
+            (c.api.exec, ExecInputMessage(start=start), ann),
+            (c.api.command, ReadFiles(task="t1", path="/hunter2").command(), ann),
+            (c.api.command, WriteFiles(task="t1", path="/hunter2").command(), ROOT),
+            (c.api.command, RemoveImages(references=("web:1",)).command(), ROOT),
+        ):
+            with pytest.raises(Unavailable):  # no agent is connected
+                await anext(method(only(message), peer))
+            await history.end_batch()
+        if stored:
+            stream = Events(c.leader.controller, SystemClock(), history).stream
+
+        async def seen(peer, **options):
+            events = await past(stream, peer, since=1.0, **options)
+            assert not any(b"hunter2" in to_bytes(event) for event in events)
+            return [(e.action, e.id, e.by) for e in events if e.kind in ("container", "image")]
+
+        of_shop = [("exec", "t1", "ann"), ("copy-from", "t1", "ann"), ("copy-to", "t1", "root")]
+        assert await seen(ROOT) == [*of_shop, ("rm", "web:1", "root")]
+        assert await seen(ann) == of_shop
+        assert await seen(bob) == await seen(ROOT, records=False) == []
