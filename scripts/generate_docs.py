@@ -22,6 +22,7 @@ from compose.attributes import NATURAL, Attribute, Part
 from compose.units import format_duration
 from pyswarm import public, workloads
 from pyswarm.client import Client
+from pyswarm.docker.label_registry import LABELS, NAMES
 from pyswarm.host.tested_versions import SYSTEMS, TESTED
 
 PAGES = Path(__file__).parents[1] / "docs"
@@ -201,6 +202,18 @@ def lifecycle_rules() -> str:
     return table(("Rule", *(kind.value for kind in workloads.Workload)), rows)
 
 
+# --------------------------------------------------------------------------------------------- labels
+
+
+def label_reference() -> str:
+    names = ((subject.capitalize(), name.setter.value) for subject, name in NAMES.items())
+    labels = (
+        (f"`{key}`", ", ".join(label.places), label.effect, label.setter.value)
+        for key, label in sorted(LABELS.items())
+    )
+    return f"{table(('Name', 'Set by'), names)}\n\n{table(('Label', 'On', 'Effect', 'Set by'), labels)}"
+
+
 # ------------------------------------------------------------------------------------------ platforms
 
 
@@ -222,6 +235,7 @@ def _between_marks(generate: Callable[[], str]) -> Callable[[str], str]:
 UPDATERS: Mapping[str, Callable[[str], str]] = {
     "concepts/workloads.md": _between_marks(lifecycle_rules),
     "contributing/testing.md": _between_marks(tested_versions),
+    "reference/labels.md": _between_marks(label_reference),
     "reference/cli.md": _between_marks(command_reference),
     "reference/x-pyswarm.md": _between_marks(extension_reference),
     "reference/python-api.md": _between_marks(python_reference),

@@ -39,12 +39,13 @@ async def ls(call: Call) -> web.StreamResponse:
     sizes = dict[str, Mapping[str, int]]()
     (services, first), known = await both(both(client.services(), client.page("task")), client.networks())
     networks, now, sized = {each.id: each for each in known}, call.backend.clock.now(), call.flag("size")
+    names = replicas.ComposeNames(services if choice.needs_names else ())
     with closing(Sorted()) as entries:
         async for part in _batches(client, services, first):
             # Fetching images takes longer than everything else.
             images = await images_of(client, part) if choice.needs_images else {}
             tasks = (each.task for each in part if each.task is not None)
-            aliases = replicas.compose_names(services, tasks if choice.needs_names else ())
+            aliases = names.by_task(tasks)
             found = [
                 each for each in part if choice.matches(each, networks, images, aliases.get(each.id, ()))
             ][: choice.page_limit]

@@ -3,10 +3,12 @@ current container."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 
 from pyswarm.client import Client
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
+from pyswarm.docker.replica_names import FullNames, numbered_name
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.specs import STACK_LABEL, ServiceSpec
@@ -14,11 +16,46 @@ from pyswarm.status.tasks import age_order, by_slot, holds_resources, slot_key
 from pyswarm.workloads import ANSWERS_TO_EARLIER_IDS, HAS_COMPOSE_NAMES
 
 
-def compose_names(services: Iterable[Service], tasks: Iterable[Task]) -> Mapping[str, tuple[str, ...]]:
-    """Return the Compose names of each replica's current container, by task id."""
-    specs = {service.id: service.spec for service in services if HAS_COMPOSE_NAMES.holds(service.spec)}
-    created = (task for task in tasks if task.service_id in specs and task.slot and task.status.container_id)
-    return {task.id: _names(specs[task.service_id], task.slot) for task in _current(created)}
+class ComposeNames:
+    """The Compose names of some services. A name leads to a container only if its stack alone has a claim to it."""
+
+    def __init__(self, services: Sequence[Service]) -> None:
+        self._specs = {
+            service.id: service.spec for service in services if HAS_COMPOSE_NAMES.holds(service.spec)
+        }
+        self._full_names = FullNames((_stack(service.spec), service.spec.name) for service in services)
+        self._chosen: dict[str, set[str]] = {}
+        for spec in self._specs.values():
+            self._chosen.setdefault(spec.labels.get(CONTAINER_NAME_LABEL, ""), set()).add(_stack(spec))
+
+    def stacks(self, name: str) -> AbstractSet[str]:
+        """Return the stacks with a claim to the name, even without replicas. A full name beats a `container_name`."""
+        return self._full_names.owners(name) or self._chosen.get(name, frozenset())
+
+    def services(self, name: str) -> list[str]:
+        """Return the ids of the services of which a replica may have the name."""
+        stacks, first = self.stacks(name), f"{name.rpartition('-')[0]}-1"
+        return [
+            id
+            for id, spec in self._specs.items()
+            if _stack(spec) in stacks and {name, first} & {*_names(spec, 1)}
+        ]
+
+    def wanted(self, tasks: Iterable[Task]) -> Iterator[tuple[Task, tuple[str, ...]]]:
+        """Yield each replica's current container, with the names that its service asks for."""
+        created = (
+            task
+            for task in tasks
+            if task.service_id in self._specs and task.slot and task.status.container_id
+        )
+        return ((task, _names(self._specs[task.service_id], task.slot)) for task in _current(created))
+
+    def by_task(self, tasks: Iterable[Task]) -> Mapping[str, Sequence[str]]:
+        """Return the names that lead to each replica's current container, by task id."""
+        return {
+            task.id: [name for name in names if self.stacks(name) == {_stack(self._specs[task.service_id])}]
+            for task, names in self.wanted(tasks)
+        }
 
 
 def _current(tasks: Iterable[Task]) -> Iterator[Task]:
@@ -46,27 +83,27 @@ async def current_run(client: Client, task: Task) -> Task:
 
 
 def _names(spec: ServiceSpec, slot: int) -> tuple[str, ...]:
-    numbered, chosen = f"{_prefix(spec)}{slot}", spec.labels.get(CONTAINER_NAME_LABEL)
+    numbered, chosen = numbered_name(spec.labels, spec.name, slot), spec.labels.get(CONTAINER_NAME_LABEL)
     return (chosen, numbered) if chosen else (numbered,)
 
 
-def _prefix(spec: ServiceSpec) -> str:
-    stack = spec.labels.get(STACK_LABEL, "")
-    return f"{stack}-{spec.name.removeprefix(f'{stack}_')}-"
+def _stack(spec: ServiceSpec) -> str:
+    return spec.labels.get(STACK_LABEL, "")
 
 
 async def named(client: Client, name: str) -> Task | None:
     """Return the current task of the replica with this Compose name, among those that the client may see. Raises
-    Conflict if several have the name."""
-    services = [
-        service
-        for service in await client.services([("label", STACK_LABEL)])
-        if name == service.spec.labels.get(CONTAINER_NAME_LABEL) or name.startswith(_prefix(service.spec))
-    ]
-    tasks = await client.tasks([("service", service.id) for service in services]) if services else ()
-    names = compose_names(services, tasks)
-    matches = [task for task in tasks if name in names.get(task.id, ())]
+    Conflict if several replicas or stacks have the name."""
+    names = ComposeNames(await client.services([("label", STACK_LABEL)]))
+    filters = [("service", id) for id in names.services(name)]
+    tasks = await client.tasks(filters) if filters else ()
+    matches = [task for task, wanted in names.wanted(tasks) if name in wanted]
     if len(matches) > 1:
-        choices = ", ".join(task.name for task in matches)
+        choices = ", ".join(sorted(task.name for task in matches))
         raise Conflict(f"container name {name} is ambiguous: use one of {choices}")
+    if matches and len(stacks := names.stacks(name)) > 1:
+        raise Conflict(
+            f"container name {name} is ambiguous, because the stacks {', '.join(sorted(stacks))} have it: "
+            "use SERVICE.N or the container's id"
+        )
     return matches[0] if matches else None

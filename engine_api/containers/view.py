@@ -19,6 +19,7 @@ from pyswarm.clock import rfc3339
 from pyswarm.container_ids import container_id
 from pyswarm.docker import human
 from pyswarm.docker.container_filters import Traits, meshed
+from pyswarm.docker.label_registry import inheritable
 from pyswarm.docker.labels import of_container
 from pyswarm.objects import ContainerStats, Network, NetworkAttachment, Service, Task, TaskStatus, terminal
 from pyswarm.remote import node_client
@@ -176,6 +177,13 @@ def labels(container: Container) -> dict[str, str]:
     return of_container(container.task)
 
 
+def _labels_with_image(container: Container, image: Json) -> dict[str, str]:
+    """Return the container's labels and its image's. An image cannot place a stack's container in another project."""
+    own, of_image = labels(container), (image.get("Config") or {}).get("Labels") or {}
+    in_stack = STACK_LABEL in (own if container.service is None else container.service.spec.labels)
+    return {**(inheritable(of_image) if in_stack else of_image), **own}
+
+
 # ------------------------------------------------------------------------------------------- the list
 
 
@@ -194,7 +202,7 @@ def filter_attributes(
         image_id=image_id(container, image).removeprefix("sha256:"),
         exit_code=container_state.exit_code(container.status),
         health=container_state.health(container.status),
-        labels={**((image.get("Config") or {}).get("Labels") or {}), **labels(container)},
+        labels=_labels_with_image(container, image),
         networks={endpoint["NetworkID"] or name: name for name, endpoint in attached.items()},
         mounts=[text for mount in container.mounts for text in (mount.source, mount.target)],
         published=[(each["PublicPort"], each["Type"]) for each in at if "PublicPort" in each],
@@ -219,7 +227,7 @@ def summary(
         "Command": human.command([*entrypoint, *command]),
         "Created": int(container.created),
         "Ports": ports(container, image.get("Config") or {}),
-        "Labels": {**((image.get("Config") or {}).get("Labels") or {}), **labels(container)},
+        "Labels": _labels_with_image(container, image),
         "State": container.state,
         "Status": status,
         "HostConfig": {
@@ -428,7 +436,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
             **config,
             "Hostname": spec.hostname
             or (container.task.default_hostname if container.task else container.id[:12]),
-            "Labels": {**config["Labels"], **labels(container)},
+            "Labels": _labels_with_image(container, image),
         },
         "NetworkSettings": {
             "Bridge": "",

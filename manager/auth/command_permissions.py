@@ -17,6 +17,7 @@ from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import PersonRole, Service, Task, Volume
+from pyswarm.specs import STACK_LABEL
 
 Arguments = Mapping[str, Any]  # `Any`: JSON, checked by the agent
 Rule = Callable[[Access, View, Arguments], bool]
@@ -94,6 +95,17 @@ def _volume(access: Access, view: View, arguments: Arguments) -> bool:
     return any(name.startswith(f"{stack}_") for stack in access.stacks("operator"))
 
 
+def _new_volume(access: Access, view: View, arguments: Arguments) -> bool:
+    """Allow what `_volume` allows, with the labels that the user may set."""
+    given = arguments.get("labels", {})
+    if not isinstance(given, dict) or not _volume(access, view, arguments):
+        return False
+    labels = {key: str(value) for key, value in cast("Arguments", given).items()}
+    stack = labels.get(STACK_LABEL, "")
+    access.claim_check(view).authorize_local_volume(labels, stack)
+    return not stack or access.may("operator", stack)
+
+
 def _routes(access: Access, view: View, arguments: Arguments) -> bool:
     """Allow users who can view the services of all the named routes."""
     routes = arguments.get("routes", [])
@@ -124,8 +136,8 @@ RULES: Mapping[str, Rule] = {
     "container.connected": _role_in_cluster("operator"),
     "volume.ls": _role_in_any_stack("viewer"),  # filtered by `filter_reply`
     "volume.copies": _volumes,
-    "volume.create": _volume,
-    "volume.fill": _volume,
+    "volume.create": _new_volume,
+    "volume.fill": _new_volume,
     "volume.backups": _volume,
     "volume.verify": _volume,
     "volume.extract": _volume,

@@ -8,7 +8,7 @@ other managers. A registered user is checked in three ways, always on the leader
 - Reads are filtered by `sees`: a role for one stack shows only that stack's objects.
 - Writes are checked inside their transaction, by looking at the objects that they changed. The user must be an operator
   of each object's stack, both before and after the change, and a service may use only objects that its stack owns or
-  that are shared with it (see also `manager.auth.privileges`)."""
+  that are shared with it (see also `manager.auth.privileges` and `manager.auth.claims`)."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from manager.auth import privileges, quotas, reserved_secrets
+from manager.auth.claims import ClaimCheck
 from manager.changes.desired import DEFAULT_NETWORK
 from manager.changes.domains import new_host_proxy_ports, services_at
 from manager.orchestrator.volume_replication import meant_for_backups
@@ -44,7 +45,7 @@ from pyswarm.objects import (
     unique_name,
 )
 from pyswarm.objects.cluster import RANK
-from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.specs import STACK_LABEL, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.lan_networks import lan_of
 from pyswarm.workloads import RUN, workload_of
@@ -190,6 +191,7 @@ class Access:
         """Raise PermissionDenied unless the user may make all of these changes, or Invalid if they exceed a quota."""
         if self.grants is None:
             return
+        claims = self.claim_check(view)
         for changed in changes:
             if _is_side_effect(changed):
                 continue
@@ -216,7 +218,13 @@ class Access:
                 self._refuse(
                     f"secret {_name(changed.after)}", [f"the backups of {name}" for name in backup_volumes]
                 )
+            if changed.after is not None:
+                claims.authorize(changed.before, changed.after)
         self.check_quota(view, changes)
+
+    def claim_check(self, view: View) -> ClaimCheck:
+        """Return the check for the labels and names in one request of a user who is not an administrator."""
+        return ClaimCheck(view, self.name, cluster_wide=self.may("operator"))
 
     def check_quota(self, view: View, changes: Iterable[Changed]) -> None:
         """Raise Invalid if the changes exceed a quota. Administrators have none."""
@@ -274,13 +282,11 @@ class Access:
         This keeps the operator of one stack from taking a name that another stack needs. Cluster-wide operators are
         exempt.
         """
-        stack = stack_of(obj)
-        for name in (unique_name(obj), *_derived_from(obj)):
-            if name and not self.may("operator") and not name.startswith(f"{stack}_"):
-                raise PermissionDenied(
-                    f"{self.name} may not name a {kind_of(obj)} {name}: names in stack {stack} must begin "
-                    f"with {stack}_"
-                )
+        stack, name = stack_of(obj), unique_name(obj)
+        if name and not self.may("operator") and not name.startswith(f"{stack}_"):
+            raise PermissionDenied(
+                f"{self.name} may not name a {kind_of(obj)} {name}: names in stack {stack} must begin with {stack}_"
+            )
 
     def _authorize_ports(self, view: View, before: Object | None, after: Service) -> None:
         """Raise PermissionDenied if the service publishes a port on which the nodes themselves listen, such as the SSH
@@ -369,11 +375,10 @@ def _authorize_references(view: View, spec: ServiceSpec, stack: str) -> None:
             raise PermissionDenied(
                 f"service {spec.name} may not use volume {name}: names in stack {stack} must begin with {stack}_"
             )
-    for labels in (mount.volume_labels for mount in container.mounts):
-        if labels.get(STACK_LABEL, stack) != stack or SLOT_OF_LABEL in labels:
-            raise PermissionDenied(
-                f"service {spec.name} may not use labels that assign a volume to another stack or to a replica"
-            )
+    if any(
+        SLOT_OF_LABEL in mount.volume_labels for mount in container.mounts
+    ):  # its volume may be in no stack
+        raise PermissionDenied(f"service {spec.name} may not use labels that assign a volume to a replica")
     for name in sharing_partners(container):
         if (partner := view.service_named(name)) and stack_of(partner) != stack:
             raise PermissionDenied(
@@ -470,17 +475,7 @@ def _name(obj: Object) -> str:
 
 
 def _names(obj: Object) -> tuple[str, ...]:
-    return stack_of(obj), _name(obj), *_derived_from(obj)
-
-
-def _derived_from(obj: Object) -> list[str]:
-    """Return the name of the object that `obj` was derived from, as a list that is empty if there is none.
-
-    A version of a secret or config is derived from that secret or config. The volume of a single replica is derived
-    from the volume that the service declares. A deploy that changes the original also changes the derived object.
-    """
-    labels = obj.spec.labels if isinstance(obj, (Volume, Secret, Config)) else dict[str, str]()
-    return [labels[key] for key in (SLOT_OF_LABEL, VERSION_OF_LABEL) if key in labels]
+    return stack_of(obj), _name(obj)
 
 
 def _is_side_effect(changed: Changed) -> bool:

@@ -162,12 +162,19 @@ def _change_volume(tx: Transaction, found: Volume, spec: VolumeSpec) -> DeployAc
     validate.volume(spec)
     tx.put(with_new_spec(found, spec))
     for volume in tx.view.volumes():
-        if volume.spec.labels.get(SLOT_OF_LABEL) == spec.name:
+        if volume.spec.labels.get(SLOT_OF_LABEL) == spec.name and not _in_other_stack(volume, found.spec):
             labels = {key: value for key, value in volume.spec.labels.items() if key != BACKUP_LABEL}
             labels |= {key: value for key, value in spec.labels.items() if key == BACKUP_LABEL}
             volume_spec = replace(spec, name=volume.spec.name, labels=labels, per_node=None)
             tx.put(replace(volume, spec=volume_spec))
     return DeployAction(kind="volume", name=spec.name, id=found.id, action="update")
+
+
+def _in_other_stack(
+    derived: Volume | Secret | Config, original: VolumeSpec | SecretSpec | ConfigSpec
+) -> bool:
+    """Return whether an object whose label names `original` belongs to another stack, so that the label is void."""
+    return derived.spec.labels.get(STACK_LABEL) not in (None, original.labels.get(STACK_LABEL))
 
 
 def _deploy_file(
@@ -181,7 +188,14 @@ def _deploy_file(
     new object, because payloads are immutable."""
     kind: Kind = "secret" if cls is Secret else "config"
     named = tx.view.by_name(cls, spec.name)
-    existing = filter(None, (*reversed(versions(tx.view, cls, spec.name)), named))
+    own = [
+        version
+        for version in versions(tx.view, cls, spec.name)
+        # Stacks that declare the same `name` share its versions, whose names start with it.
+        if not _in_other_stack(version, spec)
+        or (named is not None and version.spec.name.startswith(f"{spec.name}-"))
+    ]
+    existing = filter(None, (*reversed(own), named))
     current = next((each for each in existing if factory.content(each) == spec.data), None)
     if current is not None:
         names[kind, spec.name] = current.spec.name

@@ -6,12 +6,13 @@ every VIP before it gets its stop signal. A starting task may be a fallback for 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from manager.state import View
 from pyswarm.docker.gotemplate.executor import Allowance, Template
 from pyswarm.docker.labels import stack_of
+from pyswarm.docker.replica_names import numbered_name
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
     IngressTarget,
@@ -108,7 +109,7 @@ def _member_names(view: View, task: Task, node: Node, attachment: NetworkAttachm
         if task.slot:
             names[f"{task.service_name}.{task.slot}"] = None
         if task.slot > 1 and HAS_COMPOSE_NAMES.holds(task):
-            names[_compose_name(task.service_labels, task.service_name, task.slot)] = None
+            names[numbered_name(task.service_labels, task.service_name, task.slot)] = None
     if hostname := _hostname(task, node):
         names[hostname] = None
     names[task.short_id] = None
@@ -121,11 +122,6 @@ def _member_names(view: View, task: Task, node: Node, attachment: NetworkAttachm
         names[alias] = None
         service_names.discard(alias)
     return tuple(name for name in names if name not in service_names)
-
-
-def _compose_name(labels: Mapping[str, str], service: str, slot: int) -> str:
-    stack = labels.get(STACK_LABEL, "")
-    return f"{stack}-{service.removeprefix(f'{stack}_')}-{slot}"
 
 
 def _hostname(task: Task, node: Node) -> str:
@@ -165,7 +161,7 @@ class NameOwnership(NamedTuple):
 def name_ownership(service: Service) -> NameOwnership:
     spec = service.spec
     several = HAS_COMPOSE_NAMES.holds(spec) and spec.mode.kind == "replicated" and service.replicas > 1
-    alias = _compose_name(spec.labels, spec.name, 1) if several else ""
+    alias = numbered_name(spec.labels, spec.name, 1) if several else ""
     if not OWNS_SERVICE_NAME.holds(spec) or spec.mode.kind != "replicated" or spec.mode.replicas > 1:
         return NameOwnership(first_replica_alias=alias)
     hostname = spec.task.container.hostname

@@ -39,8 +39,8 @@ def of_container(task: Task) -> dict[str, str]:
     task."""
     stack = task.service_labels.get(STACK_LABEL)
     return {
-        **({STACK_LABEL: stack} if stack else {}),
         **task.spec.container.labels,
+        **({STACK_LABEL: stack} if stack else {}),
         "com.docker.swarm.node.id": task.node_id,
         "com.docker.swarm.service.id": task.service_id,
         "com.docker.swarm.service.name": task.service_name,

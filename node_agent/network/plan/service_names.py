@@ -13,7 +13,8 @@ from dataclasses import dataclass, field, replace
 
 from node_agent.network.plan.addresses import by_address
 from node_agent.network.plan.overlay import serving, vips_of
-from pyswarm.objects import NetworkTable, ServiceEntry, Task
+from pyswarm.docker.replica_names import FullNames
+from pyswarm.objects import Member, NetworkTable, ServiceEntry, Task
 
 Names = Mapping[str, tuple[str, ...]]
 """Maps a lower-case DNS name to its addresses; () for a name that exists but has no healthy task."""
@@ -60,14 +61,19 @@ class Zone:
 def zone(table: NetworkTable) -> Zone:
     """Build a network's DNS zone, with records for service names, `tasks.SERVICE`, task names and hostnames.
 
-    A service name resolves to the service's virtual IP or, in the `dnsrr` endpoint mode, to all its healthy tasks.
+    A service name resolves to the service's virtual IP or, in the `dnsrr` endpoint mode, to all its healthy tasks. An
+    alias or host name that is another stack's full name is known only inside the stack that chose it.
     """
     stacks: dict[str, dict[str, dict[str, None]]] = {"": {}}
     reverse: dict[str, str] = {}
     backends: dict[str, list[str]] = {}
+    stack_of = {entry.service_id: entry.stack for entry in table.services}
+    full_names = FullNames((entry.stack, entry.name) for entry in table.services)
 
-    def add(stack: str, name: str, addresses: Iterable[str]) -> None:
-        for part in dict.fromkeys(("", stack)):
+    def add(source: Member | ServiceEntry, name: str, addresses: Iterable[str]) -> None:
+        stack = stack_of.get(source.service_id, source.stack)
+        private = stack and full_names.is_foreign(name, stack)
+        for part in (stack,) if private else dict.fromkeys(("", source.stack)):
             stacks.setdefault(part, {}).setdefault(name, {}).update(dict.fromkeys(addresses))
 
     members = [each for each in by_address(table.members) if each.healthy or each.starting]
@@ -83,7 +89,7 @@ def zone(table: NetworkTable) -> Zone:
             if (member.service_id, name) in hostnames:
                 continue
             if member.healthy or (member.stack, name) not in served:
-                add(member.stack, name, [member.address])
+                add(member, name, [member.address])
         if member.names:
             reverse[member.address] = member.names[0]
     for entry in sorted(table.services, key=lambda entry: entry.service_id):
@@ -91,11 +97,11 @@ def zone(table: NetworkTable) -> Zone:
         vips = vips_of(entry)
         for name in _service_names(entry):
             add(
-                entry.stack,
+                entry,
                 name,
                 entry.replica_addresses or (vips if entry.mode == "vip" and vips else addresses),
             )
-            add(entry.stack, f"tasks.{name}", addresses)
+            add(entry, f"tasks.{name}", addresses)
         if entry.names:
             reverse.update(dict.fromkeys(vips, entry.name))
     names = {

@@ -150,3 +150,30 @@ async def test_start_refuses_a_replica_that_ended_by_itself(tmp_path):
     async with rest_over(tmp_path, node("n1"), db, run(db, "first", TaskState.FAILED)) as rest:
         refused = await rest("POST", "/containers/db/start", status=409)
         assert "starts its containers automatically" in refused["message"]
+
+
+async def test_a_name_never_leads_into_another_stack_while_its_service_has_no_replica(tmp_path):
+    db = stack_service("blog_db", "database")
+    expected = {"blog-db-1": 404, "blog_db.1": 404, "database": 409, "blog-db-2": 200}
+    takers = [stack_service(f"shop_s{number}", name) for number, name in enumerate(expected)]
+    tasks = [run(db, "real", slot=2), *(run(taker, taker.id) for taker in takers)]
+    idle, idle_taker = stack_service("blog_idle", "cache"), stack_service("shop_cache", "cache")
+    objects = node("n1"), db, idle, idle_taker, run(idle_taker, "taker"), *takers, *tasks
+    async with rest_over(tmp_path, *objects) as rest:
+        rest.manager.played.answers["image.inspect"] = {}
+        for name, status in (expected | {"cache": 409}).items():
+            await rest("GET", f"/containers/{name}/json", status=status)
+        for name, ids in {"blog-db": ["real"], "^/cache$": []}.items():
+            assert [row["Id"] for row in await rest("GET", "/containers/json", name=[name])] == ids
+
+
+async def test_labels_of_an_image_or_container_do_not_move_it_to_another_stack(tmp_path):
+    web = stack_service("shop_web", compose=False)
+    task = replace(run(web, "t1"), spec=with_container(web.spec, labels={STACK_LABEL: "blog"}).task)
+    async with rest_over(tmp_path, node("n1"), web, task) as rest:
+        labels = {"com.docker.compose.project": "blog", "vendor": "us"}
+        rest.manager.played.answers["image.inspect"] = {"Id": "sha256:1", "Config": {"Labels": labels}}
+        (listed,) = await rest("GET", "/containers/json")
+        for shown in listed["Labels"], (await rest("GET", "/containers/t1/json"))["Config"]["Labels"]:
+            assert shown["vendor"] == "us"
+            assert "blog" not in shown.values()
