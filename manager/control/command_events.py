@@ -5,6 +5,7 @@ An event names the command's target, but no command line, variable or path, beca
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import cast
 
 from manager.auth.command_permissions import Arguments, arguments_of
@@ -13,6 +14,7 @@ from manager.state import View
 from pyswarm.api import Demand, EventMessage
 from pyswarm.api.control import CommandAction
 from pyswarm.api.node_commands import PruneImages, ReadFiles, RemoveImages, WriteFiles
+from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 from pyswarm.remote.node_client import unpacked
 
@@ -27,8 +29,10 @@ def _of_task(action: CommandAction, task: Task) -> EventMessage:
 
 
 def _of_files(action: CommandAction, view: View, arguments: Arguments) -> EventMessage:
-    container = str(arguments.get("container") or "")
-    return _of_task(action, unpacked(container) if container else _task(view, str(arguments.get("task"))))
+    if container := arguments.get("container"):
+        with suppress(Invalid):  # the agent checks the arguments
+            return _of_task(action, unpacked(str(container)))
+    return _of_task(action, _task(view, str(arguments.get("task", ""))))
 
 
 def _of_images(action: CommandAction, view: View, arguments: Arguments) -> EventMessage:
