@@ -17,6 +17,7 @@ from typing import NoReturn
 import click
 
 from cli.lazy import Entry, LazyGroup, pass_project_on
+from cli.output.terminal import guarded
 from pyswarm import __version__
 
 _EVERYDAY, _NOUNS = "Everyday Commands", "Management Commands"
@@ -226,6 +227,7 @@ def _exit_immediately(code: int) -> None:
         os._exit(code)
 
 
+@guarded()
 def run(args: Sequence[str], obj: object = None) -> int:
     """Run one command line and return its exit code."""
     if args[:1] == ["help"]:

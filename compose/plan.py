@@ -17,6 +17,7 @@ from compose.convert import StackSpecs
 from pyswarm.api import DeployRequest, DeployResponse, PlannedRecords
 from pyswarm.errors import Invalid
 from pyswarm.objects import Config, Network, Secret, Service, Volume
+from pyswarm.printable import escaped
 from pyswarm.specs import (
     STACK_LABEL,
     VERSION_OF_LABEL,
@@ -575,7 +576,7 @@ def render_text(plan: StackPlan, *, unchanged: bool = False) -> str:
             lines.append(f"{_SIGNS[action]} dns {records.host}{f' ({reason})' if reason else ''}")
             lines += [f"    {text}" for text in by_type(records.addresses) if action != "keep"]
     lines.append(summary(plan.stack, dict(plan.counts().items())))
-    return "\n".join(lines) + "\n"
+    return "\n".join(map(escaped, lines)) + "\n"
 
 
 def _dns_action(records: PlannedRecords) -> tuple[Action, str]:

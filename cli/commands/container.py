@@ -25,6 +25,7 @@ from cli.project import TASK, NameArgument, name_argument
 from pyswarm.api.node_commands import Changes, Kill, Pause, Top
 from pyswarm.logs.lines import find
 from pyswarm.objects import Task, TaskState
+from pyswarm.printable import escaped
 from pyswarm.remote import node_client
 from pyswarm.remote.terminal_session import running_task
 from pyswarm.status.container_state import state
@@ -139,7 +140,7 @@ async def diff(client: Client, name: str) -> None:
     """Inspect changes to files or directories on a container's filesystem: A added, C changed, D deleted."""
     task = await running_task(client, name)
     for change in await node_client.ask(client, Changes(task=task.id), node=task.node_id):
-        click.echo(f"{'CAD'[change['Kind']]} {change['Path']}")
+        click.echo(f"{'CAD'[change['Kind']]} {escaped(change['Path'])}")
 
 
 @click.command(cls=GoCommand, context_settings={"ignore_unknown_options": True})

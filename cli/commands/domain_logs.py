@@ -19,6 +19,7 @@ from pyswarm.api.node_commands import ReadAccessLog
 from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Node, Service
+from pyswarm.printable import escaped
 from pyswarm.remote.node_client import ask_streaming, ready
 from pyswarm.specs import Route
 from pyswarm.validation.domains import UI_SERVICE_ID, route_id
@@ -101,7 +102,6 @@ async def _read(
 
 def _line(entry: Entry) -> str:
     request = f"{entry['method']} {entry['host']}{entry['path']} {entry['protocol']}"
-    shown = request.encode("unicode_escape").decode()  # keep control characters in a request off the terminal
     response = f"{entry['status']} {entry['ms']}ms {entry['bytes']}B"
     timestamp = datetime.fromtimestamp(entry["time"], UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    return f"{timestamp} {entry['node']} {entry['client']} {response} {shown}"
+    return f"{timestamp} {entry['node']} {entry['client']} {response} {escaped(request)}"

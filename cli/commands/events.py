@@ -16,6 +16,7 @@ from pyswarm.clock import rfc3339, rfc3339_nanos
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.time_parsing import moment
 from pyswarm.objects import Volume
+from pyswarm.printable import escaped
 from pyswarm.status.left_data import left_on
 from pyswarm.status.reasons import task_error
 from pyswarm.status.volume_state import copied_at, failing, on_its_way
@@ -100,7 +101,7 @@ def line(event: EventMessage) -> str:
     attributes = ", ".join(f"{key}={value}" for key, value in event_attributes(event).items())
     name = f" ({attributes})" if attributes else ""
     stamp = rfc3339_nanos(round(event.time * 1_000_000_000))
-    return f"{stamp} {event.kind} {event.action} {event.id}{name}"
+    return f"{stamp} {event.kind} {event.action} {event.id}{escaped(name)}"
 
 
 @click.command(cls=GoCommand)

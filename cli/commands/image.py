@@ -55,6 +55,7 @@ from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.references import parse
+from pyswarm.printable import plain_lines
 from pyswarm.remote import node_client
 
 if TYPE_CHECKING:
@@ -128,7 +129,8 @@ async def _send_to_each(
 
 def _progress_printer(name: str) -> node_client.ProgressCallback:
     def print_line(text: str) -> None:
-        click.echo(f"{name}: {text}" if name else text, err=True)
+        for line in plain_lines(text) or [""]:
+            click.echo(f"{name}: {line}" if name else line, err=True)
 
     return print_line
 

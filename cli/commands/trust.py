@@ -12,6 +12,7 @@ import click
 
 from cli.app import App, connected, current_app, is_terminal, warn
 from cli.lazy import GoCommand
+from cli.output.terminal import control
 from cli.parsing.parameters import DURATION
 from pyswarm.errors import Conflict, Invalid, Locked, Unavailable
 
@@ -205,7 +206,9 @@ async def _follow(client: Client, *, quiet: bool) -> None:
             continue
         if now != last and not quiet:
             text = format_rotation(now)
-            click.echo((f"\x1b[{drawn}F\x1b[J" if drawn and is_terminal() else "") + text)
+            if drawn and is_terminal():
+                control(sys.stdout, f"\x1b[{drawn}F\x1b[J")
+            click.echo(text)
             drawn = text.count("\n") + 1
         last = now
 

@@ -6,7 +6,9 @@ import asyncio
 import shutil
 from typing import TextIO
 
+from cli.output.terminal import control
 from pyswarm.clock import Clock
+from pyswarm.printable import plain
 
 REPEAT = 10.0
 """The least seconds between two lines about the same step, if the output is not a terminal."""
@@ -36,8 +38,7 @@ class StatusLine:
     def clear(self) -> None:
         """Remove the line, before other output is printed."""
         if self._terminal and self._step:
-            self._out.write("\r\x1b[K")
-            self._out.flush()
+            control(self._out, "\r\x1b[K")
         self._step = ""
 
     async def tick(self) -> None:
@@ -50,7 +51,6 @@ class StatusLine:
     def _draw(self) -> None:
         self._drawn_at = self._clock.monotonic()
         minutes, seconds = divmod(int(self._drawn_at - self._started_at), 60)
-        line = f"[{minutes}:{seconds:02}] {self._step} {self._amount}".rstrip()
+        line = plain(f"[{minutes}:{seconds:02}] {self._step} {self._amount}").rstrip()
         width = shutil.get_terminal_size().columns - 1
-        self._out.write(f"\r\x1b[K{line[:width]}" if self._terminal else f"{line}\n")
-        self._out.flush()
+        control(self._out, f"\r\x1b[K{line[:width]}" if self._terminal else f"{line}\n")

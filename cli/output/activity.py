@@ -10,13 +10,14 @@ from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
+from cli.output.terminal import control
 from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently
+from pyswarm.printable import one_line, plain
 
 _REDRAW = 0.2
 """Seconds between redraws of the progress display."""
 _STEP = re.compile(r"(?:\[(\d+)/(\d+)\] )?STEP (\d+/\d+): (.*)")
-_CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|[\x00-\x1f\x7f-\x9f]")
 
 
 @dataclass(slots=True, eq=False)
@@ -30,7 +31,7 @@ class Activity:
 
     def feed(self, line: str) -> bool:
         """Update the progress from one line of output. Returns whether the line starts a new step."""
-        line = " ".join(_CONTROL.sub("", line.replace("\t", " ")).split())
+        line = one_line(line)
         found = _STEP.fullmatch(line)
         if found is None:
             self.last_line = line or self.last_line
@@ -112,6 +113,5 @@ def _draw(lines: list[str]) -> None:
     Line wrapping is turned off while drawing, because a line with wide characters may not fit.
     """
     cursor_up = f"\x1b[{len(lines)}A" if lines else ""
-    body = "".join(f"{line}\x1b[K\n" for line in lines)
-    sys.stderr.write(f"\r\x1b[?7l{body}\x1b[J{cursor_up}\x1b[?7h")
-    sys.stderr.flush()
+    body = "".join(f"{plain(line)}\x1b[K\n" for line in lines)
+    control(sys.stderr, f"\r\x1b[?7l{body}\x1b[J{cursor_up}\x1b[?7h")

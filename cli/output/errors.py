@@ -7,6 +7,9 @@ import sys
 
 from pyswarm.errors import Invalid, NoSuchObject, PyswarmError
 
+_GLUE = "\uffff"
+"""A noncharacter, which stands for a space that must not end a line."""
+
 
 class InvalidTemplate(Invalid):
     """A `--format` template cannot be parsed or rendered."""
@@ -26,8 +29,8 @@ def _wrapped(line: str) -> str:
 
     if line.startswith(" "):
         return line
-    glued = re.sub(r"`[^`]*`", lambda command: command[0].replace(" ", "\0"), line)
-    return paragraph(glued, rest="  ").replace("\0", " ")
+    glued = re.sub(r"`[^`]*`", lambda command: command[0].replace(" ", _GLUE), line)
+    return paragraph(glued, rest="  ").replace(_GLUE, " ")
 
 
 def error_text(error: PyswarmError) -> str:

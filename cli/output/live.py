@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 
 import click
 
 from cli.app import is_terminal
+from cli.output.terminal import control
 
 _ENTER, _LEAVE = "\x1b[?1049h", "\x1b[?1049l"
 """Switch to and from the terminal's alternate screen, which has no scrollback."""
@@ -21,8 +23,13 @@ def frames(*, once: bool) -> Generator[Callable[[str], None]]:
     if once or not is_terminal():
         yield lambda text: click.echo(text, nl=False)
         return
-    click.echo(_ENTER, nl=False)
+    control(sys.stdout, _ENTER)
     try:
-        yield lambda text: click.echo(_CLEAR + text, nl=False)
+        yield _replace_frame
     finally:
-        click.echo(_LEAVE, nl=False)
+        control(sys.stdout, _LEAVE)
+
+
+def _replace_frame(text: str) -> None:
+    control(sys.stdout, _CLEAR)
+    click.echo(text, nl=False)

@@ -11,6 +11,11 @@ from pyswarm.specs import Autoscale, ContainerSpec, Healthcheck, Resources, Serv
 from pyswarm.status.schedule_summary import summarize_schedule
 
 
+def _joined(lines: Sequence[str]) -> str:
+    """Join lines, and escape the line breaks of the values in them."""
+    return "\n".join(line.replace("\n", "\\n") for line in lines)
+
+
 def _labels(labels: Mapping[str, str], head: str = "Labels:", mark: str = " - ") -> list[str]:
     if not labels:
         return []
@@ -53,7 +58,7 @@ def service(found: Service, networks: Mapping[str, Network], now: float) -> str:
     if spec.domains:
         lines += ["Domains:", *(f" {route.address}" for route in spec.domains)]
     lines += _healthcheck(spec.task.container.healthcheck)
-    return "\n".join(lines) + "\n\n"
+    return _joined(lines) + "\n\n"
 
 
 def _autoscale(scale: Autoscale | None) -> list[str]:
@@ -177,14 +182,14 @@ def _ports(found: Service) -> list[str]:
 def _healthcheck(check: Healthcheck | None) -> list[str]:
     if check is None:
         return []
-    tests = "\n".join(f"\t Test = {word}" for word in check.test)
+    *tests, last_test = [f"\t Test = {word}" for word in check.test] or [""]
     return [
         " Healthcheck:",
         f"  Interval = {_seconds(check.interval or 0)}",
         f"  Retries = {check.retries or 0}",
         f"  StartPeriod =\t{_seconds(check.start_period or 0)}",
         f"  Timeout =\t{_seconds(check.timeout or 0)}",
-        *(["  Tests:", f"{tests} "] if tests else []),
+        *(["  Tests:", *tests, f"{last_test} "] if check.test else []),
     ]
 
 
@@ -239,8 +244,8 @@ def node(found: Node) -> str:
     lines.append(f"Engine Version:\t\t{description.engine_version}")
     lines += _labels(description.engine_labels, "Engine Labels:")
     if description.root_ca:
-        lines += ["TLS Info:", " TrustRoot:", description.root_ca.rstrip("\n")]
-    return "\n".join(lines) + "\n"
+        lines += ["TLS Info:", " TrustRoot:", *description.root_ca.splitlines()]
+    return _joined(lines) + "\n"
 
 
 def _plugins(found: Node) -> list[str]:
@@ -276,7 +281,7 @@ def _payload(found: Secret | Config, gap: str, extra: Sequence[str], before_time
         f"Created at:{before_time}{_format_time(found.meta.created_at)}",
         f"Updated at:{before_time}{_format_time(found.meta.updated_at)}",
     ]
-    return "\n".join(lines) + "\n"
+    return _joined(lines) + "\n"
 
 
 def config(found: Config) -> str:

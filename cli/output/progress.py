@@ -13,10 +13,10 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, TextIO
 
-import click
-
+from cli.output.terminal import control
 from cli.output.wrap import paragraph
 from pyswarm.clock import Clock
+from pyswarm.printable import plain
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.progress import Lagging, Progress
@@ -72,7 +72,7 @@ class _NewCauses:
                 continue
             lines += self._indented(cause.headline, "")
             for output in filter(None, (cause.detail, *cause.log)):
-                lines += self._indented(_printable(output), "  | ")
+                lines += self._indented(output, "  | ")
             lines += self._indented(cause.remedy, "  ")
             if cause.outlook and cause.outlook not in self._shown:
                 lines += self._indented(f"{cause.outlook} Ctrl-C only stops waiting.", "  ")
@@ -83,11 +83,6 @@ class _NewCauses:
         if self._wrap:
             return paragraph(text, prefix, prefix).splitlines()
         return [prefix + text] if text else []
-
-
-def _printable(output: str) -> str:
-    """Return a program's output without the colours and control characters that would disturb the display."""
-    return "".join(char if char.isprintable() else " " for char in click.unstyle(output).expandtabs())
 
 
 class View:
@@ -143,7 +138,7 @@ class _Bars(View):
         self._causes = _NewCauses(wrap=True)
         self._drawn = 0
         self._unfinished: Sequence[Progress] = ()
-        self._out.write("\x1b[?25l")
+        control(self._out, "\x1b[?25l")
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
         width, height = shutil.get_terminal_size()
@@ -155,9 +150,8 @@ class _Bars(View):
 
     def _draw(self, lines: Sequence[str]) -> None:
         up = f"\x1b[{self._drawn}A" if self._drawn else ""
-        body = "".join(f"\x1b[2K{line}\n" for line in lines)
-        self._out.write(f"{up}{body}\x1b[J")
-        self._out.flush()
+        body = "".join(f"\x1b[2K{plain(line)}\n" for line in lines)
+        control(self._out, f"{up}{body}\x1b[J")
         self._drawn = len(lines)
 
     def finish(self, found: Sequence[Progress]) -> None:
@@ -169,8 +163,7 @@ class _Bars(View):
     def close(self) -> None:
         if found := self._unfinished:  # the replicas' states and countdowns would be stale
             self._draw(block(found, 0.0, shutil.get_terminal_size().columns, len(found)))
-        self._out.write("\x1b[?25h")
-        self._out.flush()
+        control(self._out, "\x1b[?25h")
 
 
 def open_view(out: TextIO, quiet: bool) -> View:

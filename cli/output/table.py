@@ -9,12 +9,14 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import wraps
 from typing import TYPE_CHECKING, Any
 
 from cli.output import screen
 from cli.output.errors import InvalidTemplate
 from pyswarm.docker.gotemplate import Row, Struct, TemplateError, to_json
 from pyswarm.docker.gotemplate.values import printed
+from pyswarm.printable import escape_controls, escaped
 
 if TYPE_CHECKING:
     from pyswarm.docker.gotemplate import Template
@@ -94,7 +96,7 @@ def formatted(rows: Sequence[Struct], layout: Layout, format: str = "", quiet: b
     """Render `rows` in the given format. The text ends in a newline unless it is empty. Raises Invalid for a bad
     template."""
     if quiet and format in ("", "table"):
-        return "".join(f"{each[layout.quiet]}\n" for each in rows)
+        return "".join(f"{escaped(str(each[layout.quiet]))}\n" for each in rows)
     if format == "json":
         format = "{{json .}}"
     if format == "yaml":
@@ -103,7 +105,7 @@ def formatted(rows: Sequence[Struct], layout: Layout, format: str = "", quiet: b
     if not source.startswith("table"):
         template = parsed(source)
         return "".join(f"{executed(template, each)}\n" for each in rows)
-    table = _lines(rows, layout, source.removeprefix("table").strip())
+    table = _lines([_escaped_row(fields) for fields in rows], layout, source.removeprefix("table").strip())
     text = aligned(table)
     if not is_fitted(format):
         return text
@@ -112,6 +114,19 @@ def formatted(rows: Sequence[Struct], layout: Layout, format: str = "", quiet: b
         secondary = [layout.header(name) for name in layout.secondary]
         text = "".join(f"{line}\n" for line in screen.fit_to_width(table, columns, secondary))
     return screen.coloured(text)
+
+
+def _escaped_row(fields: Struct) -> Struct:
+    """Escape a row's text, so that no value can start another cell or row."""
+    return type(fields)(
+        {name: _escaped_cell(value) for name, value in fields.items()}, fields.zero, fields.go_type
+    )
+
+
+def _escaped_cell(value: object) -> object:
+    if callable(value):
+        return wraps(value)(lambda *arguments: _escaped_cell(value(*arguments)))
+    return escaped(value) if isinstance(value, str) else value
 
 
 def _lines(rows: Sequence[Struct], layout: Layout, source: str) -> list[str]:
@@ -218,4 +233,6 @@ def _plain(value: Any) -> Any:
 def _yaml(values: Sequence[Any]) -> str:
     import yaml
 
-    return str(yaml.safe_dump(list(values), sort_keys=False, allow_unicode=True))
+    text = str(yaml.safe_dump(list(values), sort_keys=False, allow_unicode=True))
+    # PyYAML escapes direction controls only if it escapes all that is not ASCII.
+    return text if escape_controls(text) == text else str(yaml.safe_dump(list(values), sort_keys=False))

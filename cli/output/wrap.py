@@ -5,13 +5,15 @@ from __future__ import annotations
 import shutil
 import textwrap
 
+from pyswarm.printable import plain
+
 
 def paragraph(text: str, first: str = "", rest: str = "") -> str:
     """Wrap `text`, prefixing the first line with `first` and the others with `rest`. Long words such as commands and
     addresses are not broken."""
     width = min(shutil.get_terminal_size().columns, 110)
     return textwrap.fill(
-        text,
+        plain(text),
         width,
         initial_indent=first,
         subsequent_indent=rest,

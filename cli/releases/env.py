@@ -39,14 +39,8 @@ def env() -> None:
 @read_only
 async def list_variables(client: Client, stack: str, reveal: bool, format: str, quiet: bool) -> None:
     """List a stack's variables."""
-
-    def shown(value: str) -> str:
-        if not reveal:
-            return "(hidden)"
-        return value if value.isprintable() or format not in ("", "table", None) else repr(value)
-
     values = await client.variables(stack, reveal=reveal)
-    rows = [row(Name=name, Value=shown(values[name])) for name in sorted(values)]
+    rows = [row(Name=name, Value=values[name] if reveal else "(hidden)") for name in sorted(values)]
     click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.app import connected, warn
+from cli.app import connected, is_terminal, warn
 from cli.lazy import GoCommand
 from cli.project import stack_argument
 from cli.releases.history import REVISION, history_of
@@ -76,7 +76,8 @@ def _print(sources: StackSources) -> None:
     documents = [data.get(name, b"") for name in sources.compose_files]
     if len(documents) > 1:
         documents = [each.removeprefix(b"\xef\xbb\xbf").rstrip(b"\n") + b"\n" for each in documents]
-    click.echo(b"---\n".join(documents), nl=False)
+    joined = b"---\n".join(documents)
+    click.echo(joined.decode(errors="replace") if is_terminal() else joined, nl=False)
     if others := sorted(data.keys() - set(sources.compose_files)) + ["variables"] * bool(sources.variables):
         warn(f"note: the revision also has {', '.join(others)}: use --output DIR to get everything")
 

@@ -21,6 +21,7 @@ from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
+from pyswarm.printable import escaped
 from pyswarm.remote.volume_warnings import other_warnings, reporting_left_data
 from pyswarm.status.revisions import (
     author_of,
@@ -141,8 +142,7 @@ def _show_changes(
     diffs = file_diffs(old, new, labels)
     for lines in diffs.values():
         for line in lines:
-            text = "".join(each if each.isprintable() or each == "\t" else repr(each)[1:-1] for each in line)
-            click.secho(text, fg=_COLOURS.get(line[:1]))
+            click.secho("\t".join(map(escaped, line.split("\t"))), fg=_COLOURS.get(line[:1]))
         click.echo()
     plan = plan_stack(*plan_inputs(revisions[-1].stack, old, new))
     click.echo(render_text(with_short_digests(plan, revisions)), nl=False)

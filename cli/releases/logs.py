@@ -12,6 +12,7 @@ from cli.lazy import GoCommand
 from cli.project import complete_stack_services, stack_argument
 from cli.releases.history import REVISION
 from cli.releases.services import find_services
+from pyswarm.printable import plain_lines
 from pyswarm.validation.stacks import check_name
 
 if TYPE_CHECKING:
@@ -50,7 +51,7 @@ async def deploy_log(client: Client, name: str, number: int | None, commit: str)
     log = await client.release_log(name, number or 0, commit=commit.lower())
     for section in log.sections:
         click.secho(f"==> {_HEADINGS[section.phase].format(section.service)}", bold=True)
-        click.echo(section.text.removesuffix("\n"))
+        click.echo("\n".join(plain_lines(section.text)))
     release = f"Revision {log.number}" if log.number else f"Commit {log.commit[:7]}"
     if log.running:
         warn(f"{release} is still being deployed")

@@ -12,6 +12,7 @@ from pyswarm.api import SessionRequest
 from pyswarm.data_path import MAX_NODE_NUMBER, TUNNEL_RANGE
 from pyswarm.errors import Invalid
 from pyswarm.objects import PathReport, PathState, PreflightResult, Reason, TaskStatus
+from pyswarm.printable import plain
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
 from pyswarm.transport import wire
@@ -147,7 +148,7 @@ def _sanitized_preflight(result: PreflightResult) -> PreflightResult:
 def sanitized(status: TaskStatus, ports: int = 0) -> TaskStatus:
     """Return an agent's status of a task with this many `ports`, cut to a size that the store can keep. Raises Invalid
     for a time that is not finite."""
-    status = _with_short_fields(status)
+    status = _with_plain_text(_with_short_fields(status))
     if len(to_bytes(status)) <= MAX_STATUS_BYTES + _PORT_BYTES * ports:
         return status
     return TaskStatus(
@@ -155,6 +156,23 @@ def sanitized(status: TaskStatus, ports: int = 0) -> TaskStatus:
         timestamp=status.timestamp,
         exit_code=status.exit_code,
         message="the node's report was too large to keep",
+    )
+
+
+def _with_plain_text(status: TaskStatus) -> TaskStatus:
+    """Clean the fields that quote health checks, images and registries. Docker's clients print them too."""
+    if status.err.isprintable() and status.message.isprintable():
+        return status
+    cause = status.reason and _plain_reason(status.reason)
+    return replace(status, err=plain(status.err), message=plain(status.message), reason=cause)
+
+
+def _plain_reason(cause: Reason) -> Reason:
+    return replace(
+        cause,
+        text=plain(cause.text),
+        arguments=tuple(replace(argument, value=plain(argument.value)) for argument in cause.arguments),
+        causes=tuple(map(_plain_reason, cause.causes)),
     )
 
 

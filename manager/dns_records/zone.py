@@ -8,6 +8,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Literal
 
+from pyswarm.printable import plain
+
 ADDRESS_TYPES = ("A", "AAAA")
 _REFERRING = ("MX", "NS", "SRV")
 _SIGNING = ("RRSIG", "NSEC", "NSEC3", "NSEC3PARAM", "DNSKEY", "CDS", "CDNSKEY", "ZONEMD", "TYPE65534")
@@ -31,7 +33,7 @@ class Record:
     """Whether the provider stores the record without serving it."""
 
     def __str__(self) -> str:
-        return f"{self.type} {self.content}"
+        return plain(f"{self.type} {self.content}")
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from manager.notifications.quoting import body_of
 from manager.state import View
 from pyswarm.docker import human
 from pyswarm.objects import GitSource, Notice, StackRevision
@@ -62,7 +63,7 @@ def _succeeded(view: View, revision: StackRevision) -> Notice:
         stack=revision.stack,
         level="success",
         title=f"{revision.stack}: revision {revision.number} is live",
-        body="\n".join((_summary(revision), f"{changed}, and took {took}.", *_idle_notes(view, revision))),
+        body=body_of(_summary(revision), f"{changed}, and took {took}.", *_idle_notes(view, revision)),
     )
 
 
@@ -78,7 +79,7 @@ def _failed(view: View, revision: StackRevision, rollback: StackRevision | None)
         topic="deploy-failure",
         stack=revision.stack,
         title=f"{revision.stack}: revision {revision.number} failed",
-        body="\n".join(filter(None, lines)),
+        body=body_of(*lines),
     )
 
 
@@ -110,6 +111,6 @@ def broken_commit(source: GitSource) -> Notice:
         topic="deploy-failure",
         stack=source.id,
         title=f"{source.id}: commit {source.commit[:7]} cannot be deployed",
-        body=f"{source.failure}\nNothing was changed. Push a fix, or try again with "
+        body=f"{body_of(source.failure)}\nNothing was changed. Push a fix, or try again with "
         f"`pyswarm stack git deploy {source.id}`.",
     )

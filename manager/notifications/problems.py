@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.certificates import status as certificates
+from manager.notifications.quoting import body_of
 from manager.routing.reachability import UNREACHABLE
 from manager.state import View
 from pyswarm.api import Domain, StateBackup
@@ -126,7 +127,7 @@ def find(
 
 
 def _notice(topic: Topic, title: str, answer: Answer, stack: str = "") -> Notice:
-    return Notice(topic=topic, stack=stack, title=title, body="\n".join((*answer.said, *answer.todo)))
+    return Notice(topic=topic, stack=stack, title=title, body=body_of(*answer.said, *answer.todo))
 
 
 def _node_problems(view: View, node: Node, cluster: Cluster) -> Iterator[Problem]:
@@ -331,7 +332,7 @@ def _cluster_backup_problems(view: View, state: StateBackup | None, now: float) 
         elif entry.is_problem:
             subject = "the cluster's state" if is_state else f"image {entry.name.partition('@')[0]}"
             title = f"The backup of {subject} {_BACKUP_TITLES[entry.status]}"
-            body = "\n".join(filter(None, (entry.detail, entry.remedy)))
+            body = body_of(entry.detail, entry.remedy)
             yield Problem(key, Notice(topic="backup", title=title, body=body))
 
 
@@ -423,7 +424,7 @@ def _dns_problems(view: View) -> Iterator[Problem]:
     failures_by_zone: dict[str, dict[str, Notice]] = {}
     for name in sorted(view.all(DnsName), key=lambda each: each.id):
         key, state = f"dns/name/{name.id}", dns.name_state(name)
-        body = f"{name.reason}\n{advice(name.reason, name=name.id)}"
+        body = body_of(str(name.reason), advice(name.reason, name=name.id))
         notice = Notice(topic="certificate", stack=name.stack, body=body)
         if state == "conflict" and not name.unused_since:
             yield Problem(key, replace(notice, title=f"The DNS records of {name.id} are in conflict"))
@@ -443,12 +444,12 @@ def _update_problems(view: View) -> Iterator[Problem]:
             title = f"Stack {source.id} cannot follow its repository"
             yield Problem(
                 f"git/{source.id}",
-                Notice(topic="deploy-failure", stack=source.id, title=title, body=source.trouble),
+                Notice(topic="deploy-failure", stack=source.id, title=title, body=body_of(source.trouble)),
             )
     for watch in view.all(ImageWatch):
         if watch.trouble and (service := view.get(Service, watch.id)) is not None:
             title, stack = f"The image of {service.spec.name} cannot be updated", recorded_stack(service.spec)
             yield Problem(
                 f"image/{watch.id}",
-                Notice(topic="deploy-failure", stack=stack, title=title, body=watch.trouble),
+                Notice(topic="deploy-failure", stack=stack, title=title, body=body_of(watch.trouble)),
             )

@@ -14,6 +14,8 @@ from urllib.parse import urlsplit
 
 import apprise
 
+from manager.notifications.quoting import quote
+
 _ASSET = apprise.AppriseAsset(
     app_id="pyswarm", app_desc="pyswarm", image_url_mask="", image_url_logo="", image_path_mask=False
 )
@@ -69,8 +71,10 @@ def send(url: str, message: Mapping[str, str] | None) -> tuple[str, str]:
         return str(service.service_name), ""
     warnings = _Warnings()
     logging.getLogger("apprise").addHandler(warnings)
+    as_text = service.resolve_format("text") == apprise.NotifyFormat.TEXT
+    title, body = quote(str(service.service_name), message["title"], message["body"], as_text=as_text)
     sent = apprise.Apprise(service, asset=_ASSET).notify(
-        title=message["title"], body=message["body"], notify_type=message["level"], body_format="text"
+        title=title, body=body, notify_type=message["level"], body_format="text"
     )
     error = " ".join(dict.fromkeys(warnings.texts)) or "the message was refused"
     return str(service.service_name), "" if sent else error

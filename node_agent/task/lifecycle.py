@@ -14,6 +14,7 @@ from typing import Literal
 from node_agent.interfaces import BindSourceMissing, Exit, ProjectFileConflict
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import HealthState, Reason, Task, TaskState, TaskStatus, terminal
+from pyswarm.printable import one_line
 from pyswarm.specs import Healthcheck
 from pyswarm.status import external
 from pyswarm.status.codes import Code
@@ -322,7 +323,7 @@ def pull_error(error: PyswarmError, image: str) -> Reason:
 
 def _check_output(health: Health) -> str:
     """Return the last probe's output as one line. A long one keeps its end, where programs print their error."""
-    line = " ".join(health.output.split())
+    line = one_line(health.output)
     return line if len(line) <= _REPORTED_OUTPUT else f"...{line[-_REPORTED_OUTPUT:]}"
 
 

@@ -10,6 +10,7 @@ from typing import Literal, NamedTuple, get_args
 
 from pyswarm.errors import Unavailable
 from pyswarm.host import durable
+from pyswarm.printable import one_line
 
 Check = Literal["etcd-data", "state-backup", "backup-destination"]
 
@@ -24,7 +25,7 @@ def report(run: Path, check: Check, text: str, remedy: str) -> None:
     path = _path(run, check)
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     # The leader refuses a node whose findings are not printable.
-    printable = ["".join(c if c.isprintable() else " " for c in part) for part in (text, remedy)]
+    printable = [one_line(part) for part in (text, remedy)]
     durable.write(path, json.dumps(printable).encode())
 
 

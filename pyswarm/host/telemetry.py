@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from pyswarm.clock import rfc3339
 from pyswarm.errors import PyswarmError
 from pyswarm.host.log_writer import LogWriter
+from pyswarm.printable import escaped
 
 bound: contextvars.ContextVar[dict[str, str] | None] = contextvars.ContextVar("bound", default=None)
 """Ids that every log line of the current asyncio task carries."""
@@ -22,13 +23,6 @@ def bind(**ids: str) -> None:
     bound.set({**(bound.get() or {}), **ids})
 
 
-def _escaped(text: str) -> str:
-    """Return the text with Python's escapes in place of line breaks and other unprintable characters."""
-    if text.isprintable():
-        return text
-    return "".join(char if char.isprintable() else repr(char)[1:-1] for char in text)
-
-
 class _Text(logging.Formatter):
     """Writes one line per entry, and a traceback indented below it. Messages and errors quote text from commits, images
     and requests, which must not pass for another entry or control a terminal."""
@@ -37,7 +31,7 @@ class _Text(logging.Formatter):
         ids = "".join(f" {key}={value}" for key, value in (bound.get() or {}).items())
         text = f"{rfc3339(record.created)[:23]}Z {record.levelname.lower()} {record.getMessage()}{ids}"
         traceback = self.formatException(record.exc_info).split("\n") if record.exc_info else []
-        return "\n  | ".join(map(_escaped, (text, *traceback)))
+        return "\n  | ".join(map(escaped, (text, *traceback)))
 
 
 class _Json(logging.Formatter):

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import StackRevision
+from pyswarm.printable import plain_lines
 from pyswarm.status.failed_releases import output_origin
 from pyswarm.status.revisions import in_progress
 
@@ -55,7 +56,7 @@ def explained(revision: StackRevision, details: Sequence[str] = (), summary: str
     text = "\n".join((f"{name} failed: {summary or revision.reason}", *details))
     if revision.output:
         text += f"\n  last lines of {output_origin(revision)}:"
-        text += "".join(f"\n    {line}" for line in revision.output.splitlines())
+        text += "".join(f"\n    {line}" for line in plain_lines(revision.output))
     if not revision.applied_at and revision.rollback_refusal is None:
         text += "\nNo service was changed"
     if revision.rollback_refusal is not None:

@@ -8,6 +8,7 @@ from typing import Any
 
 from pyswarm.docker.time_parsing import duration_text as duration_text
 from pyswarm.errors import Invalid
+from pyswarm.printable import escape_controls
 
 # Values of templates are whatever JSON can hold, and callables: nothing narrower than Any describes them.
 Value = Any
@@ -122,7 +123,9 @@ def to_json(value: Value, indent: int | None = None) -> str:
     separators = (",", ": ") if indent else (",", ":")
     import json
 
-    text = json.dumps(_sorted(value), ensure_ascii=False, indent=indent, separators=separators)
+    text = escape_controls(
+        json.dumps(_sorted(value), ensure_ascii=False, indent=indent, separators=separators)
+    )
     if isinstance(value, Row):
         return text.replace("&", "\\u0026").replace("<", "\\u003c").replace(">", "\\u003e")
     return text

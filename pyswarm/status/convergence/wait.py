@@ -12,6 +12,7 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Node, Reason, Service, Task, TaskState, alive
+from pyswarm.printable import plain_lines
 from pyswarm.status.convergence.causes import LOG_LINES, Cause, cause_of, obstacles, reported_as
 from pyswarm.status.convergence.deadline import ProgressDeadline, outlook
 from pyswarm.status.convergence.progress import Lagging, Progress, assess, monitor
@@ -311,7 +312,7 @@ async def last_lines(client: Client, task: str) -> list[str]:
         async with asyncio.timeout(5):
             async for message in client.logs(LogsRequest(tasks=(task,), tail=LOG_LINES)):
                 if not message.warning:
-                    lines += message.data.decode(errors="replace").splitlines()
+                    lines += plain_lines(message.data.decode(errors="replace"))
     except (PyswarmError, TimeoutError):
         pass
     return lines[-LOG_LINES:]
