@@ -142,7 +142,9 @@ async def test_a_one_off_gets_only_its_own_stacks_login(shop):
     job = one_off(service(), "run", ())
     assert await login(await shop.user("ann", SHOP), job) == "from-login"
     foreign = replace(job, name="blog_run", labels={**job.labels, **service("blog").labels})
-    assert await login(await shop.user("bob", Grant(role="operator", stack="blog")), foreign) == ""
+    with pytest.raises(PermissionDenied, match="one-off-of"):
+        await login(await shop.user("bob", Grant(role="operator", stack="blog")), foreign)
+    assert await login(await shop.user("cy", Grant(role="operator")), foreign) == ""
 
 
 @pytest.mark.parametrize("name", ["../x", "/etc/x", "a//b", "", "a\0"])
