@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import heapq
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from manager.state import Changed, Key, Plan, Reconciler, State, View
-from pyswarm.objects import Meta, Object, kind_of
+from pyswarm.objects import Meta, Object, Service, Volume, kind_of
 
 log = logging.getLogger(__name__)
 
@@ -25,6 +25,10 @@ UNCOMMITTED = -1
 version that a client has read, so a second request based on the old version is rejected."""
 
 
+HIDDEN_NAME = "(hidden)"
+"""Stands for a name that the user's roles do not show."""
+
+
 class Transaction:
     """The writes of one request. They are applied to the in-memory state immediately, and committed to the store at the
     end of the control loop's iteration."""
@@ -35,6 +39,12 @@ class Transaction:
         self.changes: list[Changed] = []
         self.by = ""
         """The user who requested the change, set by the mutation."""
+        self.sees: Callable[[Object], bool] = lambda obj: True
+        """Whether that user may view an object."""
+
+    def shown_name(self, obj: Service | Volume) -> str:
+        """Return the name by which an error or a warning may mention an object that the request does not name."""
+        return obj.spec.name if self.sees(obj) else HIDDEN_NAME
 
     @property
     def view(self) -> View:

@@ -4,7 +4,7 @@ requests."""
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from manager.state import View
@@ -64,7 +64,9 @@ def still_wanted(spec: EndpointSpec, endpoint: Endpoint) -> tuple[PortConfig, ..
     return tuple(kept)
 
 
-def check_ports(view: View, service: Service) -> None:
+def check_ports(
+    view: View, service: Service, shown_name: Callable[[Service], str] = lambda other: other.spec.name
+) -> None:
     """Raise Conflict if another service requests or has one of this service's published ports. Call it after all of a
     request's changes are staged, so that a port can move between services in one request."""
     requests: dict[tuple[int, str], list[tuple[int, PortConfig]]] = {}
@@ -86,5 +88,5 @@ def check_ports(view: View, service: Service) -> None:
             raise Conflict(
                 f"service {service.spec.name}: ports[{number}]: port "
                 f"{clashes[number].published_port}/{clashes[number].protocol} is already published by "
-                f"service {other.spec.name}: publish another port, or remove the port from that service first"
+                f"service {shown_name(other)}: publish another port, or remove the port from that service first"
             )

@@ -7,13 +7,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from typing import Any, cast
 
 from manager.auth import builds
 from manager.auth.rbac import Access, is_privileged, stack_of
 from manager.state import View
-from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import PersonRole, Service, Task, Volume
@@ -25,7 +24,7 @@ Rule = Callable[[Access, View, Arguments], bool]
 
 def _role_in_any_stack(role: PersonRole) -> Rule:
     """Return a rule that allows users who have the role for at least one stack. This is enough for images, which all
-    stacks share, and for node statistics, which reveal little."""
+    stacks share, and for the results that `manager.auth.visibility` filters."""
     return lambda access, view, arguments: access.may_in_any_stack(role)
 
 
@@ -134,7 +133,7 @@ RULES: Mapping[str, Rule] = {
         ("container.forget", "container.prune", "container.update"), _role_in_cluster("operator")
     ),
     "container.connected": _role_in_cluster("operator"),
-    "volume.ls": _role_in_any_stack("viewer"),  # filtered by `filter_reply`
+    "volume.ls": _role_in_any_stack("viewer"),
     "volume.copies": _volumes,
     "volume.create": _new_volume,
     "volume.fill": _new_volume,
@@ -183,26 +182,3 @@ def authorize(access: Access, view: View, command: NodeCommand) -> NodeCommand:
             "administrator for access"
         )
     return command
-
-
-def _volume_visible(access: Access, view: View, row: Arguments) -> bool:
-    """Return whether the user may see this row of a node's volume list. An anonymous volume is visible to users who can
-    view a container that uses it."""
-    volume = view.by_name(Volume, row["Name"])
-    if volume is not None or access.may("viewer"):
-        return volume is None or access.sees(volume)
-    tasks = [view.get(Task, id) for id in row["Tasks"]]
-    return any(task is not None and access.sees(task) for task in tasks)
-
-
-ROW_FILTERS: Mapping[str, Rule] = {"volume.ls": _volume_visible}
-"""The node commands whose result is a list, each with the rule that selects the rows that a user may see."""
-
-
-def filter_reply(access: Access, view: View, verb: str, reply: NodeReply) -> NodeReply:
-    """Remove the rows that the user may not see from the reply to a list command. `verb` is the command's name, and
-    must be a key of `ROW_FILTERS`."""
-    if access.everything:
-        return reply
-    rows = [row for row in json.loads(reply.text) if ROW_FILTERS[verb](access, view, row)]
-    return replace(reply, text=json.dumps(rows))

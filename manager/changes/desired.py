@@ -123,7 +123,7 @@ class RemovalPending(Conflict):
 
 def check_addresses(tx: Transaction, service: Service) -> None:
     """Raise Conflict if another service has one of this service's published ports or domains."""
-    check_ports(tx.view, service)
+    check_ports(tx.view, service, tx.shown_name)
     check_domains(tx, service)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from manager.planner import Transaction
+from manager.planner import HIDDEN_NAME, Transaction
 from manager.state import View
 from pyswarm.compatibility import Feature, manager_without
 from pyswarm.errors import Conflict
@@ -39,17 +39,19 @@ def check_domains(tx: Transaction, service: Service) -> None:
     for other in _services(view):
         taken = (route.address for route in other.spec.domains if route.address in addresses)
         if other.id != service.id and (address := next(taken, "")):
+            advice = _how_to_move(spec, other.spec) if tx.sees(other) else "ask an administrator"
             raise Conflict(
-                f"service {spec.name}: domain {address} is already used by service {other.spec.name}: "
-                f"use another host or path, or {_how_to_move(spec, other.spec)}"
+                f"service {spec.name}: domain {address} is already used by service {tx.shown_name(other)}: "
+                f"use another host or path, or {advice}"
             )
         other_port = _proxy_port(other.spec, "ingress" if had_domains else "")
-        for routed, published, port in ((spec, other.spec, other_port), (other.spec, spec, own_port)):
-            if routed.domains and port:
+        for routed, published, port in ((service, other, other_port), (other, service, own_port)):
+            if routed.spec.domains and port:
+                host = routed.spec.domains[0].host if tx.sees(routed) else HIDDEN_NAME
                 raise Conflict(
-                    f"service {published.name} publishes port {port}, which every node's proxy needs for the "
-                    f"domain {routed.domains[0].host} of service {routed.name}: publish another port, or give "
-                    f"{published.name} a domain instead"
+                    f"service {tx.shown_name(published)} publishes port {port}, which every node's proxy needs for the "
+                    f"domain {host} of service {tx.shown_name(routed)}: publish another port, or give "
+                    f"{tx.shown_name(published)} a domain instead"
                 )
 
 

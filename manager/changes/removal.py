@@ -13,7 +13,6 @@ from manager.changes.volumes import forget_copies
 from manager.orchestrator.volume_replication import backup_secret
 from manager.planner import Transaction
 from manager.scheduler.volume_affinity import writers
-from manager.state import View
 from pyswarm.errors import Conflict, InUse, Invalid
 from pyswarm.objects import (
     Cluster,
@@ -50,7 +49,7 @@ def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
                 "the cluster cannot be removed directly: run `pyswarm leave --force` on its last manager"
             )
         case Secret() | Config() | Volume():
-            _refuse_in_use(tx.view, obj)
+            _refuse_in_use(tx, obj)
             tx.delete(obj)
             if isinstance(obj, Volume):
                 forget_copies(tx, obj)
@@ -58,7 +57,8 @@ def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
             raise Invalid(f"a {kind} cannot be removed directly")
 
 
-def users_of(view: View, obj: Object) -> list[str]:
+def users_of(tx: Transaction, obj: Object) -> list[str]:
+    view = tx.view
     match obj:
         case Network(spec=NetworkSpec(ingress=True)):
             services: Iterable[Service] = (s for s in view.services() if needs_ingress(s.spec))
@@ -72,11 +72,11 @@ def users_of(view: View, obj: Object) -> list[str]:
             services = query.services_with_volume(view, obj)
         case _:
             services = ()
-    return sorted(s.spec.name for s in services if not s.pending_delete)
+    return sorted({tx.shown_name(s) for s in services if not s.pending_delete})
 
 
-def _refuse_in_use(view: View, obj: Secret | Config | Volume | Network) -> None:
-    users = users_of(view, obj)
+def _refuse_in_use(tx: Transaction, obj: Secret | Config | Volume | Network) -> None:
+    view, users = tx.view, users_of(tx, obj)
     if users:
         kind_name = type(obj).__name__.lower()
         if isinstance(obj, Secret | Config):  # Docker's wording, which its clients show unchanged
@@ -92,7 +92,7 @@ def _refuse_in_use(view: View, obj: Secret | Config | Volume | Network) -> None:
         if view.settings.dns is not None and view.settings.dns.secret == obj.spec.name:
             raise InUse(f"secret {obj.spec.name} is in use by the DNS provider: see `pyswarm domain dns`")
         needed = (v for v in view.volumes() if backup_secret(view, v) == obj and writers(view, v.spec.name))
-        if names := ", ".join(volume.spec.name for volume in needed):
+        if names := ", ".join(tx.shown_name(volume) for volume in needed):
             raise InUse(
                 f"secret {obj.spec.name} is in use by the backups of the following volume(s): {names}"
             )
@@ -101,5 +101,5 @@ def _refuse_in_use(view: View, obj: Secret | Config | Volume | Network) -> None:
 def _remove_network(tx: Transaction, network: Network) -> None:
     if network.spec.name == DEFAULT_NETWORK:
         raise Conflict(f"network {network.spec.name} is built in and cannot be removed")
-    _refuse_in_use(tx.view, network)
+    _refuse_in_use(tx, network)
     tx.put(replace(network, pending_delete=True))

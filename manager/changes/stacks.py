@@ -353,7 +353,7 @@ def _remove_stack_objects(
         name = query.display_name(obj)
         if name in keep:
             continue
-        if users := users_of(tx.view, obj):
+        if users := users_of(tx, obj):
             warnings.append(
                 f"{kind} {name} was not removed: it is in use by the service(s) {', '.join(users)}"
             )

@@ -15,6 +15,7 @@ from typing import Any
 from manager import query
 from manager.auth import command_permissions
 from manager.auth.rbac import REQUIRED_ROLES, Access, access_of
+from manager.auth.visibility import filter_response
 from manager.controller import Controller, requested_by
 from manager.state import Changed, View
 from pyswarm.api import ExecInputMessage, NodeCommand, methods
@@ -46,9 +47,10 @@ class Authorizer:
         controller.observe(self._observe)
 
     async def unary(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
-        name = (await self._admit(method, peer)).name if peer.role == "user" else peer.by
-        with requested_by("" if method in _SESSION_METHODS else name):
-            return await self._control.unary(method, request, peer)
+        access = await self._admit(method, peer) if peer.role == "user" else Access(name=peer.by)
+        with requested_by("" if method in _SESSION_METHODS else access.name):
+            response = await self._control.unary(method, request, peer)
+        return filter_response(access, self._controller.state.view, response)
 
     def stream(
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer
@@ -139,7 +141,7 @@ class Authorizer:
         try:
             async with aclosing(until_cut(stream, tasks, _access_changed_error)) as messages:
                 async for message in messages:
-                    yield message
+                    yield filter_response(access, self._controller.state.view, message)
         finally:
             self._stream_counts -= Counter([access.user_id])
             if end is not None:

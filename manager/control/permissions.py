@@ -39,7 +39,7 @@ class Permissions:
 
         def authorized(tx: Transaction) -> T:
             access = self.access(tx.view, peer)
-            tx.by = access.name
+            tx.by, tx.sees = access.name, access.sees
             result = mutation(tx)
             access.authorize(tx.view, tx.changes)
             if access.everything:

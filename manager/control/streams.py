@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from manager.auth import command_permissions
+from manager.auth import visibility
 from manager.backups.volume_scheduler import REPOSITORY_VERBS, with_repository
 from manager.backups.volume_verifier import record_manual_verification
 from manager.changes.factory import ObjectFactory
@@ -155,12 +155,10 @@ class AgentStreams:
             await self.controller.read(record)
 
     async def _filter_reply(self, verb: str, reply: NodeReply, peer: Peer) -> NodeReply:
-        if verb not in command_permissions.ROW_FILTERS or reply.kind != "result":
+        if verb not in visibility.RESULT_FILTERS or reply.kind != "result":
             return reply
         return await self.controller.read(
-            lambda view: command_permissions.filter_reply(
-                self.permissions.access(view, peer), view, verb, reply
-            )
+            lambda view: visibility.filter_reply(self.permissions.access(view, peer), view, verb, reply)
         )
 
 

@@ -141,7 +141,7 @@ def _restore(
     tx: Transaction, factory: ObjectFactory, plan: _Plan, before: Baseline, access: Access
 ) -> DeployResponse:
     target, stack = plan.target, plan.target.stack
-    content, notes = _planned_content(tx.view, factory, plan, before.running)
+    content, notes = _planned_content(tx, factory, plan, before.running)
     response = apply_stored(tx, factory, stack, content, plan.removed)
     restored = replace(contents.snapshot(tx.view, stack), sources=content.sources)
     revision = StackRevision(
@@ -191,9 +191,10 @@ def _restored_commit(
 
 
 def _planned_content(
-    view: View, factory: ObjectFactory, plan: _Plan, running: Specs
+    tx: Transaction, factory: ObjectFactory, plan: _Plan, running: Specs
 ) -> tuple[RevisionContent, list[str]]:
     """Return the specs to deploy, and warnings about them."""
+    view = tx.view
     revisions = {revision.number: revision for revision in (*plan.origins.values(), plan.target)}
     stored = {number: contents.unpack(factory, revisions[number].content) for number in sorted(revisions)}
     in_use = contents.snapshot(view, plan.target.stack).secrets
@@ -215,7 +216,7 @@ def _planned_content(
             if keeps_count and spec.mode.kind == "replicated" and not (plan.automatic or spec.autoscale):
                 notes.add(_kept_count_warning(spec, count))
             spec = replace(with_replicas(spec, count), stopped=spec.stopped and running[name].stopped)
-        if taken := _taken_routes(view, plan.target.stack, spec):
+        if taken := _taken_routes(tx, plan.target.stack, spec):
             notes.update(f"domain {address} stays with service {owner}" for address, owner in taken.items())
             spec = with_domains(spec, tuple(route for route in spec.domains if route.address not in taken))
         _refuse_removed_files(view, origin, content, spec)
@@ -238,13 +239,13 @@ def _kept_count_warning(recorded: ServiceSpec, count: int) -> str:
     )
 
 
-def _taken_routes(view: View, stack: str, spec: ServiceSpec) -> dict[str, str]:
+def _taken_routes(tx: Transaction, stack: str, spec: ServiceSpec) -> dict[str, str]:
     """Return the spec's addresses that now belong to a service outside the stack, each with that service's name.
     A route that names the service in `take_from` moves instead."""
     sources = {route.address: route.take_from for route in spec.domains}
     return {
-        route.address: other.spec.name
-        for other in view.services_with_domains()
+        route.address: tx.shown_name(other)
+        for other in tx.view.services_with_domains()
         if not other.pending_delete and recorded_stack(other.spec) != stack
         for route in other.spec.domains
         if route.address in sources and other.spec.name not in (spec.name, sources[route.address])

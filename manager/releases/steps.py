@@ -114,7 +114,7 @@ def _attempt(
     mark = len(tx.changes)
     try:
         access = author()
-        tx.by = access.name
+        tx.by, tx.sees = access.name, access.sees
         step(access)
         access.authorize(tx.view, tx.changes[mark:])
     except RemovalPending:

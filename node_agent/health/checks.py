@@ -13,6 +13,7 @@ from pyswarm.docker import human
 from pyswarm.host import full_disk
 from pyswarm.host.known_faults import faults
 from pyswarm.objects import Finding
+from pyswarm.objects.nodes import RECORDS_CHECK
 
 MIB, GIB = 1 << 20, 1 << 30
 FULL = 0.02, 512 * MIB
@@ -195,7 +196,7 @@ def clock(facts: MachineState) -> Iterator[Finding]:
 def records(facts: MachineState) -> Iterator[Finding]:
     if facts.lost_objects:
         yield Finding(
-            check="records",
+            check=RECORDS_CHECK,
             text=f"damaged records were taken out of the cluster's state: {', '.join(facts.lost_objects[:10])}",
             remedy="deploy or create these objects again, and check this machine's disk",
         )

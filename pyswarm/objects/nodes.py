@@ -10,6 +10,8 @@ from pyswarm.objects.meta import Meta, Reason
 from pyswarm.specs import NodeSpec, Platform, Resources, StrMap
 from pyswarm.transport.message import Message, dataclass
 
+RECORDS_CHECK = "records"
+"""The check of the finding that names the damaged records of the cluster's state."""
 CLONE_CHECK = "clone"
 """The check of the finding that a second machine uses the node's identity."""
 ADDRESS_CHECK, KEY_CHECK = "address-conflict", "key-conflict"

@@ -102,6 +102,8 @@ class Caller:
 class Cluster:
     """`values` holds what the table's `$names` stand for."""
 
+    users = USERS
+
     def __init__(self, directory, monkeypatch):
         self._directory, self._monkeypatch = directory, monkeypatch
         self._stack = AsyncExitStack()
@@ -121,7 +123,7 @@ class Cluster:
             self._sample = self.objects()
             self.values["started"] = time.time()
             self._note_values()
-            self._report_usage()
+            self._report_usage(self.values["task"])
             self._stack = self._stack.pop_all()
         return self
 
@@ -170,8 +172,8 @@ class Cluster:
         named = {
             "service": view.service_named("shop_web"),
             "volume": view.by_name(objects.Volume, "shop_spare"),
-            "secret": next(iter(view.all(objects.Secret))),
-            "config": next(iter(view.all(objects.Config))),
+            "secret": next(s for s in view.all(objects.Secret) if s.spec.name.startswith("shop_secret")),
+            "config": next(c for c in view.all(objects.Config) if c.spec.name.startswith("shop_config")),
             "network": view.by_name(objects.Network, "shop_net"),
             "task": next(task for task in view.tasks() if task.service_name == "shop_web"),
             "node": view.node(NODE),
@@ -235,12 +237,12 @@ class Cluster:
                 password=password,
                 sessions=(objects.SignedIn(digest=session_digest(name), ends=ends, limit=ends),),
             )
-            for name, grant in {**USERS, "guest": Grant()}.items()
+            for name, grant in {**self.users, "guest": Grant()}.items()
         )
         return replace(obj, users=tuple(users))
 
     def _no_workers(self, parts, writers):
-        self._controller, self._dispatcher = parts.controller, parts.dispatcher
+        self._controller, self._dispatcher, self._parts = parts.controller, parts.dispatcher, parts
         return {"agent": lambda: self._play_agent(parts.dispatcher.broker)}
 
     @asynccontextmanager
@@ -284,12 +286,22 @@ class Cluster:
                 self._demands.append(
                     demand.command.verb if demand.command else "logs" if demand.logs else "exec"
                 )
-                group.create_task(_answer(broker, demand))
+                group.create_task(_answer(broker, demand, self._answers(demand)))
+
+    def _answers(self, demand):
+        if demand.logs:
+            for task in demand.logs.tasks:
+                yield api.AnswerMessage(log=api.LogMessage(task_id=task, nanos=1, data=b"a line of shop\n"))
+        elif demand.command and demand.command.verb in AGENT_READS:
+            result = json.dumps(AGENT_READS[demand.command.verb])
+            yield api.AnswerMessage(reply=api.NodeReply(kind="result", text=result))
+        else:
+            yield api.AnswerMessage(reply=api.NodeReply.of_error(Conflict("the agent is scripted")))
 
     # ------------------------------------------------------------------------------ callers
 
     def _connect_callers(self):
-        for name in USERS:
+        for name in self.users:
             key = pki.new_key()
             cert = self._authority.sign_user(self._record, f"{name}-id", pki.create_request(key).decode())
             self._connect(name, cert.encode(), key)
@@ -309,7 +321,7 @@ class Cluster:
             context.load_cert_chain(self._directory / name)
         engine, ui = (f"https://127.0.0.1:{port}" for port in self._ports.values())
         headers = {"Origin": ui}
-        if name in USERS:
+        if name in self.users:
             headers["Cookie"] = f"__Host-pyswarm-{self._ports['ui']}={name}"
         sessions = [
             aiohttp.ClientSession(
@@ -330,7 +342,7 @@ class Cluster:
         admin, view = self.callers["admin"], self._controller.state.view
         for greeting in "hello", "hi":
             await admin.api.unary(methods.DEPLOY, shop(greeting))
-            await self._controller.submit(_finish_revisions)
+            await self._controller.submit(finish_revisions)
         variables = api.ChangeVariablesRequest(stack="shop", values={"shop_key": VARIABLE})
         await admin.api.unary(methods.CHANGE_VARIABLES, variables)
         for name in "shop_box", "shop_idle":  # standalone containers are in no stack, whatever their labels
@@ -341,13 +353,13 @@ class Cluster:
         wanted = {"shop_web", "shop_box"}
         await until(lambda: {task.service_name for task in view.tasks() if task.node_id} == wanted)
         await end(starting)
-        await self._controller.submit(_run_tasks)
+        await self._controller.submit(run_tasks)
         (task,) = (task for task in view.tasks() if task.service_name == "shop_web")
         async with admin.engine.post(f"/containers/{task.id}/exec", json={"Cmd": ["true"]}) as response:
             self.values["exec"] = (await response.json())["Id"]
 
-    def _report_usage(self):
-        task, previous = self._controller.state.view.get(objects.Task, self.values["task"]), None
+    def _report_usage(self, task_id):
+        task, previous = self._controller.state.view.get(objects.Task, task_id), None
         for age in 2, 1:
             sample = objects.ContainerStats(task_id=task.id, timestamp=time.time() - age)
             self._dispatcher.usage_history.record(task, previous, sample)
@@ -367,12 +379,12 @@ class Cluster:
         tx.put(replace(tx.view.by_name(objects.Volume, "shop_spare"), node_id=NODE))
 
 
-def _finish_revisions(tx):
-    for revision in tx.view.revisions("shop"):
+def finish_revisions(tx):
+    for revision in list(tx.view.all(objects.StackRevision)):
         tx.put(replace(revision, state="succeeded"))
 
 
-def _run_tasks(tx):
+def run_tasks(tx):
     for task in list(tx.view.tasks()):
         if task.desired_state > TaskState.RUNNING:
             tx.delete(task)
@@ -391,17 +403,11 @@ async def _git_and_notification_server(request):
     return aiohttp.web.Response(status=404 if ".git" in request.path else 200)
 
 
-async def _answer(broker, demand):
+async def _answer(broker, demand, answers):
     async def messages():
         yield api.AnswerMessage(demand_id=demand.id)
-        if demand.logs:
-            for task in demand.logs.tasks:
-                yield api.AnswerMessage(log=api.LogMessage(task_id=task, nanos=1, data=b"a line of shop\n"))
-        elif demand.command and demand.command.verb in AGENT_READS:
-            result = json.dumps(AGENT_READS[demand.command.verb])
-            yield api.AnswerMessage(reply=api.NodeReply(kind="result", text=result))
-        else:
-            yield api.AnswerMessage(reply=api.NodeReply.of_error(Conflict("the agent is scripted")))
+        for answer in answers:
+            yield answer
 
     with suppress(NotFound):  # the caller has left
         async with aclosing(broker.answer(NODE, messages())) as inputs:

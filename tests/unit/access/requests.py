@@ -1,5 +1,6 @@
 """The kinds of rows in the access table: how each sends its request, and tells a refusal from other answers."""
 
+import asyncio
 import dataclasses
 import json
 import re
@@ -13,9 +14,10 @@ from yarl import URL
 
 from pyswarm import api
 from pyswarm.api import methods
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unreachable
 from pyswarm.transport.message import own_fields
-from tests.unit.access.cluster import NODE, REGISTRATION
+from tests.unit.access.cluster import NODE, REGISTRATION, until
 
 OK, REFUSED, NOT_FOUND, ERROR = "ok", "refused", "not found", "error"
 """An answer is one of these, with its text."""
@@ -30,6 +32,24 @@ class Row:
     """Text of the error with which the request ends for those who are allowed to make it."""
     waits: bool = False
     """Whether the answer waits for a container. The request then counts as allowed once it writes to the store."""
+
+
+async def attempt(cluster, row, caller):
+    """Send a request to the sample objects, and return the kind of answer, its text, and whether it had an effect."""
+    await cluster.restore()
+    async with asyncio.timeout(60):
+        if row.waits:
+            async with run_concurrently(row.send(cluster, caller), until(cluster.store_written)) as (
+                answer,
+                effect,
+            ):
+                await until_first(answer, effect)
+                kind, text = answer.result() if answer.done() else (OK, "")
+        else:
+            kind, text = await row.send(cluster, caller)
+    if kind == ERROR and cluster.agent_reached():  # the scripted agent carries nothing out
+        kind = OK
+    return kind, text, cluster.store_written() or cluster.agent_reached()
 
 
 def filled(value, values):
@@ -68,6 +88,13 @@ class Rpc(Row):
                 return await _call(caller.join, method, request)
 
 
+def _continues(request, message):
+    """Return whether a stream has more to say about the present or the past."""
+    if isinstance(request, api.EventsRequest):
+        return message.action != ("replayed" if request.marked else "synced")
+    return isinstance(request, api.LogsRequest | api.NodeCommand)
+
+
 async def _call(stub, method, request):
     async def requests():
         yield request
@@ -77,7 +104,12 @@ async def _call(stub, method, request):
             return OK, repr(await stub.unary(method, request))
         stream = stub.duplex(method, requests()) if method.client_stream else stub.stream(method, request)
         async with aclosing(stream):
-            return OK, repr(await anext(stream, None))
+            messages = []
+            async for message in stream:
+                messages.append(message)
+                if not _continues(request, message):
+                    break
+            return OK, repr(messages)
     except Unreachable:
         raise
     except PermissionDenied as error:

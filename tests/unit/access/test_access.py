@@ -1,16 +1,14 @@
 """Sends every request of the access table as every caller, and checks that the table is complete."""
 
-import asyncio
 import base64
 
 import pytest
 import pytest_asyncio
 
 from pyswarm.api import local_agent, methods, node_commands
-from pyswarm.concurrency import run_concurrently, until_first
 from tests.unit.access import table
-from tests.unit.access.cluster import OLD_IMAGE, SECRET, VARIABLE, Cluster, until
-from tests.unit.access.requests import ERROR, NOT_FOUND, OK, REFUSED
+from tests.unit.access.cluster import OLD_IMAGE, SECRET, VARIABLE, Cluster
+from tests.unit.access.requests import ERROR, NOT_FOUND, OK, REFUSED, attempt
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.needs("git")]
 
@@ -22,24 +20,6 @@ async def cluster(tmp_path_factory):
     with pytest.MonkeyPatch.context() as monkeypatch:
         async with Cluster(tmp_path_factory.mktemp("a"), monkeypatch) as running:
             yield running
-
-
-async def attempt(cluster, row, caller):
-    """Send a request to the sample objects, and return the kind of answer, its text, and whether it had an effect."""
-    await cluster.restore()
-    async with asyncio.timeout(60):
-        if row.waits:
-            async with run_concurrently(row.send(cluster, caller), until(cluster.store_written)) as (
-                answer,
-                effect,
-            ):
-                await until_first(answer, effect)
-                kind, text = answer.result() if answer.done() else (OK, "")
-        else:
-            kind, text = await row.send(cluster, caller)
-    if kind == ERROR and cluster.agent_reached():  # the scripted agent carries nothing out
-        kind = OK
-    return kind, text, cluster.store_written() or cluster.agent_reached()
 
 
 def symbol(cluster, row, answer, admins):

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from manager.auth import command_permissions, passwords, privileges
+from manager.auth import command_permissions, passwords, privileges, visibility
 from manager.auth.login_rate_limit import LoginRateLimiter
 from manager.auth.rbac import Access, access_of
 from manager.control import users
@@ -443,7 +443,7 @@ async def test_users_see_only_their_own_volumes_on_a_node():
                 lambda view: command_permissions.authorize(access(view), view, command)
             )
             found = await c.leader.controller.read(
-                lambda view: command_permissions.filter_reply(access(view), view, command.verb, reply)
+                lambda view: visibility.filter_reply(access(view), view, command.verb, reply)
             )
             return [row["Name"] for row in json.loads(found.text)]
 

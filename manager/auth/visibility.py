@@ -1,0 +1,149 @@
+"""Removes what shared objects and nodes' replies say about other stacks, for users without a cluster-wide role.
+
+`Access.sees` selects whole objects. But all users see the nodes and the cluster, and several stacks see a lent volume.
+What a node reports is rebuilt from lists of fields, so a new field is hidden until it is listed here. Does no I/O."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any, TypeVar
+
+from manager.auth.rbac import Access
+from manager.planner import HIDDEN_NAME
+from manager.state import View
+from pyswarm.anonymous_volumes import mounts_of
+from pyswarm.api import EventMessage, InfoResponse, ListResponse, NodeReply, ObjectBox
+from pyswarm.api.node_commands import DiskUse, ListVolumes, Sizes, Struct, VolumeCopies
+from pyswarm.objects import Cluster, Node, NodeDescription, Service, Task, Volume
+from pyswarm.objects.nodes import RECORDS_CHECK
+
+T = TypeVar("T")
+
+_DESCRIPTION_FIELDS = (
+    *("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "kernel", "os_name"),
+    *("root_ca", "store_roots", "certificate_issuer", "wireguard_key", "subnets", "mtu"),
+    *("cgroup", "missing_controllers", "devices", "volume_filesystem", "volume_reflinks"),
+    *("docker_socket", "preflight", "project_files"),
+)
+_TOTALS = ("total", "active", "size", "reclaimable")
+_VOLUME_KEYS = ("Name", "Driver", "Mountpoint", "CreatedAt", "Labels", "Options", "Scope", "Anonymous")
+_COPY_KEYS = ("Name", "Size", "WrittenAt", "CopiedAt", "Open")
+
+
+def filter_response(access: Access, view: View, response: T) -> T:
+    """Return a response of the Control service as the user may see it."""
+    return response if access.may("viewer") else _Filter(access, view).message(response)
+
+
+def filter_reply(access: Access, view: View, verb: str, reply: NodeReply) -> NodeReply:
+    """Return the result of a node command as the user may see it. `verb` must be a key of `RESULT_FILTERS`."""
+    if access.may("viewer"):
+        return reply
+    return replace(
+        reply, text=json.dumps(RESULT_FILTERS[verb](_Filter(access, view), json.loads(reply.text)))
+    )
+
+
+@dataclass
+class _Filter:
+    access: Access
+    view: View
+
+    def message(self, message: T) -> T:
+        match message:
+            case Node():
+                return replace(message, description=self._description(message.description))
+            case Cluster():
+                services = tuple(id for id in message.unrestored_services if self._sees(Service, id))
+                return replace(message, unrestored_services=services)
+            case Volume():
+                return replace(
+                    message, uses=tuple(use for use in message.uses if self.access.may("viewer", use.stack))
+                )
+            case ObjectBox():
+                node, cluster, volume = map(self.message, (message.node, message.cluster, message.volume))
+                return replace(message, node=node, cluster=cluster, volume=volume)
+            case ListResponse():
+                nodes, volumes = map(self.message, message.nodes), map(self.message, message.volumes)
+                return replace(message, nodes=tuple(nodes), volumes=tuple(volumes))
+            case EventMessage():
+                return replace(
+                    message, object=self.message(message.object), found=self.message(message.found)
+                )
+            case InfoResponse():
+                return replace(message, cluster=self.message(message.cluster))
+            case _:
+                return message
+
+    def _description(self, full: NodeDescription) -> NodeDescription:
+        return NodeDescription(
+            **{name: getattr(full, name) for name in _DESCRIPTION_FIELDS},
+            volumes=tuple(filter(self._sees_volume, full.volumes)),
+            findings=tuple(finding for finding in full.findings if finding.check != RECORDS_CHECK),
+        )
+
+    def disk_use(self, result: Mapping[str, Struct]) -> Struct:
+        shown = {kind: _only(_TOTALS, usage) for kind, usage in result.items()}
+        shown["volumes"]["sizes"] = {
+            name: size
+            for name, size in result["volumes"].get("sizes", {}).items()
+            if self._sees_volume(name) or name in self._mounted_volumes
+        }
+        return shown
+
+    def task_sizes(self, sizes: Mapping[str, int]) -> Struct:
+        return {id: size for id, size in sizes.items() if self._sees(Task, id)}
+
+    def volumes(self, rows: Sequence[Struct]) -> list[Struct]:
+        """A volume without a record is visible to users who can view a container that uses it."""
+        shown: list[Struct] = []
+        for row in rows:
+            # Hidden tasks still count, or the volume would seem unused.
+            tasks = [id if self._sees(Task, id) else "" for id in row["Tasks"]]
+            record = self.view.by_name(Volume, row["Name"])
+            if self.access.sees(record) if record is not None else any(tasks):
+                shown.append(_only(_VOLUME_KEYS, row) | {"Tasks": tasks})
+        return shown
+
+    def copies(self, rows: Sequence[Struct]) -> list[Struct]:
+        """The last writer's task may be gone, so its name also shows whose it was."""
+        prefixes = tuple(f"{stack}_" for stack in self.access.stacks("viewer"))
+
+        def writer(row: Struct) -> dict[str, str]:
+            name, id = row.get("Writer", ""), row.get("WriterId", "")
+            visible = self._sees(Task, id) or name.startswith(prefixes)
+            return (
+                {"Writer": name, "WriterId": id}
+                if visible
+                else {"Writer": name and HIDDEN_NAME, "WriterId": ""}
+            )
+
+        return [_only(_COPY_KEYS, row) | writer(row) for row in rows]
+
+    def _sees(self, kind: type[Service | Task], id: str) -> bool:
+        return (obj := self.view.get(kind, id)) is not None and self.access.sees(obj)
+
+    def _sees_volume(self, name: str) -> bool:
+        return (volume := self.view.by_name(Volume, name)) is not None and self.access.sees(volume)
+
+    @cached_property
+    def _mounted_volumes(self) -> set[str]:
+        return {
+            mount.source for task in self.view.tasks() if self.access.sees(task) for mount in mounts_of(task)
+        }
+
+
+def _only(keys: Sequence[str], row: Struct) -> dict[str, Any]:
+    return {key: row[key] for key in keys if key in row}
+
+
+RESULT_FILTERS: Mapping[str, Callable[[_Filter, Any], object]] = {  # `Any`: the command's JSON result
+    DiskUse.verb: _Filter.disk_use,
+    Sizes.verb: _Filter.task_sizes,
+    ListVolumes.verb: _Filter.volumes,
+    VolumeCopies.verb: _Filter.copies,
+}
+"""The node commands whose results can describe several stacks."""
