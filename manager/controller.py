@@ -43,6 +43,10 @@ T = TypeVar("T")
 MAX_CHANGES = 2_000
 """The maximum number of objects per store transaction. A larger batch of changes is committed in parts of this size,
 with the users' requests first."""
+MAX_PLANNED = 1_000
+"""Once the reconcilers have changed this many objects in a round, their remaining work waits for the next."""
+MAX_STAGING = 0.25
+"""Once a round has spent this many seconds on requests, the other requests wait for the next."""
 LEADERSHIP_LOST = "this manager lost leadership while the write was in progress: check whether it was applied"
 SHORT_ROUND, MAX_PAUSE = 0.005, 0.2
 """If an iteration of the control loop blocks the process for more than `SHORT_ROUND` seconds, the loop then pauses for
@@ -287,7 +291,7 @@ class Controller:
             requested = self.state.staging
             self._compensate_clock_jump(now)
             self._planner.wake(now)
-            self._planner.sweep(now)
+            self._planner.sweep(now, MAX_PLANNED)
             self._busy = self._clock.monotonic() - started
             if self._busy > SHORT_ROUND:
                 await asyncio.sleep(0)  # yield first: encoding the changes may take as long as planning did
@@ -337,11 +341,14 @@ class Controller:
         `accepted`. The remaining requests wait for the control loop's next iteration."""
         limit = 1 if self._unbatched_rounds else len(self._inbox)
         self._unbatched_rounds = max(0, self._unbatched_rounds - 1)
+        end = self._clock.monotonic() + MAX_STAGING
         while self._inbox and len(accepted) < limit and self.state.staging < MAX_CHANGES:
             request = self._inbox.popleft()
             if not request.done.done():  # its caller may have been cancelled
                 self._stage(request, now)
                 accepted.append(request)
+            if self._clock.monotonic() > end:
+                return
 
     def _answer(self, accepted: Iterable[_Request[Any]]) -> None:
         """Give each request of a committed round the result or the error of its mutation."""

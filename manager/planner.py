@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import heapq
 import logging
+import math
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
@@ -37,6 +38,7 @@ class Transaction:
         self._state = state
         self.now = now
         self.changes: list[Changed] = []
+        self._first_changes: dict[tuple[type, str], Changed] = {}
         self.by = ""
         """The user who requested the change, set by the mutation."""
         self.sees: Callable[[Object], bool] = lambda obj: True
@@ -66,6 +68,12 @@ class Transaction:
     def _note(self, changed: Changed | None) -> None:
         if changed is not None:
             self.changes.append(changed)
+            self._first_changes.setdefault((type(changed.obj), changed.obj.id), changed)
+
+    def original(self, obj: Object) -> Object | None:
+        """Return the object as it was before this transaction, or None if the transaction created it."""
+        first = self._first_changes.get((type(obj), obj.id))
+        return obj if first is None else first.before
 
     def undo(self, keep: int = 0) -> None:
         """Undo the changes that this transaction has staged, except the first `keep`. Other transactions' changes are
@@ -173,10 +181,12 @@ class Planner:
         """Return whether no reconciler has queued work."""
         return not any(self._pending)
 
-    def sweep(self, now: float) -> None:
-        """Run the reconcilers in order until none has queued work, at most MAX_SWEEPS times."""
+    def sweep(self, now: float, budget: float = math.inf) -> None:
+        """Run the reconcilers in order until none has queued work, at most MAX_SWEEPS times. No further pass starts
+        once they have changed `budget` objects."""
+        end = self._state.staging + budget
         for _ in range(MAX_SWEEPS):
-            if self.idle:
+            if self.idle or self._state.staging >= end:
                 return
             for index, reconciler in enumerate(self._reconcilers):
                 self._run_reconciler(index, reconciler, now)

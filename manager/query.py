@@ -5,8 +5,9 @@ from __future__ import annotations
 import json
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
+from itertools import accumulate, chain
 
 from manager import replica_volumes, shared_volumes
 from manager.state import View
@@ -352,14 +353,34 @@ def matches(obj: Object, kind: Kind, filters: Sequence[Filter], view: View) -> b
 
 def _passing(kind: Kind, filters: Sequence[Filter], view: View) -> Callable[[Object], bool]:
     check_filters(kind, filters)
-    by_key: dict[str, list[str]] = {}
+    by_key: dict[str, dict[str, None]] = {}
     for item in filters:
-        by_key.setdefault(item.key, []).append(item.value)
+        by_key.setdefault(item.key, {})[item.value] = None
     table = _FILTERS[kind]
     return lambda obj: all(
-        (all if key in _MATCH_ALL_KEYS else any)(table[key](obj, value, view) for value in values)
+        (all if key in _MATCH_ALL_KEYS else any)(
+            table[key](obj, value, view) for value in _plausible(obj, table[key], values, view)
+        )
         for key, values in by_key.items()
     )
+
+
+def _plausible(obj: Object, matcher: Matcher, values: Collection[str], view: View) -> Iterable[str]:
+    """Narrow a filter's values to those that could match, so that many ids or names cost no more than a few."""
+    if len(values) == 1:
+        return values
+    if matcher is _id:
+        texts = [obj.id]
+    elif matcher is _name_prefix:
+        texts = [display_name(obj), obj.name if isinstance(obj, Task) else ""]
+    elif matcher is _task_service and isinstance(obj, Task):
+        service = view.get(Service, obj.service_id)
+        texts = [obj.service_id, service.spec.name if service else obj.service_name]
+    elif matcher is _task_node and isinstance(obj, Task):
+        texts = [obj.node_id, display_name(node) if (node := view.node(obj.node_id)) else ""]
+    else:
+        return values
+    return filter(values.__contains__, chain(texts, [""], *map(accumulate, texts)))
 
 
 def resolve_self(filters: Sequence[Filter], node_id: str) -> tuple[Filter, ...]:

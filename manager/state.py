@@ -32,9 +32,10 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
-from pyswarm.specs import ClusterSpec, FileReference, TaskSpec
+from pyswarm.specs import VERSION_OF_LABEL, ClusterSpec, FileReference, TaskSpec, domain_secrets
 from pyswarm.status.tasks import slot_key
 from pyswarm.transport.wire import to_bytes
+from pyswarm.validation.domains import wildcard_for
 
 ObjectT = TypeVar("ObjectT", bound=Object)
 
@@ -87,6 +88,9 @@ class Index(Generic[ObjectT]):
         for key in new:
             self._ids[key][id] = None
 
+    def has(self, key: str) -> bool:
+        return key in self._ids
+
     def get(self, key: str) -> list[ObjectT]:
         table = self._table
         return [table[id] for id in self._ids.get(key, ())]
@@ -104,6 +108,17 @@ def named_volumes(spec: TaskSpec) -> Iterable[str]:
     """Return the volume names as written in the spec's mounts. If each replica has its own volume, the actual names are
     derived from these."""
     return [m.source for m in spec.container.mounts if m.type in ("volume", "cluster") and m.source]
+
+
+def _published_ports(service: Service) -> Iterable[str]:
+    ports = (*service.spec.endpoint.ports, *(service.endpoint.ports if service.endpoint else ()))
+    return map(str, {port.published_port for port in ports})
+
+
+def base_name(obj: Secret | Config) -> str:
+    """Return the name that all versions of a stack's secret or config share. The first version has exactly this name;
+    later ones add a suffix."""
+    return obj.spec.labels.get(VERSION_OF_LABEL, obj.spec.name)
 
 
 class Tables:
@@ -126,6 +141,12 @@ class Tables:
             Service, lambda s: dict.fromkeys(name for route in s.routes for name in route.secrets)
         )
         self.services_with_domains = self._index(Service, lambda s: ("",) if s.routes else ())
+        self.services_by_host = self._index(Service, lambda s: {r.host for r in s.spec.domains})
+        self.services_by_wildcard = self._index(
+            Service, lambda s: {wildcard_for(r.host) for r in s.spec.domains}
+        )
+        self.services_by_address = self._index(Service, lambda s: [r.address for r in s.spec.domains])
+        self.services_by_port = self._index(Service, _published_ports)
         self.services_handing_over = self._index(
             Service, lambda s: ("",) if s.outgoing_routes and not s.pending_delete else ()
         )
@@ -136,6 +157,18 @@ class Tables:
             Volume,
             lambda v: (f"{v.owner.service}/", f"{v.owner.service}/{v.owner.replica}") if v.owner else (),
         )
+        self.volumes_with_left_data = self._index(Volume, lambda v: {use.stack for use in v.uses if use.left})
+        self.volumes_by_source = self._index(Volume, lambda v: (v.move.source,) if v.move else ())
+        self.services_by_previous_file = self._index(
+            Service, lambda s: _files(s.previous_spec.task) if s.previous_spec else ()
+        )
+        self.services_by_previous_domain_secret = self._index(
+            Service, lambda s: domain_secrets(s.previous_spec) if s.previous_spec else ()
+        )
+        self.versions: dict[type, Index[Any]] = {  # `Any`: the key's class
+            Secret: self._index(Secret, lambda secret: (base_name(secret),)),
+            Config: self._index(Config, lambda config: (base_name(config),)),
+        }
         self.revisions_by_stack = self._index(StackRevision, lambda revision: (revision.stack,))
         self.revisions_by_file = self._index(StackRevision, lambda revision: revision.files)
 
@@ -292,6 +325,43 @@ class View:
 
     def services_with_domains(self) -> list[Service]:
         return self._tables.services_with_domains.get("")
+
+    def services_at_host(self, host: str) -> list[Service]:
+        """Return the services whose domains match some of the requests for a host, which may be a wildcard. A service
+        may be listed more than once."""
+        exact = self._tables.services_by_host
+        return [
+            *exact.get(host),
+            *exact.get(wildcard_for(host)),
+            *self._tables.services_by_wildcard.get(host),
+        ]
+
+    def services_at_address(self, address: str) -> list[Service]:
+        """Return the services that have a domain with this `Route.address`."""
+        return self._tables.services_by_address.get(address)
+
+    def services_with_port(self, port: int) -> list[Service]:
+        """Return the services that request or have this published port, in any mode and protocol."""
+        return self._tables.services_by_port.get(str(port))
+
+    def is_in_previous_spec(self, obj: Secret | Config) -> bool:
+        """Return whether a service's rollback would need the secret or config."""
+        routed = isinstance(obj, Secret) and self._tables.services_by_previous_domain_secret.has(
+            obj.spec.name
+        )
+        return routed or self._tables.services_by_previous_file.has(obj.id)
+
+    def versions(self, kind: type[ObjectT], name: str) -> list[ObjectT]:
+        """Return the secrets or configs with this `base_name`."""
+        return self._tables.versions[kind].get(name)
+
+    def has_left_data(self, stack: str) -> bool:
+        """Return whether the stack has left data behind in a volume."""
+        return self._tables.volumes_with_left_data.has(stack)
+
+    def is_copy_source(self, name: str) -> bool:
+        """Return whether the volume `name` is being copied into another."""
+        return self._tables.volumes_by_source.has(name)
 
     def services_handing_over(self) -> list[Service]:
         """Return the services that still serve a route which is moving to another service."""

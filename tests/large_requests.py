@@ -6,6 +6,7 @@ from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 
+from manager.auth.counts import LIMITS, MAX_FILTERS, MAX_SEARCHES
 from manager.control.authorization import Authorizer
 from manager.dispatcher.assignments import Tracker
 from manager.leader.parts import all_reconcilers
@@ -13,14 +14,15 @@ from manager.planner import Transaction
 from pyswarm import __version__, api, specs
 from pyswarm.api import DeployRequest, methods
 from pyswarm.objects import Grant, Network, Node, NodeDescription, NodeState, NodeStatus, TaskState, User
-from pyswarm.transport import request_budget, wire
-from pyswarm.transport.rpc import Peer
+from pyswarm.transport import wire
+from pyswarm.transport.rpc import Peer, decode_request
 from tests.unit.leader import Leader, leading
 
 STACK = "big"
 LABELS = {specs.STACK_LABEL: STACK}
 OPERATOR = Peer("user", "u1", "c1")
 NODES = ("m1", "w1", "w2")
+ENTRIES = LIMITS["list entries"] - 10
 REPORTS = 200
 """The task statuses that arrive together."""
 
@@ -59,7 +61,9 @@ def ports(count: int, each: int = 65_536, mode="ingress", first: int = 5000) -> 
         specs.PortConfig(target_port=1 + n, published_port=first and first + n, publish_mode=mode)
         for n in range(count)
     )
-    return stack(*(service(n, endpoint=specs.EndpointSpec(ports=group)) for n, group in spread(published, each)))
+    return stack(
+        *(service(n, endpoint=specs.EndpointSpec(ports=group)) for n, group in spread(published, each))
+    )
 
 
 def networks(count: int, each: int = 65_536) -> DeployRequest:
@@ -85,7 +89,9 @@ def shared_volume(count: int) -> DeployRequest:
 
 
 def mounts(count: int, kind) -> DeployRequest:
-    return stack(service(container={"mounts": tuple(specs.Mount(type=kind, target=f"/{n}") for n in names(count))}))
+    return stack(
+        service(container={"mounts": tuple(specs.Mount(type=kind, target=f"/{n}") for n in names(count))})
+    )
 
 
 def files(count: int, cls, field: str) -> DeployRequest:
@@ -108,32 +114,52 @@ def replicated(request: DeployRequest, count: int) -> DeployRequest:
 
 
 STACKS: dict[str, tuple[int, Callable[[int], DeployRequest]]] = {
-    "services": (500, lambda n: stack(*map(service, range(n)))),
-    "domains": (2000, domains),
-    "wildcards": (2000, lambda n: domains(n, host="*.h{}.example.test")),
-    "paths": (2000, lambda n: domains(n, host="example.test", path="/p{}")),
-    "services-with-domains": (500, lambda n: domains(n, 1)),
-    "ports": (16_384, ports),
-    "host-ports": (16_384, lambda n: ports(n, mode="host")),
-    "assigned-ports": (2000, lambda n: ports(n, first=0)),
-    "services-with-ports": (500, lambda n: ports(n, 1)),
-    "networks": (500, networks),
-    "services-with-networks": (500, lambda n: networks(n, 1)),
-    "aliases": (20_000, aliases),
-    "volumes": (500, volumes),
-    "services-with-volumes": (500, lambda n: volumes(n, 1)),
-    "services-with-one-volume": (500, shared_volume),
-    "anonymous-volumes": (500, lambda n: mounts(n, "volume")),
-    "tmpfs": (500, lambda n: mounts(n, "tmpfs")),
-    "secrets": (1000, lambda n: files(n, specs.SecretSpec, "secrets")),
-    "configs": (1000, lambda n: files(n, specs.ConfigSpec, "configs")),
-    "labels": (20_000, lambda n: stack(service(labels=dict.fromkeys(names(n), "") | LABELS))),
-    "environment": (20_000, lambda n: stack(service(container={"env": tuple(f"{v}=1" for v in names(n))}))),
-    "constraints": (1000, lambda n: placed(constraints=tuple(f"node.labels.{v}!=1" for v in names(n)))),
-    "preferences": (1000, lambda n: placed(preferences=tuple(specs.SpreadPreference(spread_descriptor=f"node.labels.{v}") for v in names(n)))),
-    "dependencies": (500, lambda n: dependencies(n, 10)),
-    "replicas": (10_000, lambda n: replicated(stack(service()), n)),
-    "services-with-replicas": (100, lambda n: replicated(stack(*map(service, range(n))), 100)),
+    "services": (LIMITS["services"], lambda n: stack(*map(service, range(n)))),
+    "domains": (LIMITS["domains"], domains),
+    "wildcards": (LIMITS["domains"], lambda n: domains(n, host="*.h{}.example.test")),
+    "paths": (LIMITS["domains"], lambda n: domains(n, host="example.test", path="/p{}")),
+    "services-with-domains": (LIMITS["services"], lambda n: domains(n, 1)),
+    "ports": (LIMITS["ports"], ports),
+    "host-ports": (LIMITS["ports"], lambda n: ports(n, mode="host")),
+    "assigned-ports": (2768, lambda n: ports(n, first=0)),
+    "services-with-ports": (LIMITS["services"], lambda n: ports(n, 1)),
+    "networks": (LIMITS["networks"], networks),
+    "services-with-networks": (LIMITS["services"], lambda n: networks(n, 1)),
+    "aliases": (ENTRIES, aliases),
+    "volumes": (LIMITS["volumes"], volumes),
+    "services-with-volumes": (LIMITS["services"], lambda n: volumes(n, 1)),
+    "services-with-one-volume": (LIMITS["services"], shared_volume),
+    "anonymous-volumes": (LIMITS["mounts"], lambda n: mounts(n, "volume")),
+    "tmpfs": (LIMITS["mounts"], lambda n: mounts(n, "tmpfs")),
+    "secrets": (LIMITS["secrets"], lambda n: files(n, specs.SecretSpec, "secrets")),
+    "configs": (LIMITS["configs"], lambda n: files(n, specs.ConfigSpec, "configs")),
+    "labels": (ENTRIES, lambda n: stack(service(labels=dict.fromkeys(names(n), "") | LABELS))),
+    "environment": (ENTRIES, lambda n: stack(service(container={"env": tuple(f"{v}=1" for v in names(n))}))),
+    "constraints": (
+        LIMITS["placement rules"],
+        lambda n: placed(constraints=tuple(f"node.labels.{v}!=1" for v in names(n))),
+    ),
+    "preferences": (
+        LIMITS["placement rules"],
+        lambda n: placed(
+            preferences=tuple(specs.SpreadPreference(spread_descriptor=f"node.labels.{v}") for v in names(n))
+        ),
+    ),
+    "dependencies": (LIMITS["services"], lambda n: dependencies(n, 4)),
+    "replicas": (LIMITS["replicas"], lambda n: replicated(stack(service()), n)),
+    "services-with-replicas": (
+        LIMITS["replicas"] // 100,
+        lambda n: replicated(stack(*map(service, range(n))), 100),
+    ),
+    "replicas-with-volumes": (
+        LIMITS["attachments of replicas"] // 100,
+        lambda n: replicated(volumes(100), n),
+    ),
+    "replicas-with-networks": (
+        LIMITS["attachments of replicas"] // 100,
+        lambda n: replicated(networks(100), n),
+    ),
+    "replicas-with-labels": (LIMITS["replicas"], lambda n: replicated(STACKS["labels"][1](500), n)),
 }
 """The largest allowed size of each kind of stack, and a function that makes one of any size."""
 
@@ -148,12 +174,25 @@ def changed(request: DeployRequest) -> DeployRequest:
     )
 
 
+def _filters() -> tuple[api.Filter, ...]:
+    """Return the most filters allowed, all of which have to be tried."""
+    searches = (api.Filter(key="name", value=name) for name in (*names(MAX_SEARCHES - 1, "none"), STACK))
+    return *searches, *(
+        api.Filter(key="service", value=name) for name in names(MAX_FILTERS - MAX_SEARCHES, "none")
+    )
+
+
 def life_of(request: DeployRequest) -> dict[str, tuple[methods.Unary, bytes]]:
     """Return the encoded calls that take a stack from its plan to its removal."""
+    variables = {entry.partition("=")[0]: "1" for entry in request.services[0].task.container.env[::4]} | {
+        "A": "1"
+    }
     calls = {
         "plan": (methods.DEPLOY, replace(request, dry_run=True)),
         "deploy": (methods.DEPLOY, request),
         "redeploy": (methods.DEPLOY, changed(request)),
+        "list": (methods.LIST, api.ListRequest(kind="task", filters=_filters())),
+        "variables": (methods.CHANGE_VARIABLES, api.ChangeVariablesRequest(stack=STACK, values=variables)),
         "remove": (methods.REMOVE_STACK, api.RemoveStackRequest(stack=STACK)),
     }
     return {step: (method, wire.to_bytes(message)) for step, (method, message) in calls.items()}
@@ -166,8 +205,8 @@ class Operator:
 
     async def send(self, method: methods.Unary, data: bytes) -> None:
         """Handle a call as the gRPC server does, followed by the first reports of the agents."""
-        request_budget.check(wire.descriptor_of(method.request), data)
-        wire.to_bytes(await self.control.unary(method, wire.from_bytes(method.request, data), OPERATOR))
+        request = await decode_request(method.request, data)
+        wire.to_bytes(await self.control.unary(method, request, OPERATOR))
         for _ in range(3):
             await self.leader.controller.submit(_report)
         await self.leader.parts.supervisor.advance(STACK)

@@ -73,7 +73,8 @@ def check_ports(
     for number, wanted in enumerate(service.spec.endpoint.ports):
         if wanted.published_port:
             requests.setdefault((wanted.published_port, wanted.protocol), []).append((number, wanted))
-    for other in sorted(view.services(), key=lambda s: s.id) if requests else ():
+    rivals = {other.id: other for port, _ in requests for other in view.services_with_port(port)}
+    for _, other in sorted(rivals.items()):
         if other.id == service.id or other.pending_delete:
             continue
         chosen = still_wanted(other.spec.endpoint, other.endpoint) if other.endpoint is not None else ()

@@ -8,6 +8,7 @@ import ipaddress
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import lru_cache
 
 from manager.allocator.addresses import IPNetwork
 from manager.state import View
@@ -35,6 +36,12 @@ class UsedSubnet:
     by: str
 
 
+@lru_cache(maxsize=8192)
+def _used(subnet: str, by: str) -> UsedSubnet:
+    """Parse a subnet once, because each new network is compared with all others."""
+    return UsedSubnet(ipaddress.ip_network(subnet, strict=False), by)
+
+
 def has_addresses(spec: NetworkSpec) -> bool:
     """Return whether the managers allocate a subnet for this network and IP addresses for its tasks."""
     return spec.driver.name not in NODE_LOCAL_DRIVERS
@@ -49,7 +56,7 @@ def has_vips(spec: NetworkSpec) -> bool:
 def allocated_subnets(network: Network) -> list[UsedSubnet]:
     """Return the network's allocated subnets."""
     label = f"network {network.spec.name or network.id}"
-    return [UsedSubnet(ipaddress.ip_network(pool.subnet), label) for pool in network.pools]
+    return [_used(pool.subnet, label) for pool in network.pools]
 
 
 def _requested_subnets(network: Network) -> list[UsedSubnet]:
@@ -58,7 +65,7 @@ def _requested_subnets(network: Network) -> list[UsedSubnet]:
     requested: list[UsedSubnet] = []
     for pool in network.spec.ipam if not network.pools else ():
         with suppress(ValueError):
-            requested.append(UsedSubnet(ipaddress.ip_network(pool.subnet, strict=False), label))
+            requested.append(_used(pool.subnet, label))
     return requested
 
 
@@ -77,7 +84,7 @@ def _forbidden_subnets(spec: NetworkSpec, exclude: Sequence[str]) -> list[UsedSu
 def connected_subnets(view: View) -> list[UsedSubnet]:
     """Return the subnets that the nodes themselves are connected to."""
     return [
-        UsedSubnet(ipaddress.ip_network(subnet, strict=False), f"node {node.hostname_or_id}")
+        _used(subnet, f"node {node.hostname_or_id}")
         for node in view.nodes()
         for subnet in node.description.subnets
     ]
@@ -88,11 +95,11 @@ def check_network(view: View, spec: NetworkSpec, *, exclude: Sequence[str] = ())
     existing networks. `exclude` lists subnets that the cluster must not use."""
     if not has_addresses(spec):
         return
-    taken = [
-        *_forbidden_subnets(spec, exclude),
-        *(t for n in view.networks() for t in (*allocated_subnets(n), *_requested_subnets(n))),
-    ]
     for where, subnet in checked_pools(spec):
+        taken = [
+            *_forbidden_subnets(spec, exclude),
+            *(t for n in view.networks() for t in (*allocated_subnets(n), *_requested_subnets(n))),
+        ]
         _check_overlap(subnet, taken, where)
     if spec.ingress:
         _check_ingress(view, spec)

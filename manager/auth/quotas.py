@@ -13,7 +13,9 @@ from manager.state import Changed, View
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
     KINDS,
+    Certificate,
     Cluster,
+    DnsName,
     Node,
     Object,
     Service,
@@ -65,7 +67,7 @@ def _check_totals(view: View, grown: Iterable[str], nodes: int) -> None:
     totals = Counter[str]()
     for kind in KINDS.values():
         for obj in view.all(kind) if kind not in _UNCOUNTED else ():
-            totals[_stack(obj)] += _cost(view, obj, nodes)
+            totals[_payer(view, obj)] += _cost(view, obj, nodes)
     remedy = "MiB of the cluster's state: use fewer replicas, or fewer or smaller objects"
     for stack in grown:
         if totals[stack] > STACK_BYTES:
@@ -73,6 +75,13 @@ def _check_totals(view: View, grown: Iterable[str], nodes: int) -> None:
             raise Invalid(f"{owner} would take more than {STACK_BYTES >> 20} {remedy}")
     if totals.total() > CLUSTER_BYTES:
         raise Invalid(f"all stacks together would take more than {CLUSTER_BYTES >> 20} {remedy}")
+
+
+def _payer(view: View, obj: Object) -> str:
+    """Return the stack that an object counts towards. Certificates and DNS names count with their domains."""
+    if isinstance(obj, Certificate):
+        return next(map(_stack, view.services_at_host(obj.id)), "")
+    return obj.stack if isinstance(obj, DnsName) else _stack(obj)
 
 
 def _stack(obj: Object) -> str:

@@ -17,10 +17,10 @@ import hmac
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from manager.auth import privileges, quotas, reserved_secrets
+from manager.auth import counts, privileges, quotas, reserved_secrets
 from manager.auth.claims import ClaimCheck
 from manager.changes.desired import DEFAULT_NETWORK
-from manager.changes.domains import new_host_proxy_ports, services_at
+from manager.changes.domains import new_host_proxy_ports
 from manager.orchestrator.volume_replication import meant_for_backups
 from manager.query import labels_of
 from manager.state import Changed, View, named_volumes
@@ -45,7 +45,7 @@ from pyswarm.objects import (
     unique_name,
 )
 from pyswarm.objects.cluster import RANK
-from pyswarm.specs import STACK_LABEL, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.specs import STACK_LABEL, Route, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.lan_networks import lan_of
 from pyswarm.workloads import RUN, workload_of
@@ -226,10 +226,11 @@ class Access:
         """Return the check for the labels and names in one request of a user who is not an administrator."""
         return ClaimCheck(view, self.name, cluster_wide=self.may("operator"))
 
-    def check_quota(self, view: View, changes: Iterable[Changed]) -> None:
+    def check_quota(self, view: View, changes: Sequence[Changed]) -> None:
         """Raise Invalid if the changes exceed a quota. Administrators have none."""
         if self.grants is not None:
             quotas.check(view, changes)
+            counts.check_changes(view, changes)
 
     def authorize_secrets(self, view: View, names: Iterable[str]) -> None:
         """Raise PermissionDenied if one of these secrets is reserved and the user is not an administrator."""
@@ -315,9 +316,9 @@ class Access:
         self._authorize_ports(view, before, after)
         if not self.may("operator"):
             _authorize_domains(view, before, after)
-        known = before.spec.domains if isinstance(before, Service) else ()
-        routes = (route for route in after.spec.domains if route not in known)
-        self.authorize_secrets(view, (name for route in routes for name in route.secrets))
+        self.authorize_secrets(
+            view, (name for route in _changed_routes(before, after) for name in route.secrets)
+        )
         if isinstance(before, Service) and _access_fields(view, before.spec) == _access_fields(
             view, after.spec
         ):
@@ -341,18 +342,24 @@ class Access:
             )
 
 
+def _changed_routes(before: Object | None, after: Service) -> list[Route]:
+    known = {route.address: route for route in (before.spec.domains if isinstance(before, Service) else ())}
+    return [route for route in after.spec.domains if route != known.get(route.address)]
+
+
 def _authorize_domains(view: View, before: Object | None, after: Service) -> None:
     """Raise PermissionDenied if a domain route that the service adds or changes uses a host name or a secret of another
     stack."""
     spec, stack = after.spec, stack_of(after)
-    known = before.spec.domains if isinstance(before, Service) else ()
-    for route in (route for route in spec.domains if route not in known):
+    known = {route.address for route in before.spec.domains} if isinstance(before, Service) else set[str]()
+    for route in _changed_routes(before, after):
         _authorize_owners(spec, filter(None, (view.by_name(Secret, name) for name in route.secrets)), stack)
-        if route.address in (each.address for each in known):
-            continue
-        if any(stack_of(other) != stack for other in services_at(view, route.host)):
+    for host in dict.fromkeys(route.host for route in spec.domains if route.address not in known):
+        if any(
+            stack_of(other) != stack and not other.pending_delete for other in view.services_at_host(host)
+        ):
             raise PermissionDenied(
-                f"service {spec.name} may not use the domain {route.host}, which a service outside stack "
+                f"service {spec.name} may not use the domain {host}, which a service outside stack "
                 f"{stack} uses: sharing a domain requires the operator role for the whole cluster"
             )
 

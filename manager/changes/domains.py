@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable
 
 from manager.planner import HIDDEN_NAME, Transaction
 from manager.state import View
@@ -11,7 +11,7 @@ from pyswarm.errors import Conflict
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.revisions import recorded_stack
-from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, hosts_overlap
+from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
 
 
 def check_domains(tx: Transaction, service: Service) -> None:
@@ -35,15 +35,18 @@ def check_domains(tx: Transaction, service: Service) -> None:
         _check_ui_domain(view.settings.ui_domain, spec, own_port)
     if spec.domains and not (service.previous_spec and service.previous_spec.domains):
         _check_managers(view, spec)
-    addresses = {route.address for route in spec.domains}
-    for other in _services(view):
-        taken = (route.address for route in other.spec.domains if route.address in addresses)
-        if other.id != service.id and (address := next(taken, "")):
-            advice = _how_to_move(spec, other.spec) if tx.sees(other) else "ask an administrator"
-            raise Conflict(
-                f"service {spec.name}: domain {address} is already used by service {tx.shown_name(other)}: "
-                f"use another host or path, or {advice}"
-            )
+    for address in (route.address for route in spec.domains):
+        for other in _staying(view.services_at_address(address)):
+            if other.id != service.id:
+                advice = _how_to_move(spec, other.spec) if tx.sees(other) else "ask an administrator"
+                raise Conflict(
+                    f"service {spec.name}: domain {address} is already used by service {tx.shown_name(other)}: "
+                    f"use another host or path, or {advice}"
+                )
+    publishers = (
+        view.services_with_port(HTTP_PORT) + view.services_with_port(HTTPS_PORT) if spec.domains else []
+    )
+    for other in _staying(publishers + (view.services_with_domains() if own_port else [])):
         other_port = _proxy_port(other.spec, "ingress" if had_domains else "")
         for routed, published, port in ((service, other, other_port), (other, service, own_port)):
             if routed.spec.domains and port:
@@ -57,8 +60,7 @@ def check_domains(tx: Transaction, service: Service) -> None:
 
 def _spec_before(tx: Transaction, service: Service) -> ServiceSpec | None:
     """Return the service's spec from before the transaction, or None if the transaction created it."""
-    versions = (changed.before for changed in tx.changes if changed.obj.id == service.id)
-    before = next(versions, service)
+    before = tx.original(service)
     return before.spec if isinstance(before, Service) else None
 
 
@@ -94,15 +96,8 @@ def _check_ui_domain(host: str, spec: ServiceSpec, port: int) -> None:
         )
 
 
-def services_at(view: View, host: str) -> Iterator[Service]:
-    """Yield the services that get some of the requests for a host, which may be a wildcard."""
-    for service in view.services_with_domains():
-        if not service.pending_delete and any(hosts_overlap(host, r.host) for r in service.spec.domains):
-            yield service
-
-
-def _services(view: View) -> Iterator[Service]:
-    return (service for service in view.services() if not service.pending_delete)
+def _staying(services: Iterable[Service]) -> Iterable[Service]:
+    return {service.id: service for service in services if not service.pending_delete}.values()
 
 
 def new_host_proxy_ports(before: ServiceSpec | None, after: ServiceSpec) -> list[int]:

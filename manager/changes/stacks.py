@@ -22,9 +22,9 @@ from manager.changes.retry import retry_failed
 from manager.changes.scaling import with_stored_count
 from manager.changes.schedules import ended_pauses, schedule_warnings
 from manager.changes.volumes import notes_on_protection, notes_on_volumes, with_new_spec
-from manager.orchestrator.config_gc import base_name, versions
+from manager.orchestrator.config_gc import versions
 from manager.planner import Transaction
-from manager.state import View
+from manager.state import View, base_name
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError

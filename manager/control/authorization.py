@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Any
 
 from manager import query
-from manager.auth import command_permissions
+from manager.auth import command_permissions, counts
 from manager.auth.rbac import REQUIRED_ROLES, Access, access_of
 from manager.auth.visibility import filter_response
 from manager.controller import Controller, requested_by
@@ -47,7 +47,7 @@ class Authorizer:
         controller.observe(self._observe)
 
     async def unary(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
-        access = await self._admit(method, peer) if peer.role == "user" else Access(name=peer.by)
+        access = await self._admit(method, request, peer) if peer.role == "user" else Access(name=peer.by)
         with requested_by("" if method in _SESSION_METHODS else access.name):
             response = await self._control.unary(method, request, peer)
         return filter_response(access, self._controller.state.view, response)
@@ -55,19 +55,27 @@ class Authorizer:
     def stream(
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer
     ) -> AsyncGenerator[ResponseT]:
-        return self._admitted_stream(method, peer, lambda: self._control.stream(method, request, peer))
+        return self._admitted_stream(
+            method, request, peer, lambda: self._control.stream(method, request, peer)
+        )
 
     def duplex(
         self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT], peer: Peer
     ) -> AsyncGenerator[ResponseT]:
         authorized = self._authorized_stream(requests, peer) if peer.role == "user" else requests
-        return self._admitted_stream(method, peer, lambda: self._control.duplex(method, authorized, peer))
+        return self._admitted_stream(
+            method, requests, peer, lambda: self._control.duplex(method, authorized, peer)
+        )
 
     async def _admitted_stream(
-        self, method: AnyMethod, peer: Peer, open_stream: Callable[[], AsyncGenerator[ResponseT]]
+        self,
+        method: AnyMethod,
+        request: object,
+        peer: Peer,
+        open_stream: Callable[[], AsyncGenerator[ResponseT]],
     ) -> AsyncGenerator[ResponseT]:
         if peer.role == "user":
-            access = await self._admit(method, peer)
+            access = await self._admit(method, request, peer)
             messages = self._while_allowed(open_stream(), peer, access)
         else:
             messages = open_stream()
@@ -75,13 +83,15 @@ class Authorizer:
             async for message in messages:
                 yield message
 
-    async def _admit(self, method: AnyMethod, peer: Peer) -> Access:
+    async def _admit(self, method: AnyMethod, request: object, peer: Peer) -> Access:
         access = await self._controller.read(lambda view: access_of(view, peer, self._clock.now()))
         try:
             access.need(REQUIRED_ROLES[method], "do this")
         except PermissionDenied as error:
             log.warning("refused the API request %s: %s", method.name, error)
             raise
+        if not access.everything:
+            await self._controller.read(lambda view: counts.check_request(view, request, access.sees))
         return access
 
     async def _authorized_stream(self, messages: AsyncIterator[Any], peer: Peer) -> AsyncGenerator[Any, None]:

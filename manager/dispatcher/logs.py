@@ -81,9 +81,9 @@ def _check(view: View, request: LogsRequest, visible: Callable[[Object], bool]) 
 
 def selected_tasks(view: View, request: LogsRequest) -> list[Task]:
     """Return the requested tasks that have been assigned to a node, oldest first."""
-    tasks = [t for ref in request.services for t in view.tasks_of_service(ref)]
+    tasks = [t for ref in set(request.services) for t in view.tasks_of_service(ref)]
     tasks += [t for ref in request.tasks if (t := view.get(Task, ref)) is not None]
-    tasks += [t for ref in request.nodes for t in view.tasks_of_node(ref)]
+    tasks += [t for ref in set(request.nodes) for t in view.tasks_of_node(ref)]
     if not request.services and not request.tasks and not request.nodes:
         tasks = list(view.tasks())
     unique = {t.id: t for t in tasks if t.node_id and t.status.state >= TaskState.ASSIGNED}

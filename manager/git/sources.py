@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from manager.auth import counts
 from manager.auth.authors import InputDenied
 from manager.auth.rbac import Access, access_of
 from manager.changes.factory import ObjectFactory
@@ -123,6 +124,8 @@ def _deploy(
     if limited:
         access = replace(access, grants=(Grant(role="operator"),))
     try:
+        if not access.everything:
+            counts.check_request(tx.view, request, access.sees)
         response = deploys.deploy(tx, factory, request, access, author=tx.by)
         access.authorize(tx.view, tx.changes)
     except InputDenied:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import TypeVar
 
-from manager.state import Changed, Key, Plan, View
+from manager.state import Changed, Key, Plan, View, base_name
 from pyswarm.objects import Config, Secret, Service, StackRevision, Task, alive
 from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec, domain_secrets
 
@@ -70,15 +70,9 @@ def _references(view: View, service: Service) -> list[Key]:
     return [*_of_spec(view, service.spec), *_of_spec(view, service.previous_spec)]
 
 
-def base_name(obj: Secret | Config) -> str:
-    """Return the name that all versions of a stack's secret or config share. The first version has exactly this name;
-    later ones add a suffix."""
-    return obj.spec.labels.get(VERSION_OF_LABEL, obj.spec.name)
-
-
 def versions(view: View, kind: type[_File], name: str) -> list[_File]:
     """Return all versions of the secret or config with this base name, oldest first."""
-    return sorted((o for o in view.all(kind) if base_name(o) == name), key=lambda o: o.meta.created_at)
+    return sorted(view.versions(kind, name), key=lambda o: o.meta.created_at)
 
 
 def _in_its_stack(view: View, obj: Secret | Config) -> list[Secret | Config]:
@@ -107,8 +101,7 @@ def in_use(view: View, obj: Secret | Config) -> bool:
     config."""
     if view.revisions_with_file(obj.id):
         return True
-    key = _key(obj)
     users = view.services_with_secret if isinstance(obj, Secret) else view.services_with_config
-    if users(obj.id) or any(key in _of_spec(view, s.previous_spec) for s in view.services()):
+    if users(obj.id) or view.is_in_previous_spec(obj):
         return True
     return any(alive(task.status.state) for task in view.tasks_with_file(obj.id))

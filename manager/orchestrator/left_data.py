@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import posixpath
 import shlex
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cache
 
 from manager import replica_volumes
 from manager.orchestrator import volume_copies
@@ -22,12 +23,16 @@ from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.objects import Reason, Service, Task, TaskState, Volume, VolumeUse, volume_name
 from pyswarm.specs import STACK_LABEL, Mount
 from pyswarm.status.codes import Code
-from pyswarm.status.left_data import in_volumes, mount_at
+from pyswarm.status.left_data import MountTable
 from pyswarm.status.reasons import reason
 from pyswarm.status.revisions import recorded_stack
 from pyswarm.status.tasks import live
 from pyswarm.volume_owners import display_name
 from pyswarm.workloads import HAS_REVISIONS, keeps_anonymous_volumes
+
+_NextTask = Callable[[str, str, int, str], tuple[Task, MountTable]]
+"""Returns the task that a stack's service would get in a slot and on a node, and its mounts."""
+_ALL_STACKS = ("stacks", "")
 
 
 class LeftData:
@@ -37,14 +42,15 @@ class LeftData:
         match change.before, change.obj:
             case _, Task() as task if task.status.started_at:
                 # Without volumes of its own, it still shows whether its image could take over left data.
-                relevant = task.inherited_volumes or any(_written(task)) or in_volumes(view.volumes())
-                return [("stack", task.service_labels.get(STACK_LABEL, ""))] if relevant else ()
+                stack = task.service_labels.get(STACK_LABEL, "")
+                relevant = task.inherited_volumes or any(_written(task)) or view.has_left_data(stack)
+                return [("stack", stack)] if relevant else ()
             case Service() as old, Service() as new if (old.spec, _stays(old)) == (new.spec, _stays(new)):
                 return ()
             case _, Service() as service:
                 return [("stack", recorded_stack(service.spec))]
             case Volume() as old, Volume() as new if (old.node_id, old.move) != (new.node_id, new.move):
-                return self.everything(view)
+                return [_ALL_STACKS]
             case _:
                 return ()
 
@@ -52,6 +58,8 @@ class LeftData:
         return sorted({("stack", recorded_stack(service.spec)) for service in view.services()})
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
+        if _ALL_STACKS in keys:
+            keys = {*keys, *self.everything(view)} - {_ALL_STACKS}
         plan, outcome = Plan(), review(view, {stack for _, stack in keys}, now)
         for volume in outcome.changed:
             plan.put(volume)
@@ -79,6 +87,15 @@ def review(view: View, stacks: Collection[str], now: float) -> Review:
     volumes = list(view.volumes())
     members = [s for s in view.services() if recorded_stack(s.spec) in stacks] if volumes else []
     seen = _uses_in_tasks(view, members)
+    staying: dict[str, dict[str, Service]] = {stack: {} for stack in stacks}
+    for service in filter(_stays, members):
+        staying[recorded_stack(service.spec)][service.spec.name] = service
+
+    @cache
+    def next_task(stack: str, name: str, slot: int, node_id: str) -> tuple[Task, MountTable]:
+        task = blank_task(view, staying[stack][name], slot=slot, node_id=node_id)
+        return task, MountTable(mounts_of(task))
+
     for volume in filter(_holds_data, volumes):
         known = seen.get(volume.spec.name, {}) | {(use.service, use.path): use for use in volume.uses}
         uses: list[VolumeUse] = []
@@ -86,8 +103,7 @@ def review(view: View, stacks: Collection[str], now: float) -> Review:
             if use.stack not in stacks:
                 uses.append(use)
                 continue
-            services = [s for s in members if recorded_stack(s.spec) == use.stack and _stays(s)]
-            if (judged := _judge(view, volume, use, services)) is None:
+            if (judged := _judge(view, volume, use, staying[use.stack], next_task)) is None:
                 continue
             if judged.left and not use.left:
                 if target := _named_successor(view, volume, use, now):
@@ -132,17 +148,19 @@ def _uses_in_tasks(view: View, services: Iterable[Service]) -> dict[str, dict[tu
     return uses
 
 
-def _judge(view: View, volume: Volume, use: VolumeUse, services: Sequence[Service]) -> VolumeUse | None:
+def _judge(
+    view: View, volume: Volume, use: VolumeUse, services: Mapping[str, Service], next_task: _NextTask
+) -> VolumeUse | None:
     """Return the use as it stands with the stack's remaining `services`, or None to forget it."""
-    service = next((service for service in services if service.spec.name == use.service), None)
-    if service is not None and _still_mounts(view, service, volume, use):
+    service = services.get(use.service)
+    if service is not None and _still_mounts(view, volume, use, next_task):
         return replace(use, left=None, left_in_version=0, settled=False, stack_removed=False)
-    if use.settled or any(v.move and v.move.source == volume.spec.name for v in view.volumes()):
+    if use.settled or view.is_copy_source(volume.spec.name):
         return use
     in_use = volume_copies.writing_services(view, volume)
     if service is None and (in_use or not use.stack):
         return None
-    heir = service or _renamed(view, use, services)
+    heir = service or _renamed(view, use, services.values())
     if not services or (use.stack_removed and heir is None):  # `stack rm` has listed the volume
         return replace(use, left=None, stack_removed=True)
     version = service.spec_version if service else 0
@@ -169,14 +187,14 @@ def _has_earlier_data(view: View, target: str, use: VolumeUse) -> bool:
     return any(earlier.since < use.since for volume in volumes for earlier in volume.uses)
 
 
-def _still_mounts(view: View, service: Service, volume: Volume, use: VolumeUse) -> bool:
+def _still_mounts(view: View, volume: Volume, use: VolumeUse, next_task: _NextTask) -> bool:
     """Return whether the service's next task finds the data at the same path, or was told to start afresh."""
-    task = blank_task(view, service, slot=use.slot, node_id=volume.owner.node_id if volume.owner else "")
+    task, mounts = next_task(use.stack, use.service, use.slot, volume.owner.node_id if volume.owner else "")
     if volume.owner is not None and (owner := view.service_named(volume.owner.service)):
         renewed = volume.owner.renewed < renewal_count(owner.spec.task.container.labels)
-        if renewed or (owner.id == service.id and use.path in task.inherited_volumes):
+        if renewed or (owner.id == task.service_id and use.path in task.inherited_volumes):
             return True
-    mount = mount_at(mounts_of(task), use.path)
+    mount = mounts.at(use.path)
     if mount is None or volume_name(task, mount) != volume.spec.name:
         return False
     below = posixpath.relpath(use.path, clean_path(mount.target))

@@ -52,7 +52,14 @@ class ServiceOrchestrator:
         whole_services = {_whole_service_id(view, kind, key) for kind, key in keys} - {""}
         for id in sorted(whole_services):
             service = view.get(Service, id)
-            if service is not None and not service.pending_delete:
+            if service is None or service.pending_delete:
+                continue
+            if (
+                len(plan.puts) >= replicated.MAX_NEW_TASKS
+                and len(view.tasks_of_service(id)) < service.replicas
+            ):
+                plan.wake_at(("service", id), now)
+            else:
                 _reconcile(view, service, now).write_to(plan)
         for kind, key in keys:
             service_id = key.partition("/")[0]

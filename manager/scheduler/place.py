@@ -23,12 +23,21 @@ from manager.scheduler.filters import Request, dynamic_reason
 from manager.scheduler.usage import MAX_FAILURES, Usage
 from manager.state import View
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState
+from pyswarm.specs import Placement
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.tasks import live
 from pyswarm.validation.constraints import label_of
 
 Rank = tuple[float, ...]
+
+
+MAX_PREFERENCES = 32
+"""The deepest preference tree. Each level takes frames of the call stack."""
+
+
+def spread_descriptors(placement: Placement) -> list[str]:
+    return [preference.spread_descriptor for preference in placement.preferences[:MAX_PREFERENCES]]
 
 
 def branches_of(node: Node, descriptors: Iterable[str]) -> tuple[str, ...]:
@@ -317,7 +326,7 @@ def _removal_tree(
     by_node: dict[str, list[Task]] = {}
     for task in sorted(candidates, key=lambda task: (task.slot, task.meta.created_at, task.id)):
         by_node.setdefault(task.node_id, []).append(task)
-    descriptors = [preference.spread_descriptor for preference in placement.preferences]
+    descriptors = spread_descriptors(placement)
     entries: list[tuple[tuple[str, ...], str, _Leaf]] = []
     for node_id in sorted({*by_node, *(id for id, count in counts.items() if count > 0)}):
         leaf = _Leaf(

@@ -24,7 +24,7 @@ from manager.scheduler.filters import (
     same_for_placement,
     static_reason,
 )
-from manager.scheduler.place import Placer
+from manager.scheduler.place import Placer, spread_descriptors
 from manager.scheduler.usage import Usage, is_waiting
 from manager.scheduler.volume_affinity import Homes, waiting_for_volume
 from manager.scheduler.volume_group import VolumeGroups
@@ -217,7 +217,7 @@ class Scheduler:
             self.usage,
             request,
             preferred,
-            preferences=[preference.spread_descriptor for preference in placement.preferences],
+            preferences=spread_descriptors(placement),
             strategy=placement.strategy,
             replaced=_replaced(view, tasks),
             now=now,

@@ -55,10 +55,17 @@ def in_volumes(volumes: Iterable[Volume], *, stack: str = "", service: str = "")
     ]
 
 
-def mount_at(mounts: Iterable[Mount], path: str) -> Mount | None:
-    """Return the innermost mount that holds a normalized path."""
-    around = (mount for mount in mounts if f"{path}/".startswith(f"{clean_path(mount.target)}/"))
-    return max(around, key=lambda mount: len(clean_path(mount.target)), default=None)
+class MountTable:
+    """Finds mounts by path."""
+
+    def __init__(self, mounts: Sequence[Mount]) -> None:
+        self._by_target = {clean_path(mount.target): mount for mount in reversed(mounts)}
+
+    def at(self, path: str) -> Mount | None:
+        """Return the innermost mount that holds a normalized path."""
+        while path and path not in self._by_target:
+            path = path.rpartition("/")[0]
+        return self._by_target.get(path)
 
 
 def outside_volumes(
@@ -79,9 +86,10 @@ def outside_volumes(
 
 def _left_by(task: Task, host: str, successors: Sequence[ServiceSpec]) -> Iterator[Reason]:
     container, about = task.spec.container, {"service": task.service_name, "node": host}
+    tables = [MountTable(spec.task.container.mounts) for spec in successors]
 
     def new_mounts(path: str) -> list[Mount]:
-        return [mount for spec in successors if (mount := mount_at(spec.task.container.mounts, path))]
+        return [mount for table in tables if (mount := table.at(path))]
 
     for old in file_binds(container.mounts):
         path, source = clean_path(old.target), clean_path(old.source)

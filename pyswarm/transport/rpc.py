@@ -8,6 +8,7 @@ The class name is sent as trailing metadata, so that the caller gets the same cl
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import contextlib
 import logging
 import re
@@ -23,7 +24,7 @@ from collections.abc import (
 )
 from copy import copy
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cache, partial
 from typing import Any, Protocol, TypeVar, cast
 from urllib.parse import quote, unquote
 
@@ -302,13 +303,11 @@ def _check(method: AnyMethod, peer: Peer) -> None:
 def _unary(
     method: AnyMethod, call: Callable[..., Awaitable[Any]], identify: Identify
 ) -> grpc.RpcMethodHandler[Any, Any]:
-    decode = _decoder(method.request, budgeted=True)
-
     async def handle(request: Any, context: grpc.aio.ServicerContext[Any, Any]) -> Any:
         try:
             peer = identify(context)
             _check(method, peer)
-            return await call(decode(request), peer)
+            return await call(await decode_request(method.request, request), peer)
         except (asyncio.CancelledError, grpc.aio.AbortError):
             raise
         except Exception as error:
@@ -326,7 +325,7 @@ def _stream(
         try:
             peer = identify(context)
             _check(method, peer)
-            decoded = request if method.client_stream else decode(request)
+            decoded = request if method.client_stream else await decode_request(method.request, request)
             async with contextlib.aclosing(
                 cast("AsyncGenerator[Any, None]", call(decoded, peer))
             ) as messages:
@@ -346,6 +345,22 @@ _AS_BYTES = None
 """Passed to gRPC in place of a request deserializer, so that handlers get requests as raw bytes. A handler can then
 check the caller's role before it parses anything. It can also report a malformed request as the caller's error, which
 gRPC would log as a server error."""
+
+
+_LARGE_REQUEST = 64 * 1024
+
+
+async def decode_request(cls: type[T], data: bytes) -> T:
+    """Decode a request. A large one can take seconds, so it waits for a thread and leaves the event loop running."""
+    decode = _decoder(cls, budgeted=True)
+    if len(data) < _LARGE_REQUEST:
+        return decode(data)
+    return await asyncio.get_running_loop().run_in_executor(_decoding_thread(), decode, data)
+
+
+@cache
+def _decoding_thread() -> concurrent.futures.Executor:
+    return concurrent.futures.ThreadPoolExecutor(1, "decode")
 
 
 def _decoder(cls: type[T], *, budgeted: bool) -> Callable[[bytes], T]:

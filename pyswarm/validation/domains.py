@@ -92,12 +92,7 @@ def route_id(service_id: str, route: Route) -> str:
     return f"{service_id}@{route.address}"
 
 
-def hosts_overlap(one: str, other: str) -> bool:
-    """Return whether two host names, which may be wildcards, can both match the same request."""
-    return one == other or _wildcard_for(one) == other or _wildcard_for(other) == one
-
-
-def _wildcard_for(host: str) -> str:
+def wildcard_for(host: str) -> str:
     return "*." + host.partition(".")[2]
 
 
