@@ -109,8 +109,10 @@ def placed(**placement) -> DeployRequest:
 
 
 def replicated(request: DeployRequest, count: int) -> DeployRequest:
-    mode = specs.ServiceMode(replicas=count)
-    return replace(request, services=tuple(replace(spec, mode=mode) for spec in request.services))
+    mode, all_at_once = specs.ServiceMode(replicas=count), specs.UpdateConfig(parallelism=0)
+    return replace(
+        request, services=tuple(replace(spec, mode=mode, update=all_at_once) for spec in request.services)
+    )
 
 
 STACKS: dict[str, tuple[int, Callable[[int], DeployRequest]]] = {
@@ -159,7 +161,7 @@ STACKS: dict[str, tuple[int, Callable[[int], DeployRequest]]] = {
         LIMITS["attachments of replicas"] // 100,
         lambda n: replicated(networks(100), n),
     ),
-    "replicas-with-labels": (LIMITS["replicas"], lambda n: replicated(STACKS["labels"][1](500), n)),
+    "replicas-with-labels": (LIMITS["replicas"], lambda n: replicated(STACKS["labels"][1](99), n)),
 }
 """The largest allowed size of each kind of stack, and a function that makes one of any size."""
 
@@ -220,12 +222,14 @@ def _report(tx: Transaction) -> None:
 
 
 def _track_assignments(leader: Leader) -> None:
-    """Work out each node's updates after every commit, as the dispatcher does for connected agents."""
+    """Encode each commit and work out the nodes' updates, as a leader with etcd and connected agents does."""
     tracker, state = Tracker(), leader.controller.state
 
     def observe(revision, changes) -> None:
         for change in changes:
             tracker.changed(change)
+            if change.after is not None:
+                wire.encode(change.after)
         tracker.collect(state.view)
 
     for name in NODES:

@@ -27,7 +27,7 @@ from pyswarm.workloads import HAS_REVISIONS
 Spec = ServiceSpec | NetworkSpec | VolumeSpec | SecretSpec | ConfigSpec
 
 LIMITS = {
-    "services": 250,
+    "services": 200,
     "networks": 250,
     "volumes": 500,
     "secrets": 500,
@@ -37,9 +37,10 @@ LIMITS = {
     "mounts": 2_000,
     "dependencies": 1_000,
     "placement rules": 2_000,
-    "replicas": 3_000,
-    "attachments of replicas": 20_000,
-    "list entries": 50_000,
+    "replicas": 2_000,
+    "attachments of replicas": 10_000,
+    "list entries": 30_000,
+    "list entries of replicas": 200_000,
 }
 MAX_FILTERS = 5_000
 MAX_SEARCHES = 250
@@ -147,7 +148,10 @@ def _check(subject: str, specs: Iterable[Spec], stored: Callable[[], Iterable[Sp
 
 def _counts(spec: Spec) -> Counter[str]:
     own = _of_service(spec) if isinstance(spec, ServiceSpec) else {_KINDS[type(spec)]: 1}
-    return Counter({**own, "list entries": _entries(spec)})
+    entries = _entries(spec)
+    return Counter(
+        {**own, "list entries": entries, "list entries of replicas": entries * own.get("replicas", 0)}
+    )
 
 
 def _of_service(spec: ServiceSpec) -> dict[str, int]:

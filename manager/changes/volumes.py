@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from functools import cache
 
 from manager import query, replica_volumes, shared_volumes
 from manager.backup_series import destination_of, take_over_volume
@@ -269,19 +270,26 @@ def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
 def notes_on_volumes(view: View, services: Iterable[Service]) -> list[str]:
     """Return deploy warnings about the services' volumes. There is a warning if a service must wait for the node that
     has its volume, if several tasks share one volume, or if each node gets a separate volume."""
+
+    @cache
+    def is_spread(name: str) -> bool:
+        return spread_out(view, name, view.by_name(Volume, name))
+
     return [
         note
         for service in services
         if service.spec.mode.kind.startswith("replicated") and not service.spec.volumes_per_slot
         for mount in service.spec.task.container.mounts
-        if mount.type == "volume" and mount.source and (note := _note(view, service, mount))
+        if mount.type == "volume"
+        and mount.source
+        and (note := _note(view, service, mount, is_spread(mount.source)))
     ]
 
 
-def _note(view: View, service: Service, mount: Mount) -> str:
+def _note(view: View, service: Service, mount: Mount, spread: bool) -> str:
     name, volume = mount.source, view.by_name(Volume, mount.source)
     unbound = is_unbound(volume, mount)
-    if (volume is not None and volume.scattered) or (not unbound and spread_out(view, name, volume)):
+    if (volume is not None and volume.scattered) or (not unbound and spread):
         return (
             f"volume {name}: each node has its own volume, with only the data that {service.spec.name} writes "
             "on that node; set `x-pyswarm: {per_node: true}` on the volume if this is intended, or "

@@ -13,7 +13,7 @@ from manager.orchestrator.slots import ServiceContext, Slot
 from manager.orchestrator.tasks import blank_task
 from manager.scheduler.filters import Request, reason_against, request_of
 from manager.scheduler.usage import Usage
-from pyswarm.objects import NetworkAttachment, Node, Reason
+from pyswarm.objects import NetworkAttachment, Node, Reason, Task
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import no_suitable_node, reason
 from pyswarm.status.tasks import is_global, wanted
@@ -70,5 +70,16 @@ class CapacityCheck:
         return request_of(replace(task, networks=networks), self._context.view)
 
     def _reason(self, request: Request, node: Node, gone: Collection[str]) -> Reason | None:
-        remaining = (t for t in self._context.view.tasks_of_node(node.id) if wanted(t) and t.id not in gone)
-        return reason_against(request, node, Usage.of(remaining))
+        view, usages = self._context.view, self._context.usages
+        if node.id not in usages:
+            usages[node.id] = Usage.of(filter(wanted, view.tasks_of_node(node.id)))
+        usage = usages[node.id]
+        stopped = [
+            task for id in gone if (task := view.get(Task, id)) and task.node_id == node.id and wanted(task)
+        ]
+        for task in stopped:
+            usage.replace(task.id, None)
+        refusal = reason_against(request, node, usage)
+        for task in stopped:
+            usage.replace(task.id, task)
+        return refusal

@@ -13,6 +13,7 @@ from manager.orchestrator import global_, jobs, replicated
 from manager.orchestrator.slots import ServiceContext, Slot, group, settle
 from manager.orchestrator.tasks import node_lost
 from manager.scheduler.filters import same_for_placement
+from manager.scheduler.usage import Usage
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, Service, Task, TaskState, Volume
 from pyswarm.status.tasks import (
@@ -48,7 +49,7 @@ class ServiceOrchestrator:
         return [("service", service.id) for service in view.services()]
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
-        plan = Plan()
+        plan, usages = Plan(), dict[str, Usage]()
         whole_services = {_whole_service_id(view, kind, key) for kind, key in keys} - {""}
         for id in sorted(whole_services):
             service = view.get(Service, id)
@@ -60,7 +61,7 @@ class ServiceOrchestrator:
             ):
                 plan.wake_at(("service", id), now)
             else:
-                _reconcile(view, service, now).write_to(plan)
+                _reconcile(ServiceContext(view, service, now, usages)).write_to(plan)
         for kind, key in keys:
             service_id = key.partition("/")[0]
             if kind == "slot" and service_id not in whole_services:
@@ -77,8 +78,8 @@ def _whole_service_id(view: View, kind: str, key: str) -> str:
     return service.id if service is not None and is_job(service) else ""
 
 
-def _reconcile(view: View, service: Service, now: float) -> ServiceContext:
-    context = ServiceContext(view, service, now)
+def _reconcile(context: ServiceContext) -> ServiceContext:
+    service = context.service
     if is_job(service):
         jobs.reconcile(context)
     elif is_global(service):

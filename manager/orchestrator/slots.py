@@ -15,7 +15,7 @@ from manager import replica_volumes, shared_volumes
 from manager.orchestrator import first_start
 from manager.orchestrator.depends import unmet
 from manager.orchestrator.tasks import new_task, node_lost, paused
-from manager.scheduler.usage import volumes_of
+from manager.scheduler.usage import Usage, volumes_of
 from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Key, Plan, View
 from pyswarm.objects import Reason, Service, Task, TaskState, Volume, alive
@@ -105,7 +105,11 @@ def group(tasks: Iterable[Task]) -> dict[str, Slot]:
 class ServiceContext:
     """The inputs and the pending decisions for reconciling one service."""
 
-    def __init__(self, view: View, service: Service, now: float) -> None:
+    def __init__(
+        self, view: View, service: Service, now: float, usages: dict[str, Usage] | None = None
+    ) -> None:
+        self.usages = {} if usages is None else usages
+        """The cache of `CapacityCheck`, by node id. Contexts may share it while the view stays unchanged."""
         self.view = view
         self.service = service
         self.now = now
