@@ -127,8 +127,8 @@ class Tables:
     def __init__(self) -> None:
         self.objects: dict[Kind, dict[str, Object]] = {kind: {} for kind in KINDS}
         self.names: dict[tuple[Kind, str], str] = {}
-        self.sizes: dict[tuple[Kind, str], tuple[int, int]] = {}
-        """The results of `View.sizes` for the current objects."""
+        self.sizes: dict[tuple[Kind, str], int] = {}
+        """The results of `View.size` for the current objects."""
         self._indexes: dict[Kind, list[Index[Any]]] = {kind: [] for kind in KINDS}  # `Any`: the kind's class
         self.tasks_by_service = self._index(Task, lambda task: (task.service_id,))
         self.tasks_by_node = self._index(Task, lambda task: (task.node_id,) if task.node_id else ())
@@ -219,13 +219,13 @@ class View:
         """Iterate over the objects of all kinds."""
         return (obj for table in self._tables.objects.values() for obj in table.values())
 
-    def sizes(self, obj: Object) -> tuple[int, int]:
-        """Return the encoded bytes of an object, and of its spec if it is a service. A current object is encoded
-        only once."""
+    def size(self, obj: Object) -> int:
+        """Return the encoded bytes of an object. Of a service, only the spec counts: the managers write the rest. A
+        current object is encoded only once."""
         key = kind_of(obj), obj.id
         known = self._tables.sizes if self.get(*key) is obj else {}
         if key not in known:
-            known[key] = len(to_bytes(obj)), len(to_bytes(obj.spec)) if isinstance(obj, Service) else 0
+            known[key] = len(to_bytes(obj.spec if isinstance(obj, Service) else obj))
         return known[key]
 
     @property

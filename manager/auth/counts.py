@@ -37,10 +37,10 @@ LIMITS = {
     "mounts": 2_000,
     "dependencies": 1_000,
     "placement rules": 2_000,
-    "replicas": 2_000,
+    "replicas": 1_000,
     "attachments of replicas": 10_000,
     "list entries": 30_000,
-    "list entries of replicas": 200_000,
+    "list entries of replicas": 100_000,
 }
 MAX_FILTERS = 5_000
 MAX_SEARCHES = 250

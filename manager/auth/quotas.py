@@ -54,7 +54,7 @@ def check(view: View, changes: Iterable[Changed]) -> None:
         if after is None:
             continue
         growth[_stack(after)] += _cost(view, after, nodes)
-        if _size(view, after) > max(OBJECT_BYTES, _size(view, before) if before else 0):
+        if view.size(after) > OBJECT_BYTES and (before is None or view.size(after) > view.size(before)):
             raise Invalid(
                 f"{kind_of(after)} {display_name(after)[:100]} is larger than {OBJECT_BYTES >> 20} MiB: move large "
                 "labels and values into configs or images"
@@ -88,15 +88,9 @@ def _stack(obj: Object) -> str:
     return labels_of(obj).get(STACK_LABEL, "")
 
 
-def _size(view: View, obj: Object) -> int:
-    """Return an object's encoded size. Of a service, only the spec counts: the managers write the rest."""
-    whole, spec = view.sizes(obj)
-    return spec or whole
-
-
 def _cost(view: View, obj: Object, nodes: int) -> int:
     """Return the bytes that an object counts. Each replica keeps a copy of its spec in every task of its history."""
-    size = _size(view, obj)
+    size = view.size(obj)
     if not isinstance(obj, Service):
         return OVERHEAD + size
     copies = max(view.settings.task_history_limit, 1)

@@ -40,6 +40,7 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import TaskSpec
 from pyswarm.transport.rpc import Peer
+from pyswarm.transport.wire import to_bytes
 
 EVENT_HISTORY = 2_000
 """The number of recent commits kept in memory, with their whole objects."""
@@ -92,8 +93,7 @@ class Events:
         for changed in changes:
             if changed.by or kind_of(changed.obj) in _EVENT_KINDS:
                 self._stored.add(changed, revision, entry[1])
-        view = self._controller.state.view
-        self._publish(entry, sum(view.sizes(changed.obj)[0] for changed in changes if changed.by))
+        self._publish(entry, sum(len(to_bytes(changed.obj)) for changed in changes if changed.by))
 
     def record(self, command: EventMessage) -> None:
         """Publish the event of a command on a node. It gets the next revision, because a client that resumes a stream

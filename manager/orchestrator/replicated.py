@@ -9,7 +9,7 @@ from manager.orchestrator import update
 from manager.orchestrator.scale_down import slots_to_remove
 from manager.orchestrator.slots import ServiceContext, Slot, fill, group, settle
 
-MAX_NEW_TASKS = 1_000
+MAX_NEW_TASKS = 500
 """The maximum number of tasks created in one pass of the control loop. The rest follow in the next pass, which keeps
 transactions bounded."""
 

@@ -26,6 +26,7 @@ from pyswarm.status.tasks import (
     updating,
     wanted,
 )
+from pyswarm.status.up_to_date import up_to_date
 
 
 class ServiceOrchestrator:
@@ -55,10 +56,7 @@ class ServiceOrchestrator:
             service = view.get(Service, id)
             if service is None or service.pending_delete:
                 continue
-            if (
-                len(plan.puts) >= replicated.MAX_NEW_TASKS
-                and len(view.tasks_of_service(id)) < service.replicas
-            ):
+            if len(plan.puts) >= replicated.MAX_NEW_TASKS and _needs_tasks(view, service):
                 plan.wake_at(("service", id), now)
             else:
                 _reconcile(ServiceContext(view, service, now, usages)).write_to(plan)
@@ -76,6 +74,10 @@ def _whole_service_id(view: View, kind: str, key: str) -> str:
         return key
     service = view.get(Service, key.partition("/")[0])
     return service.id if service is not None and is_job(service) else ""
+
+
+def _needs_tasks(view: View, service: Service) -> bool:
+    return sum(up_to_date(service, task) for task in view.tasks_of_service(service.id)) < service.replicas
 
 
 def _reconcile(context: ServiceContext) -> ServiceContext:

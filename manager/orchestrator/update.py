@@ -84,6 +84,8 @@ from pyswarm.validation.constraints import takes_new_tasks
 from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 PROGRESS_DEADLINE = 600.0
+MAX_REPLACED = 250
+"""The most tasks of a service that one pass of the control loop replaces. The rest follow in the next."""
 MAX_SKIPPED_SLOTS = 100
 """The maximum number of slots (replicas) that an update skips in one pass because their new task fits on no node.
 Checking all of them would slow down a large cluster."""
@@ -489,6 +491,9 @@ def _start_next(
     ordered = sorted(todo, key=_most_broken_first) if free_slots else []
     for slot in _unschedulable_last(ordered, capacity) if start_first else ordered:
         if started == free_slots:
+            break
+        if started == MAX_REPLACED:
+            context.wake_at(context.service_key, context.now)
             break
         if found := _obstacle(context, capacity, slot, start_first):
             obstacle = obstacle or found

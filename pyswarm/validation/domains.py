@@ -92,7 +92,13 @@ def route_id(service_id: str, route: Route) -> str:
     return f"{service_id}@{route.address}"
 
 
+def hosts_overlap(one: str, other: str) -> bool:
+    """Return whether two host names, which may be wildcards, can both match the same request."""
+    return one == other or wildcard_for(one) == other or wildcard_for(other) == one
+
+
 def wildcard_for(host: str) -> str:
+    """Return the wildcard that matches a host name."""
     return "*." + host.partition(".")[2]
 
 
