@@ -38,7 +38,7 @@ LIMITS = {
     "dependencies": 1_000,
     "placement rules": 2_000,
     "replicas": 1_000,
-    "attachments of replicas": 10_000,
+    "attachments of replicas": 5_000,
     "list entries": 30_000,
     "list entries of replicas": 100_000,
 }
