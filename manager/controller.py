@@ -43,7 +43,7 @@ T = TypeVar("T")
 MAX_CHANGES = 2_000
 """The maximum number of objects per store transaction. A larger batch of changes is committed in parts of this size,
 with the users' requests first."""
-MAX_PLANNED = 500
+MAX_PLANNED = 250
 """Once the reconcilers have changed this many objects in a round, their remaining work waits for the next."""
 MAX_STAGING = 0.25
 """Once a round has spent this many seconds on requests, the other requests wait for the next."""

@@ -27,7 +27,7 @@ from pyswarm.workloads import HAS_REVISIONS
 Spec = ServiceSpec | NetworkSpec | VolumeSpec | SecretSpec | ConfigSpec
 
 LIMITS = {
-    "services": 200,
+    "services": 150,
     "networks": 250,
     "volumes": 500,
     "secrets": 500,

@@ -84,7 +84,7 @@ from pyswarm.validation.constraints import takes_new_tasks
 from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 PROGRESS_DEADLINE = 600.0
-MAX_REPLACED = 250
+MAX_REPLACED = 125
 """The most tasks of a service that one pass of the control loop replaces. The rest follow in the next."""
 MAX_SKIPPED_SLOTS = 100
 """The maximum number of slots (replicas) that an update skips in one pass because their new task fits on no node.

@@ -34,9 +34,9 @@ async def function_calls(kind: str, size: int) -> int:
 
 @pytest.mark.parametrize("kind", ["domains", "wildcards", "paths", "volumes", "anonymous-volumes", "secrets"])
 async def test_the_second_half_of_a_request_costs_as_much_as_the_first(kind):
-    _, least, half, whole = [
-        await function_calls(kind, size) for size in (2, 2, 42, 82)
-    ]  # one fills the caches
+    step = 120 if kind == "secrets" else 40
+    await function_calls(kind, 2)  # fills the caches
+    least, half, whole = [await function_calls(kind, 2 + size) for size in (0, step, 2 * step)]
     assert whole - half < 1.25 * (half - least)
 
 
