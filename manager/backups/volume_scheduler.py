@@ -149,6 +149,9 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal, *, admin: 
     command, the node with the volume's data is chosen if it is ready, because it is known to reach the repository.
     An `admin` reaches backups from outside the volume's stack, but only by asking for them, and never as `latest`.
     """
+    all_stacks = read(ListBackups, command.args).all_stacks
+    if all_stacks and not admin:
+        raise PermissionDenied("listing the backups of all stacks requires the admin role")
     # VerifyBackup's arguments cover those of ListBackups.
     request = (
         read(ExtractBackup, command.args)
@@ -160,9 +163,6 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal, *, admin: 
         raise NoSuchObject("volume", request.name)
     backup = backup_of(view, volume, unseal)
     node = command.node or (volume.node_id if view.is_ready(volume.node_id) else "")
-    all_stacks = read(ListBackups, command.args).all_stacks
-    if all_stacks and not admin:
-        raise PermissionDenied("listing the backups of all stacks requires the admin role")
     by_id = BackupReference.parse(request.snapshot).snapshot != LATEST
     stack = "" if admin and (all_stacks or by_id) else backup.stack
     request = replace(request, to=backup.to, secret=backup.secret, series=backup.series, stack=stack)

@@ -204,6 +204,7 @@ VERBS = (
     Verb("- + - + + - -", "volume.create", VOLUME),
     Verb("- + - + + - -", "volume.fill", VOLUME),
     Verb("- + - + + - -", "volume.backups", VOLUME, fails="no `backup` setting"),
+    Verb("- - - - + - -", "volume.backups", VOLUME | {"all_stacks": True}, fails="no `backup` setting"),
     Verb("- + - + + - -", "volume.verify", VOLUME, fails="no `backup` setting"),
     Verb("- + - + + - -", "volume.extract", VOLUME | {"path": "f"}, fails="no `backup` setting"),
     Verb("- + - + + - -", "volume.progress", VOLUME),
