@@ -25,6 +25,7 @@ from aiohttp import web
 from engine_api.app import USED_CONNECTIONS, serving
 from engine_api.http.raw_body import Recorder
 from engine_api.http.request import Backend
+from engine_api.http.tls import accept_tls
 from engine_api.metrics import exporting
 from engine_api.response_cache import CachingStub
 from pyswarm.client import Client
@@ -105,11 +106,8 @@ class Server:
         loop, server = asyncio.get_running_loop(), _server(runner)
         try:
             if remote:
-                transport, _ = await loop.connect_accepted_socket(
-                    server,
-                    connection,
-                    ssl=_tls(self._backend.config),
-                    ssl_handshake_timeout=HANDSHAKE_TIMEOUT,
+                transport = await accept_tls(
+                    server, connection, _tls(self._backend.config), HANDSHAKE_TIMEOUT
                 )
             else:
                 transport, _ = await loop.connect_accepted_socket(lambda: Recorder(server()), connection)

@@ -36,6 +36,11 @@ class _Raw(asyncio.StreamReaderProtocol):
         super().__init__(reader)
         self._http_protocol = http_protocol
 
+    def eof_received(self) -> bool:
+        """Keep the connection open for output. The base class does so only without TLS."""
+        super().eof_received()
+        return True
+
     def connection_lost(self, exc: Exception | None) -> None:
         super().connection_lost(exc)
         self._http_protocol.connection_lost(exc)
