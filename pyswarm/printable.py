@@ -2,8 +2,8 @@
 
 import re
 
-CSI = r"\x1b\[[0-?]*[ -/]*[@-~]"
-"""Matches a sequence that sets a colour, moves the cursor or erases."""
+SEQUENCE = r"\x1b\[[0-?]*[ -/]*[@-~]|\x1b[()][0-~]"
+"""Matches a sequence that sets a colour or a character set, moves the cursor or erases."""
 _CONTROL = r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\udc80-\udc9f]"
 """Matches C0 and C1 controls except tab and newline, Unicode's line separators and direction controls, and the C1
 bytes of a file name that is not UTF-8."""
@@ -13,7 +13,7 @@ def plain(text: str) -> str:
     """Return the text without colours and cursor movements, and with a space for each line break or other control."""
     if text.isprintable():
         return text
-    return re.sub(rf"{_CONTROL}|[\t\n]", " ", re.sub(CSI, "", text))
+    return re.sub(rf"{_CONTROL}|[\t\n]", " ", re.sub(SEQUENCE, "", text))
 
 
 def plain_lines(output: str) -> list[str]:

@@ -13,7 +13,7 @@ from typing import TextIO
 
 import click
 
-from pyswarm.printable import CSI, escape_controls
+from pyswarm.printable import SEQUENCE, escape_controls
 
 _STYLES = frozenset(f"\x1b[{code}m" for code in (0, 1, 31, 32, 33, 36))
 """The styles that commands use: reset, bold, red, green, yellow and cyan. None can hide text."""
@@ -46,7 +46,7 @@ class _Guarded:
 
     def _cleaned(self, text: str) -> str:
         styles = _STYLES if self.unguarded.isatty() else ()
-        parts = re.split(f"({CSI})", text.replace("\r\n", "\n"))
+        parts = re.split(f"({SEQUENCE})", text.replace("\r\n", "\n"))
         parts[::2] = map(escape_controls, parts[::2])
         parts[1::2] = (sequence if sequence in styles else "" for sequence in parts[1::2])
         return "".join(parts)

@@ -271,9 +271,10 @@ class Access:
         stack = stack_of(obj)
         if not self.may("operator", stack):
             location = f"in stack {stack}" if stack else "not in a stack"
+            scope = "it" if stack else "the whole cluster (`pyswarm deploy` puts objects in a stack)"
             raise PermissionDenied(
                 f"{self.name} may not change {kind_of(obj)} {_name(obj)}, which is {location}: this requires the "
-                "operator role" + (" for it" if stack else " for the whole cluster")
+                f"operator role for {scope}"
             )
 
     def _authorize_name(self, obj: Object) -> None:

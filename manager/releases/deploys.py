@@ -22,6 +22,7 @@ from manager.state import View
 from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse, Release, RevisionContent
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Config, Network, Secret, StackRevision, Volume
+from pyswarm.printable import plain
 from pyswarm.specs import STACK_LABEL, SecretSpec
 from pyswarm.status.revisions import (
     current,
@@ -309,5 +310,5 @@ def _keep_only_new_resources(tx: Transaction, mark: int) -> None:
 
 
 def one_line(text: str) -> str:
-    """Return the printable characters of the text's first line, at most `MAX_MESSAGE`."""
-    return "".join(filter(str.isprintable, text.partition("\n")[0]))[:MAX_MESSAGE]
+    """Return the text's first line without controls, cut to `MAX_MESSAGE` characters."""
+    return plain(text.partition("\n")[0]).rstrip()[:MAX_MESSAGE]
