@@ -7,6 +7,8 @@ import re
 Version = tuple[int, int]
 NEWEST: Version = (1, 51)
 OLDEST: Version = (1, 24)
+ENGINE = "28.5.2"
+"""The Docker release whose API is `NEWEST`. Clients compare it with their minimum, and some parse only digits."""
 
 
 def text(version: Version) -> str:

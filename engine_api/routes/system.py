@@ -46,8 +46,11 @@ async def version(call: Call) -> web.Response:
     return json_response(
         {
             "Platform": {"Name": "pyswarm"},
-            "Components": [{"Name": "Engine", "Version": __version__, "Details": details}],
-            "Version": __version__,
+            "Components": [
+                {"Name": "Engine", "Version": versions.ENGINE, "Details": details},
+                {"Name": "pyswarm", "Version": __version__},
+            ],
+            "Version": versions.ENGINE,
             **details,
             "GitCommit": "",
             "GoVersion": f"python{platform.python_version()}",
@@ -61,7 +64,7 @@ async def info(call: Call) -> web.Response:
     if call.backend.locked:
         config = call.backend.config
         local_info = InfoResponse(
-            version=__version__, node_id=config.node_id, node_addr=config.advertise_addr
+            version=versions.ENGINE, node_id=config.node_id, node_addr=config.advertise_addr
         )
         return json_response(structs.info(local_info, None, "locked", manager=False))
     found = await call.client.info()
@@ -140,6 +143,7 @@ async def _swarm(call: Call, shown: Mapping[str, Any]) -> Mapping[str, Any]:
 _DOCKERS: Mapping[str, Any] = {
     **dict.fromkeys(("MemoryLimit", "SwapLimit", "CpuCfsPeriod", "CpuCfsQuota", "CPUShares", "CPUSet"), True),
     **dict.fromkeys(("PidsLimit", "OomKillDisable", "IPv4Forwarding"), True),
+    "ServerVersion": versions.ENGINE,
     "LiveRestoreEnabled": True,
     "IndexServerAddress": HUB,
     "SecurityOptions": ["name=seccomp,profile=builtin"],

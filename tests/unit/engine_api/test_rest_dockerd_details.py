@@ -9,10 +9,13 @@ from dataclasses import replace
 
 import pytest
 
-from pyswarm.objects import AllocatedPool, Network, Task, TaskState
+from pyswarm import __version__
+from pyswarm.objects import AllocatedPool, Cluster, Network, Task, TaskState
 from pyswarm.specs import Driver, IpamPool, NetworkSpec
+from tests.unit.cli_manager import NODE
 from tests.unit.docker_engine import world
 from tests.unit.rest_client import rest_over
+from tests.unit.stack_releases import NODES
 
 
 async def test_a_bridge_shows_only_the_addresses_that_were_asked_for(tmp_path):
@@ -73,3 +76,13 @@ async def test_a_detached_exec_reports_its_exit(tmp_path):
             await rest("POST", f"/exec/{made['Id']}/start", {"Detach": True})
             attributes = json.loads(await response.content.readline())["Actor"]["Attributes"]
         assert (attributes["execID"], attributes["exitCode"]) == (made["Id"], "3")
+
+
+async def test_the_engine_has_a_docker_version_and_pyswarm_is_a_component(tmp_path):
+    async with rest_over(tmp_path, Cluster(id="c" * 25), replace(NODES[0], id=NODE)) as rest:
+        rest.manager.played.answers["image.ls"] = []
+        version, info = await rest("GET", "/version"), await rest("GET", "/info")
+    components = {component["Name"]: component["Version"] for component in version["Components"]}
+    assert tuple(map(int, version["Version"].split("."))) >= (28, 3, 0)
+    assert components == {"Engine": version["Version"], "pyswarm": __version__}
+    assert info["ServerVersion"] == version["Version"]
