@@ -97,6 +97,8 @@ class Scrape:
     configs: int = 0
     now: float = 0.0
     domains: Sequence[Domain] = ()
+    meta_node: str = ""
+    """The id of the only node that `node_meta` and `node_uname_info` describe, or "" for all nodes."""
 
 
 def families(scrape: Scrape) -> Iterator[Metric]:
@@ -340,28 +342,29 @@ def _machines(scrape: Scrape) -> Iterator[Metric]:
     """Yield metrics that describe each node's machine, using the same metric names as cAdvisor and the Prometheus node
     exporter.
 
-    The labels of the metric `node_meta` map node ids to host names.
+    Rules for the node exporter join its names `on(instance)`, which fails if any target has two series of one name.
     """
     labels = ("node_id", "node_name")
     cores = GaugeMetricFamily("machine_cpu_cores", "Number of CPU cores of the node", labels=labels)
     memory = GaugeMetricFamily("machine_memory_bytes", "Total memory of the node, in bytes", labels=labels)
-    meta = GaugeMetricFamily(
-        "node_meta", "Always 1; the labels map each node's id to its name", labels=labels
+    kernel_labels = ("nodename", "release", "machine", "sysname", *labels)
+    info = GaugeMetricFamily(
+        "pyswarm_node_info", "Always 1; the labels give each node's id, name and kernel", labels=kernel_labels
     )
+    meta = GaugeMetricFamily("node_meta", "Always 1; the labels map the node's id to its name", labels=labels)
     uname = GaugeMetricFamily(
-        "node_uname_info",
-        "Always 1; the labels describe each node's kernel",
-        labels=("nodename", "release", "machine", "sysname", *labels),
+        "node_uname_info", "Always 1; the labels describe the node's kernel", labels=kernel_labels
     )
     for node in scrape.nodes:
         node_labels, machine = (node.id, node.description.hostname), node.description
+        kernel = (machine.hostname, machine.kernel, machine.platform.architecture, "Linux", *node_labels)
         cores.add_metric(node_labels, machine.resources.nano_cpus / 1e9)
         memory.add_metric(node_labels, machine.resources.memory)
-        meta.add_metric(node_labels, 1)
-        uname.add_metric(
-            (machine.hostname, machine.kernel, machine.platform.architecture, "Linux", *node_labels), 1
-        )
-    yield from (cores, memory, meta, uname)
+        info.add_metric(kernel, 1)
+        if scrape.meta_node in ("", node.id):
+            meta.add_metric(node_labels, 1)
+            uname.add_metric(kernel, 1)
+    yield from (cores, memory, info, meta, uname)
 
 
 def _health_checks(scrape: Scrape) -> Iterator[Metric]:
@@ -426,6 +429,7 @@ async def metrics(call: Call) -> web.Response:
         networks=len(await client.networks()),
         secrets=len(await client.secrets()),
         configs=len(await client.configs()),
+        meta_node="" if call.text("node_meta") == "all" else call.backend.config.node_id,
     )
     if has_domains(scrape.info.cluster, scrape.services):
         scrape = replace(scrape, domains=await client.domains())

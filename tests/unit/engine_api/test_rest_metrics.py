@@ -101,6 +101,12 @@ async def test_the_metrics_port_serves_only_metrics(tmp_path: Path) -> None:
                 async with http.get("/metrics") as answer:
                     assert answer.headers["Content-Type"].startswith("text/plain; version=0.0.4")
                     assert value(samples(await answer.text()), "swarm_manager_services_total") == 4
+                # A join `on(instance)` fails if one target has two series of a node exporter's name.
+                for query, count in (("", 1), ("?node_meta=all", len(await client.nodes()))):
+                    async with http.get(f"/metrics{query}") as answer:
+                        names = [name for name, _ in samples(await answer.text())]
+                    assert names.count("node_meta") == names.count("node_uname_info") == count
+                    assert names.count("pyswarm_node_info") == len(await client.nodes()) > 1
                 async with http.get("/info") as answer:
                     assert answer.status == 404
             await exporter.cleanup()
