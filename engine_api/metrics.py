@@ -21,6 +21,7 @@ from engine_api.http.request import Backend, Call, Route
 from engine_api.structs import http_status
 from engine_api.traffic_metrics import traffic_families
 from pyswarm.api import Domain, InfoResponse
+from pyswarm.container_ids import container_id, container_name
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, Volume
 from pyswarm.specs import STACK_LABEL
@@ -32,12 +33,15 @@ from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import copied_at, failing, last_freeze, late, with_settings
 
 _SWARM = "container_label_com_docker_swarm_"
+_COMPOSE = ("project", "service", "container-number", "oneoff")
+"""The exported labels of Compose. Unlike cAdvisor, pyswarm exports no others: they can hold password hashes."""
 _LABELS = (
     "id",
     "name",
     "image",
     "container_label_com_docker_stack_namespace",
     *(f"{_SWARM}{suffix}" for suffix in ("node_id", "service_id", "service_name", "task_id", "task_name")),
+    *(f"container_label_com_docker_compose_{suffix.replace('-', '_')}" for suffix in _COMPOSE),
 )
 _COUNTERS: Sequence[tuple[str, str, Callable[[ContainerStats], float]]] = (
     ("cpu_usage_seconds", "CPU time used by the container, in seconds", lambda use: use.cpu_nanos / 1e9),
@@ -386,16 +390,16 @@ def _health_checks(scrape: Scrape) -> Iterator[Metric]:
 def _labels(task: Task) -> tuple[str, ...]:
     stack = task.service_labels.get(STACK_LABEL, "")
     service = task.service_id, task.service_name
-    container = f"/docker/{task.status.container_id or task.id}"
     return (
-        container,
-        task.name,
+        f"/docker/{container_id(task)}",
+        container_name(task),
         task.spec.container.image,
         stack,
         task.node_id,
         *service,
         task.id,
         task.name,
+        *(task.spec.container.labels.get(f"com.docker.compose.{suffix}", "") for suffix in _COMPOSE),
     )
 
 

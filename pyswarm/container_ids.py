@@ -1,7 +1,8 @@
-"""Gives a task's container an id in Docker's form: 64 hexadecimal digits. Does no I/O.
+"""Gives a task's container the name and the id that lists, filters, metrics and logs show. Does no I/O.
 
-Tools such as docker-gen search their mount table for such an id, and compare it with the ids on the Docker socket. The
-id starts with the task's id, so a task's id and its prefixes also name the container."""
+In a Compose-style stack, the id has Docker's form: 64 hexadecimal digits. Tools such as docker-gen search their mount
+table for such an id, and compare it with the ids on the Docker socket. The id starts with the task's id, so a task's id
+and its prefixes also name the container."""
 
 from __future__ import annotations
 
@@ -10,7 +11,7 @@ import re
 
 from pyswarm.clock import ID_LENGTH
 from pyswarm.objects import Task
-from pyswarm.workloads import HAS_DOCKER_ID
+from pyswarm.workloads import HAS_DOCKER_ID, RUN, workload_of
 
 _HEX_TASK_ID = re.compile(f"[0-9a-f]{{{ID_LENGTH}}}")
 _TO_HEX = str.maketrans("ghijklmnopqrstuvwxyz", "0123456789abcdef0123")
@@ -23,7 +24,12 @@ def hexadecimal(new_id: str) -> str:
 
 def container_id(task: Task) -> str:
     """Return the id of a task's container. A task of 0.4.0 has no hexadecimal id, so its container keeps the task's."""
-    return _extended(task.id) if HAS_DOCKER_ID.holds(task) else task.id
+    return _extended(task.id) if HAS_DOCKER_ID.holds(task) else task.layer or task.id
+
+
+def container_name(task: Task) -> str:
+    """Return the name of a task's container. All runs of a standalone container share its name, as they do its id."""
+    return task.service_name if workload_of(task) is RUN else task.name
 
 
 def task_reference(reference: str) -> str:

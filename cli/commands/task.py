@@ -30,6 +30,7 @@ from cli.project import TASK, name_argument
 from engine_api import structs
 from pyswarm.api.node_commands import InspectImage, Sizes
 from pyswarm.clock import rfc3339
+from pyswarm.container_ids import container_name
 from pyswarm.docker import container_filters, human
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.docker.labels import of_container
@@ -104,7 +105,7 @@ def container_row(
                 *(f"{p.target_port}/{p.protocol}" for p in container_filters.meshed(task)),
             ]
         ),
-        Names=task.service_name if workload_of(task) is RUN else task.name,
+        Names=container_name(task),
         Mounts=",".join(mount.source or mount.target for mount in spec.mounts),
         Networks=",".join(
             networks.get(attachment.network_id, attachment.network_id) for attachment in task.networks

@@ -16,7 +16,7 @@ from engine_api.structs.fields import Json
 from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api.node_commands import ContainerReference
 from pyswarm.clock import rfc3339
-from pyswarm.container_ids import container_id
+from pyswarm.container_ids import container_id, container_name
 from pyswarm.docker import human
 from pyswarm.docker.container_filters import Traits, meshed
 from pyswarm.docker.label_registry import inheritable
@@ -63,7 +63,7 @@ class Container:
 
     @property
     def name(self) -> str:
-        return record.name if isinstance(record := self._record, Task) else record.spec.name
+        return container_name(record) if isinstance(record := self._record, Task) else record.spec.name
 
     @property
     def stack(self) -> str:

@@ -19,6 +19,7 @@ from node_agent.logs.joining import LineJoiner
 from node_agent.logs.log_files import Logs
 from node_agent.logs.sinks import Origin, open_sink
 from node_agent.threads import in_thread
+from pyswarm.container_ids import container_id, container_name
 from pyswarm.docker import labels, safe_regex
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.logs.position import Mark
@@ -134,8 +135,8 @@ def origin(task: Task, node: Node) -> Origin:
         tag = log_tags.render(log_tags.DEFAULT, task, hostname)
     variables = {name: value for name, _, value in (entry.partition("=") for entry in container.env)}
     return Origin(
-        task_id=task.id,
-        name=task.name,
+        container_id=container_id(task),
+        name=container_name(task),
         host=hostname,
         image=container.image,
         tag=tag,

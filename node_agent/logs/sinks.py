@@ -38,9 +38,9 @@ _LEVELS = {"stdout": 6, "stderr": 3}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Origin:
-    """Identifies the task that log lines come from."""
+    """Identifies the container that log lines come from."""
 
-    task_id: str
+    container_id: str
     name: str
     host: str
     image: str
@@ -173,8 +173,8 @@ def journal_message(line: LogLine, origin: Origin, part: Part | None = None) -> 
         "MESSAGE": _text(line),
         "PRIORITY": str(_LEVELS[line.stream]),
         "SYSLOG_IDENTIFIER": origin.tag,
-        "CONTAINER_ID": origin.task_id[:12],
-        "CONTAINER_ID_FULL": origin.task_id,
+        "CONTAINER_ID": origin.container_id[:12],
+        "CONTAINER_ID_FULL": origin.container_id,
         "CONTAINER_NAME": origin.name,
         "CONTAINER_TAG": origin.tag,
         "IMAGE_NAME": origin.image,
@@ -224,7 +224,7 @@ def gelf_message(line: LogLine, origin: Origin) -> bytes:
         "short_message": _text(line),
         "timestamp": line.nanos / 1e9,
         "level": _LEVELS[line.stream],
-        "_container_id": origin.task_id,
+        "_container_id": origin.container_id,
         "_container_name": origin.name,
         "_image_name": origin.image,
         "_tag": origin.tag,
@@ -282,7 +282,7 @@ def fluentd_message(
     `precise`, the time is an EventTime with nanoseconds.
     """
     record = {
-        "container_id": origin.task_id,
+        "container_id": origin.container_id,
         "container_name": f"/{origin.name}",
         "source": line.stream,
         "log": _text(line),

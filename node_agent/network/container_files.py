@@ -48,7 +48,7 @@ class ContainerFiles:
             resolv = host_resolv_file(spec, host) if bare else resolv_file(spec, host)
         directory = self._paths.task_run(task.id)
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        if (docker_id := container_id(task)) != task.id:
+        if (docker_id := container_id(task)) not in (task.id, task.layer):
             directory = directory / _DOCKER_LAYOUT / docker_id
             directory.mkdir(parents=True, exist_ok=True)
         for file_name, text in zip(_NAMES, (hosts, name + "\n", resolv), strict=True):

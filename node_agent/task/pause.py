@@ -10,6 +10,7 @@ from node_agent.interfaces import RuntimePort
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.cleanup import attempt
 from pyswarm.concurrency import unbroken
+from pyswarm.container_ids import container_name
 from pyswarm.errors import Conflict, PyswarmError
 
 
@@ -35,7 +36,7 @@ class Pauser:
         """
         async with self._lock:
             if self._assigned.status.paused == paused:
-                name = self._assigned.task.name
+                name = container_name(self._assigned.task)
                 raise Conflict(f"container {name} is {'already' if paused else 'not'} paused")
             await unbroken(self._pause(paused))
 
@@ -60,7 +61,7 @@ class Pauser:
         await self._lock.acquire()
         try:
             if self._assigned.status.paused:
-                raise Conflict(f"container {self._assigned.task.name} is already paused")
+                raise Conflict(f"container {container_name(self._assigned.task)} is already paused")
             await unbroken(self._freeze())
         finally:
             if not self._frozen:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from pyswarm.container_ids import container_id
+from pyswarm.container_ids import container_id, container_name
 from pyswarm.docker.filters import by_key, met
 from pyswarm.docker.human import image
 from pyswarm.docker.labels import carries, of_container
@@ -21,7 +21,6 @@ from pyswarm.objects import Task
 from pyswarm.specs import PortConfig
 from pyswarm.status import container_state
 from pyswarm.status.container_state import STATES, State, health, state
-from pyswarm.workloads import RUN, workload_of
 
 Ports = Sequence[tuple[int, str]]
 """A list of (port number, protocol)."""
@@ -60,8 +59,8 @@ def traits(task: Task, networks: Mapping[str, str]) -> Traits:
     """Return the attributes of a task's container that filters match against. `networks` maps network ids to names."""
     status, spec = task.status, task.spec.container
     return Traits(
-        id=task.layer or container_id(task),
-        name=task.service_name if workload_of(task) is RUN else task.name,
+        id=container_id(task),
+        name=container_name(task),
         state=state(task),
         image=spec.image,
         image_id=status.image_id,

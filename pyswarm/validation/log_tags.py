@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from pyswarm.clock import rfc3339
+from pyswarm.container_ids import container_id, container_name
 from pyswarm.docker import labels
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.gotemplate.executor import Allowance, Template
@@ -54,9 +55,9 @@ def _fields(task: Task, hostname: str) -> Mapping[str, Value]:
     image_id = task.status.image_id.removeprefix("sha256:")
     full_image_id = f"sha256:{image_id}" if image_id else ""
     return {
-        "ID": task.id[:12],
-        "FullID": task.id,
-        "Name": task.name,
+        "ID": task.short_id,
+        "FullID": container_id(task),
+        "Name": container_name(task),
         "ImageID": image_id[:12],
         "ImageFullID": full_image_id,
         "ImageName": container.image,
@@ -64,8 +65,8 @@ def _fields(task: Task, hostname: str) -> Mapping[str, Value]:
         "Hostname": hostname,
         "Command": " ".join(command),
         "Config": dict(driver.options) if driver is not None else {},
-        "ContainerID": task.id,
-        "ContainerName": f"/{task.name}",
+        "ContainerID": container_id(task),
+        "ContainerName": f"/{container_name(task)}",
         "ContainerEntrypoint": command[0] if command else "",
         "ContainerArgs": [*command[1:]],
         "ContainerImageID": full_image_id,

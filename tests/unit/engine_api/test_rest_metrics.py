@@ -70,7 +70,7 @@ def test_metrics_cover_the_cluster_its_services_and_containers() -> None:
     assert value(found, "container_cpu_usage_seconds_total", **labels) == 2.5
     assert value(found, "container_memory_working_set_bytes", **labels) == 4096
     # The labels that dashboards for cAdvisor and dockerd select by.
-    container = f"/docker/{tasks[0].status.container_id or tasks[0].id}"
+    container = f"/docker/{tasks[0].id}"
     assert value(found, "container_memory_usage_bytes", id=container) == 5000
     assert value(found, "container_memory_rss", id=container) == 4000
     assert value(found, "container_memory_cache", id=container) == 1000
