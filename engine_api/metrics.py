@@ -23,7 +23,7 @@ from engine_api.traffic_metrics import traffic_families
 from pyswarm.api import Domain, InfoResponse
 from pyswarm.container_ids import container_id, container_name
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, Volume
+from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, UsageCounters, Volume
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import health
 from pyswarm.status.container_state import is_lost, is_up
@@ -57,6 +57,21 @@ _COUNTERS: Sequence[tuple[str, str, Callable[[ContainerStats], float]]] = (
     ),
     ("fs_reads_bytes", "Bytes that the container has read from disks", lambda use: use.block_read),
     ("fs_writes_bytes", "Bytes that the container has written to disks", lambda use: use.block_write),
+)
+_DETAILS: Sequence[tuple[str, str, Callable[[UsageCounters], float]]] = (
+    ("cpu_user_seconds", "CPU time in user mode, in seconds", lambda use: use.user_nanos / 1e9),
+    ("cpu_system_seconds", "CPU time in the kernel, in seconds", lambda use: use.system_nanos / 1e9),
+    ("cpu_cfs_periods", "Periods of the CPU limit that have passed", lambda use: use.periods),
+    ("cpu_cfs_throttled_periods", "Periods that reached the CPU limit", lambda use: use.throttled_periods),
+    ("cpu_cfs_throttled_seconds", "Time spent throttled, in seconds", lambda use: use.throttled_nanos / 1e9),
+    ("fs_reads", "Read operations on disks", lambda use: use.reads),
+    ("fs_writes", "Write operations on disks", lambda use: use.writes),
+    ("network_receive_packets", "Packets received", lambda use: use.rx_packets),
+    ("network_receive_errors", "Errors while receiving", lambda use: use.rx_errors),
+    ("network_receive_packets_dropped", "Packets dropped while receiving", lambda use: use.rx_dropped),
+    ("network_transmit_packets", "Packets sent", lambda use: use.tx_packets),
+    ("network_transmit_errors", "Errors while sending", lambda use: use.tx_errors),
+    ("network_transmit_packets_dropped", "Packets dropped while sending", lambda use: use.tx_dropped),
 )
 _MACHINE = ("/", *("" for _ in _LABELS[1:]))
 """The label values of cAdvisor's root container (`/`), which represents the whole machine. pyswarm uses them for the
@@ -290,15 +305,33 @@ def _containers(scrape: Scrape) -> Iterator[Metric]:
             if name.startswith("network_"):
                 metric.add_metric(_MACHINE, sum(value(use) for _, use in rows))
             yield metric
+    yield from _details(rows)
     states = GaugeMetricFamily(
         "container_tasks_state",
-        "Number of processes and threads in the container, by state",
+        "Number of processes and threads in the container; all count as running",
         labels=(*_LABELS, "state"),
     )
     for labels, use in rows:
         for state in _STATES:
             states.add_metric((*labels, state), use.pids if state == "running" else 0)
     yield states
+
+
+def _details(rows: Sequence[tuple[Sequence[str], ContainerStats]]) -> Iterator[Metric]:
+    """Yield the metrics that a node may not have measured. A container without a measurement has no series."""
+    for name, help, value in _DETAILS:
+        metric = CounterMetricFamily(f"container_{name}", help, labels=_LABELS)
+        for labels, use in rows:
+            if use.counters is not None:
+                metric.add_metric(labels, value(use.counters))
+        yield metric
+    sizes = GaugeMetricFamily(
+        "container_fs_usage_bytes", "Disk space of the container's writable layer, in bytes", labels=_LABELS
+    )
+    for labels, use in rows:
+        if use.layer_size is not None:
+            sizes.add_metric(labels, use.layer_size)
+    yield sizes
 
 
 def _limits(scrape: Scrape) -> Iterator[Metric]:

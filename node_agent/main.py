@@ -357,7 +357,9 @@ class Agent:
             tasks=TaskSync(self._worker, self._outbox),
             requests=RequestServer(streams),
             reports=(
-                partial(usage_reports, self._worker, self._runtime, MachineUsage(self._config.state)),
+                partial(
+                    usage_reports, self._worker, self._runtime, self._paths, MachineUsage(self._config.state)
+                ),
                 self._description.reports.stream,
                 partial(proxy_reports, self._proxy),
                 partial(path_reports, self._network),

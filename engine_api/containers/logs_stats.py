@@ -29,7 +29,7 @@ from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.images.references import parse, tagged
 from pyswarm.logs.position import Position
-from pyswarm.objects import ContainerStats, Node, Service, Task
+from pyswarm.objects import ContainerStats, Node, Service, Task, UsageCounters
 from pyswarm.remote import node_client, resuming
 from pyswarm.status.container_state import LIVE
 from pyswarm.status.tasks import last_made
@@ -252,7 +252,7 @@ async def stats(call: Call) -> web.StreamResponse:
         if before is not None:
             await asyncio.sleep(PAUSE)
         use = await _current_stats(call.client, task)
-        shown = replace(use or _EMPTY_STATS, memory_limit=(use.memory_limit if use else 0) or memory)
+        shown = replace(use or view.EMPTY_STATS, memory_limit=(use.memory_limit if use else 0) or memory)
         await response.write(json.dumps(view.stats(container, shown, before, cores)).encode() + b"\n")
         if not streaming or use is None:
             break
@@ -261,14 +261,15 @@ async def stats(call: Call) -> web.StreamResponse:
     return response
 
 
-_EMPTY_STATS = ContainerStats(task_id="")
-
-
 async def _current_stats(client: Client, task: Task | None) -> ContainerStats | None:
     """Return a task's current stats, or None if it is not running."""
     if task is not None:
         with suppress(NotFound):
-            return ContainerStats(**await node_client.ask(client, Stats(task=task.id), node=task.node_id))
+            fields = dict(
+                await node_client.ask(client, Stats(task=task.id, counters=True), node=task.node_id)
+            )
+            counters = fields.pop("counters", None)
+            return ContainerStats(**fields, counters=UsageCounters(**counters) if counters else None)
     return None
 
 

@@ -21,7 +21,16 @@ from pyswarm.docker import human
 from pyswarm.docker.container_filters import Traits, meshed
 from pyswarm.docker.label_registry import inheritable
 from pyswarm.docker.labels import of_container
-from pyswarm.objects import ContainerStats, Network, NetworkAttachment, Service, Task, TaskStatus, terminal
+from pyswarm.objects import (
+    ContainerStats,
+    Network,
+    NetworkAttachment,
+    Service,
+    Task,
+    TaskStatus,
+    UsageCounters,
+    terminal,
+)
 from pyswarm.remote import node_client
 from pyswarm.specs import OWN_NETWORKS, STACK_LABEL, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
 from pyswarm.status import container_state
@@ -539,7 +548,10 @@ def stats(
 ) -> dict[str, Any]:
     """Return the response to `GET /containers/ID/stats`. `use` is the current sample of the container's resource usage,
     and `before` the previous one. Clients compute the CPU percentage by dividing the increase in the container's CPU
-    time between the two by the increase in the system's."""
+    time between the two by the increase in the system's. Counters that the node does not report are left out."""
+    counters = use.counters
+    packets = {name: getattr(counters, name) for name in _PACKET_COUNTERS if counters}
+    networks = {"eth0": {**packets, "rx_bytes": use.network_rx, "tx_bytes": use.network_tx}}
     return {
         "id": container.docker_id,
         "name": f"/{container.name}",
@@ -548,45 +560,50 @@ def stats(
         "num_procs": 0,
         "pids_stats": {"current": use.pids},
         "cpu_stats": _processors(use, cores),
-        "precpu_stats": _processors(before, cores) if before is not None else _processors(_EMPTY_STATS, 0),
+        "precpu_stats": _processors(before, cores) if before is not None else _processors(EMPTY_STATS, 0),
         "memory_stats": {"usage": use.memory, "limit": use.memory_limit, "stats": {}},
-        "networks": {
-            "eth0": {
-                **dict.fromkeys(
-                    ("rx_packets", "rx_errors", "rx_dropped", "tx_packets", "tx_errors", "tx_dropped"), 0
-                ),
-                "rx_bytes": use.network_rx,
-                "tx_bytes": use.network_tx,
-            }
-        },
+        **({} if container.spec.container.network_mode == "host" else {"networks": networks}),
         "blkio_stats": {
             **dict.fromkeys(_NULL_BLKIO_STATS),
-            "io_service_bytes_recursive": [
-                {"major": 0, "minor": 0, "op": "read", "value": use.block_read},
-                {"major": 0, "minor": 0, "op": "write", "value": use.block_write},
-            ],
+            "io_service_bytes_recursive": _block_io(use.block_read, use.block_write),
+            "io_serviced_recursive": _block_io(counters.reads, counters.writes) if counters else None,
         },
         "storage_stats": {},
     }
 
 
 _NULL_BLKIO_STATS = (
-    *("io_serviced_recursive", "io_queue_recursive", "io_service_time_recursive", "io_wait_time_recursive"),
+    *("io_queue_recursive", "io_service_time_recursive", "io_wait_time_recursive"),
     *("io_merged_recursive", "io_time_recursive", "sectors_recursive"),
 )
 """The block I/O statistics that are reported as null, as Docker also does on cgroup v2."""
-_EMPTY_STATS = ContainerStats(task_id="")
+EMPTY_STATS = ContainerStats(task_id="", counters=UsageCounters())
+"""Stands for a missing sample, for which Docker reports zeros."""
+_PACKET_COUNTERS = ("rx_packets", "rx_errors", "rx_dropped", "tx_packets", "tx_errors", "tx_dropped")
+
+
+def _block_io(read: int, write: int) -> list[dict[str, Any]]:
+    """Return the totals of all disks, as those of the device 0:0."""
+    return [
+        {"major": 0, "minor": 0, "op": op, "value": value} for op, value in (("read", read), ("write", write))
+    ]
 
 
 def _processors(use: ContainerStats, cores: int) -> dict[str, Any]:
-    return {
-        "cpu_usage": {
-            "total_usage": use.cpu_nanos,
-            "usage_in_kernelmode": 0,
-            "usage_in_usermode": use.cpu_nanos,
-        },
+    shown: dict[str, Any] = {
+        "cpu_usage": {"total_usage": use.cpu_nanos},
         # Wraps around at 64 bits, as the kernel's counters do.
         "system_cpu_usage": round(use.timestamp * cores * 1_000_000_000) % (1 << 64),
         "online_cpus": cores,
-        "throttling_data": {"periods": 0, "throttled_periods": 0, "throttled_time": 0},
     }
+    if counters := use.counters:
+        shown["cpu_usage"] |= {
+            "usage_in_kernelmode": counters.system_nanos,
+            "usage_in_usermode": counters.user_nanos,
+        }
+        shown["throttling_data"] = {
+            "periods": counters.periods,
+            "throttled_periods": counters.throttled_periods,
+            "throttled_time": counters.throttled_nanos,
+        }
+    return shown

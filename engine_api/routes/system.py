@@ -76,6 +76,9 @@ async def info(call: Call) -> web.Response:
     shown: dict[str, Any] = {
         **structs.info(found, local_node, manager=not node or local_node.role == "manager"),
         **_DOCKERS,
+        **{
+            name: needed not in local_node.description.missing_controllers for name, needed in _LIMITS.items()
+        },
         **await (_containers_on(call, node) if node else _containers(call, found)),
         "Images": len(images),
         "Plugins": _plugins(local_node),
@@ -140,10 +143,15 @@ async def _swarm(call: Call, shown: Mapping[str, Any]) -> Mapping[str, Any]:
     return {"RemoteManagers": found, "Cluster": signed}
 
 
+_LIMITS = {
+    **dict.fromkeys(("MemoryLimit", "SwapLimit", "OomKillDisable"), "memory"),
+    **dict.fromkeys(("CpuCfsPeriod", "CpuCfsQuota", "CPUShares"), "cpu"),
+    "CPUSet": "cpuset",
+    "PidsLimit": "pids",
+}
+"""The fields of /info that say whether a limit works, with the cgroup controller that it needs."""
 _DOCKERS: Mapping[str, Any] = {
-    **dict.fromkeys(("MemoryLimit", "SwapLimit", "CpuCfsPeriod", "CpuCfsQuota", "CPUShares", "CPUSet"), True),
-    **dict.fromkeys(("PidsLimit", "OomKillDisable", "IPv4Forwarding"), True),
-    "ServerVersion": versions.ENGINE,
+    "IPv4Forwarding": True,
     "LiveRestoreEnabled": True,
     "IndexServerAddress": HUB,
     "SecurityOptions": ["name=seccomp,profile=builtin"],

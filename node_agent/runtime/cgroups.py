@@ -17,6 +17,8 @@ from itertools import chain
 from pathlib import Path
 from typing import Literal
 
+from pyswarm.objects import UsageCounters
+
 Version = Literal["v1", "hybrid", "v2"]
 _LIMITING = {"cpu": "cpu", "cpuset": "cpuset", "io": "blkio", "memory": "memory", "pids": "pids"}
 """The controllers that enforce containers' limits: the name in cgroup v2, and the name in v1."""
@@ -180,6 +182,7 @@ class Usage:
     pids: int
     block_read: int
     block_write: int
+    counters: UsageCounters
 
 
 def usage(layout: CgroupLayout, path: str) -> Usage | None:
@@ -210,10 +213,11 @@ def _usage_v1(layout: CgroupLayout, path: str) -> Usage | None:
     parts = _keys(f"{memory}/memory.stat")
     limit = _number(f"{memory}/memory.limit_in_bytes") or 0
     blkio = layout.directory(path, "blkio")
-    text = _read(f"{blkio}/blkio.throttle.io_service_bytes_recursive") or _read(
-        f"{blkio}/blkio.throttle.io_service_bytes"
-    )
-    read, written = _v1_bytes(text)
+    read, written = _v1_io(f"{blkio}/blkio.throttle.io_service_bytes")
+    reads, writes = _v1_io(f"{blkio}/blkio.throttle.io_serviced")
+    ticks = _keys(f"{layout.directory(path, 'cpuacct')}/cpuacct.stat")
+    tick_nanos = 1_000_000_000 // os.sysconf("SC_CLK_TCK")
+    throttling = _keys(f"{layout.directory(path, 'cpu')}/cpu.stat")
     return Usage(
         cpu_nanos=cpu or 0,
         memory=max(0, (used or 0) - parts.get("total_inactive_file", 0)),
@@ -223,12 +227,22 @@ def _usage_v1(layout: CgroupLayout, path: str) -> Usage | None:
         pids=_number(f"{layout.directory(path, 'pids')}/pids.current") or 0,
         block_read=read,
         block_write=written,
+        counters=UsageCounters(
+            user_nanos=ticks.get("user", 0) * tick_nanos,
+            system_nanos=ticks.get("system", 0) * tick_nanos,
+            periods=throttling.get("nr_periods", 0),
+            throttled_periods=throttling.get("nr_throttled", 0),
+            throttled_nanos=throttling.get("throttled_time", 0),
+            reads=reads,
+            writes=writes,
+        ),
     )
 
 
-def _v1_bytes(text: str) -> tuple[int, int]:
+def _v1_io(name: str) -> tuple[int, int]:
+    """Return a blkio file's totals for reading and for writing, over all devices."""
     totals = {"Read": 0, "Write": 0}
-    for line in text.splitlines():
+    for line in (_read(f"{name}_recursive") or _read(name)).splitlines():
         fields = line.split()
         if len(fields) == 3 and fields[1] in totals:
             totals[fields[1]] += int(fields[2])
@@ -241,11 +255,17 @@ def _usage_v2(layout: CgroupLayout, path: str) -> Usage | None:
     if not cpu and not Path(base).is_dir():
         return None
     parts = _keys(f"{base}/memory.stat")
-    read = written = 0
-    for line in _read(f"{base}/io.stat").splitlines():
-        values = dict(item.split("=", 1) for item in line.split()[1:] if "=" in item)
-        read += int(values.get("rbytes", 0))
-        written += int(values.get("wbytes", 0))
+    io = dict.fromkeys(("rbytes", "wbytes", "rios", "wios"), 0)
+    for item in _read(f"{base}/io.stat").split():
+        key, _, value = item.partition("=")
+        if key in io:
+            io[key] += int(value)
+    # Throttling is counted where the limit applies, which with crun can be a child of the systemd scope.
+    throttling = max(
+        cpu,
+        _keys(f"{base}/container/cpu.stat"),
+        key=lambda stat: (stat.get("nr_throttled", 0), stat.get("nr_periods", 0)),
+    )
     return Usage(
         cpu_nanos=cpu.get("usage_usec", 0) * 1000,
         memory=max(0, (_number(f"{base}/memory.current") or 0) - parts.get("inactive_file", 0)),
@@ -254,8 +274,17 @@ def _usage_v2(layout: CgroupLayout, path: str) -> Usage | None:
         # crun uses a child of the systemd scope, and Debian 12's may set the limit only there.
         memory_limit=_number(f"{base}/container/memory.max") or _number(f"{base}/memory.max") or 0,
         pids=_number(f"{base}/pids.current") or 0,
-        block_read=read,
-        block_write=written,
+        block_read=io["rbytes"],
+        block_write=io["wbytes"],
+        counters=UsageCounters(
+            user_nanos=cpu.get("user_usec", 0) * 1000,
+            system_nanos=cpu.get("system_usec", 0) * 1000,
+            periods=throttling.get("nr_periods", 0),
+            throttled_periods=throttling.get("nr_throttled", 0),
+            throttled_nanos=throttling.get("throttled_usec", 0) * 1000,
+            reads=io["rios"],
+            writes=io["wios"],
+        ),
     )
 
 

@@ -114,20 +114,19 @@ def _internal(address: str) -> bool:
     return _parse(address).host.is_loopback
 
 
-def traffic(pid: int) -> tuple[int, int]:
-    """Return the bytes received and sent on the interfaces of a process's network namespace, except loopback. Both are
-    0 for the host's namespace."""
-    received = sent = 0
+def traffic(pid: int) -> dict[str, int]:
+    """Return counters such as `rx_bytes` and `tx_dropped`, summed over the interfaces of a process's network namespace
+    except loopback. There are none for the host's namespace."""
     try:
         if Path(f"/proc/{pid}/ns/net").stat().st_ino == Path("/proc/self/ns/net").stat().st_ino:
-            return 0, 0
+            return {}
         lines = Path(f"/proc/{pid}/net/dev").read_text().splitlines()[2:]
     except OSError:
-        return 0, 0
-    for line in lines:
-        name, _, numbers = line.partition(":")
-        fields = numbers.split()
-        if name.strip() != "lo" and len(fields) >= 9:
-            received += int(fields[0])
-            sent += int(fields[8])
-    return received, sent
+        return {}
+    interfaces = (line.partition(":") for line in lines)
+    rows = [numbers.split() for name, _, numbers in interfaces if name.strip() != "lo"]
+    return {
+        f"{direction}_{counter}": sum(int(row[column]) for row in rows)
+        for direction, first in (("rx", 0), ("tx", 8))
+        for column, counter in enumerate(("bytes", "packets", "errors", "dropped"), first)
+    }

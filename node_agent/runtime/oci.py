@@ -593,7 +593,8 @@ class Conmon:
         used = cgroups.usage(self.layout, container.record.cgroup)
         if used is None:
             raise NotFound(f"the container of task {task_id} has no cgroup")
-        received, sent = connections.traffic(container.pid) if container.init is not None else (0, 0)
+        traffic = connections.traffic(container.pid) if container.init is not None else {}
+        received, sent = traffic.pop("rx_bytes", 0), traffic.pop("tx_bytes", 0)
         return ContainerStats(
             task_id=task_id,
             timestamp=self._clock.now(),
@@ -607,6 +608,7 @@ class Conmon:
             network_tx=sent,
             block_read=used.block_read,
             block_write=used.block_write,
+            counters=replace(used.counters, **traffic),
         )
 
 

@@ -11,11 +11,12 @@ from contextlib import suppress
 from dataclasses import replace
 
 from node_agent.health.usage import MachineUsage
-from node_agent.interfaces import RuntimePort
+from node_agent.interfaces import Paths, RuntimePort
 from node_agent.manager_connection import ManagerConnection
 from node_agent.network.manager import NetworkManager
 from node_agent.proxy.service import Proxy
 from node_agent.session.report_stream import Reports
+from node_agent.storage.layer_meter import LayerMeter
 from node_agent.worker import Worker
 from pyswarm.api import SessionMessage, UpdateStatusRequest
 from pyswarm.clock import in_step
@@ -27,24 +28,33 @@ STATS_PERIOD = 5.0
 
 
 async def usage_reports(
-    worker: Worker, runtime: RuntimePort, machine: MachineUsage, session: SessionMessage
+    worker: Worker, runtime: RuntimePort, paths: Paths, machine: MachineUsage, session: SessionMessage
 ) -> Reports:
     """Periodically report the resource usage of the running containers and of the machine."""
+    meter = LayerMeter()
     while True:
         await asyncio.sleep(in_step(STATS_PERIOD))
-        stats, sample = await _container_stats(worker, runtime), await asyncio.to_thread(machine.sample)
+        stats = await _container_stats(worker, runtime, paths, meter)
+        sample = await asyncio.to_thread(machine.sample)
         if stats or sample:
             yield UpdateStatusRequest(session_id=session.session_id, stats=stats, machine=sample)
 
 
-async def _container_stats(worker: Worker, runtime: RuntimePort) -> tuple[ContainerStats, ...]:
+async def _container_stats(
+    worker: Worker, runtime: RuntimePort, paths: Paths, meter: LayerMeter
+) -> tuple[ContainerStats, ...]:
+    layers = {
+        task.id: paths.task_state(task.layer or task.id) / "upper"
+        for task in worker.tasks().values()
+        if task.status.state == TaskState.RUNNING
+    }
+    sizes = await asyncio.to_thread(meter.step, set(layers.values()))
     stats: list[ContainerStats] = []
-    for task_id, task in worker.tasks().items():
-        if task.status.state == TaskState.RUNNING:
-            with suppress(PyswarmError):
-                use = await runtime.stats(task_id)
-                probes, failed = worker.outcomes(task_id)
-                stats.append(replace(use, probes=probes, failed_probes=failed))
+    for task_id, layer in layers.items():
+        with suppress(PyswarmError):
+            use = await runtime.stats(task_id)
+            probes, failed = worker.outcomes(task_id)
+            stats.append(replace(use, probes=probes, failed_probes=failed, layer_size=sizes.get(layer)))
     return tuple(stats)
 
 

@@ -10,6 +10,7 @@ import socket
 import stat
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -26,13 +27,18 @@ from pyswarm.api import node_commands
 from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound
 from pyswarm.host.subprocesses import spawn
-from pyswarm.transport.message import own_fields
+from pyswarm.transport.message import Message, own_fields
 
 MODIFIED, ADDED, DELETED = 0, 1, 2
 """Docker's kinds of file system changes."""
 _TOO_LONG = "Health check exceeded timeout"
 """The output recorded for a health check that timed out. Docker reports exit code -1 for such a check."""
 _OPAQUE = "trusted.overlay.opaque"
+
+
+def _set_fields(message: Message) -> dict[str, object]:
+    values = {field.name: getattr(message, field.name) for field in own_fields(message)}
+    return {name: value for name, value in values.items() if value is not None}
 
 
 class Containers:
@@ -89,10 +95,11 @@ class Containers:
         """Wait, for a limited time, until these removed tasks or standalone containers have been cleaned up."""
         await self._worker.removal(owners)
 
-    async def stats(self, task: str) -> Mapping[str, Any]:
+    async def stats(self, task: str, *, counters: bool) -> Mapping[str, Any]:
         """Return the container's current resource usage, as the fields of `ContainerStats`."""
-        found = await self._runtime.stats(task)
-        return {field.name: getattr(found, field.name) for field in own_fields(found)}
+        use = await self._runtime.stats(task)
+        details = {"counters": _set_fields(use.counters)} if counters and use.counters is not None else {}
+        return {**_set_fields(replace(use, counters=None)), **details}
 
     def user_problem(self, task: str, user: str) -> str:
         """Return the reason why a command cannot run as `user` in the task's container, or "" if it can.

@@ -225,6 +225,27 @@ class TaskStatusUpdate(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class UsageCounters(Message):
+    """The kernel's detailed counters for a container, since its start."""
+
+    user_nanos: int = 0
+    system_nanos: int = 0
+    periods: int = 0
+    """The periods of the CPU limit in which the container has run; 0 without a limit."""
+    throttled_periods: int = 0
+    throttled_nanos: int = 0
+    reads: int = 0
+    """The number of read operations on disks."""
+    writes: int = 0
+    rx_packets: int = 0
+    rx_errors: int = 0
+    rx_dropped: int = 0
+    tx_packets: int = 0
+    tx_errors: int = 0
+    tx_dropped: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerStats(Message):
     """A container's resource usage at one point in time."""
 
@@ -245,3 +266,7 @@ class ContainerStats(Message):
     probes: int = 0
     """The number of health checks that the current agent process has run for the container."""
     failed_probes: int = 0
+    counters: UsageCounters | None = None
+    """None from an agent before 0.6.0."""
+    layer_size: int | None = None
+    """The bytes that the writable layer takes on disk, or None if it has not been measured."""

@@ -1574,8 +1574,38 @@ class TaskStatusUpdate(_message.Message):
     status: TaskStatus
     def __init__(self, task_id: _Optional[str] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ...) -> None: ...
 
+class UsageCounters(_message.Message):
+    __slots__ = ("user_nanos", "system_nanos", "periods", "throttled_periods", "throttled_nanos", "reads", "writes", "rx_packets", "rx_errors", "rx_dropped", "tx_packets", "tx_errors", "tx_dropped")
+    USER_NANOS_FIELD_NUMBER: _ClassVar[int]
+    SYSTEM_NANOS_FIELD_NUMBER: _ClassVar[int]
+    PERIODS_FIELD_NUMBER: _ClassVar[int]
+    THROTTLED_PERIODS_FIELD_NUMBER: _ClassVar[int]
+    THROTTLED_NANOS_FIELD_NUMBER: _ClassVar[int]
+    READS_FIELD_NUMBER: _ClassVar[int]
+    WRITES_FIELD_NUMBER: _ClassVar[int]
+    RX_PACKETS_FIELD_NUMBER: _ClassVar[int]
+    RX_ERRORS_FIELD_NUMBER: _ClassVar[int]
+    RX_DROPPED_FIELD_NUMBER: _ClassVar[int]
+    TX_PACKETS_FIELD_NUMBER: _ClassVar[int]
+    TX_ERRORS_FIELD_NUMBER: _ClassVar[int]
+    TX_DROPPED_FIELD_NUMBER: _ClassVar[int]
+    user_nanos: int
+    system_nanos: int
+    periods: int
+    throttled_periods: int
+    throttled_nanos: int
+    reads: int
+    writes: int
+    rx_packets: int
+    rx_errors: int
+    rx_dropped: int
+    tx_packets: int
+    tx_errors: int
+    tx_dropped: int
+    def __init__(self, user_nanos: _Optional[int] = ..., system_nanos: _Optional[int] = ..., periods: _Optional[int] = ..., throttled_periods: _Optional[int] = ..., throttled_nanos: _Optional[int] = ..., reads: _Optional[int] = ..., writes: _Optional[int] = ..., rx_packets: _Optional[int] = ..., rx_errors: _Optional[int] = ..., rx_dropped: _Optional[int] = ..., tx_packets: _Optional[int] = ..., tx_errors: _Optional[int] = ..., tx_dropped: _Optional[int] = ...) -> None: ...
+
 class ContainerStats(_message.Message):
-    __slots__ = ("task_id", "timestamp", "cpu_nanos", "memory", "memory_limit", "pids", "network_rx", "network_tx", "block_read", "block_write", "memory_cache", "memory_rss", "probes", "failed_probes")
+    __slots__ = ("task_id", "timestamp", "cpu_nanos", "memory", "memory_limit", "pids", "network_rx", "network_tx", "block_read", "block_write", "memory_cache", "memory_rss", "probes", "failed_probes", "counters", "layer_size")
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     TIMESTAMP_FIELD_NUMBER: _ClassVar[int]
     CPU_NANOS_FIELD_NUMBER: _ClassVar[int]
@@ -1590,6 +1620,8 @@ class ContainerStats(_message.Message):
     MEMORY_RSS_FIELD_NUMBER: _ClassVar[int]
     PROBES_FIELD_NUMBER: _ClassVar[int]
     FAILED_PROBES_FIELD_NUMBER: _ClassVar[int]
+    COUNTERS_FIELD_NUMBER: _ClassVar[int]
+    LAYER_SIZE_FIELD_NUMBER: _ClassVar[int]
     task_id: str
     timestamp: float
     cpu_nanos: int
@@ -1604,7 +1636,9 @@ class ContainerStats(_message.Message):
     memory_rss: int
     probes: int
     failed_probes: int
-    def __init__(self, task_id: _Optional[str] = ..., timestamp: _Optional[float] = ..., cpu_nanos: _Optional[int] = ..., memory: _Optional[int] = ..., memory_limit: _Optional[int] = ..., pids: _Optional[int] = ..., network_rx: _Optional[int] = ..., network_tx: _Optional[int] = ..., block_read: _Optional[int] = ..., block_write: _Optional[int] = ..., memory_cache: _Optional[int] = ..., memory_rss: _Optional[int] = ..., probes: _Optional[int] = ..., failed_probes: _Optional[int] = ...) -> None: ...
+    counters: UsageCounters
+    layer_size: int
+    def __init__(self, task_id: _Optional[str] = ..., timestamp: _Optional[float] = ..., cpu_nanos: _Optional[int] = ..., memory: _Optional[int] = ..., memory_limit: _Optional[int] = ..., pids: _Optional[int] = ..., network_rx: _Optional[int] = ..., network_tx: _Optional[int] = ..., block_read: _Optional[int] = ..., block_write: _Optional[int] = ..., memory_cache: _Optional[int] = ..., memory_rss: _Optional[int] = ..., probes: _Optional[int] = ..., failed_probes: _Optional[int] = ..., counters: _Optional[_Union[UsageCounters, _Mapping]] = ..., layer_size: _Optional[int] = ...) -> None: ...
 
 class AllocatedPool(_message.Message):
     __slots__ = ("subnet", "gateway")

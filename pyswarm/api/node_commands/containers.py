@@ -89,6 +89,8 @@ class Stats(TaskRequest[Struct]):
     """Return the task's stats, as the fields of `pyswarm.objects.ContainerStats`."""
 
     verb = "task.stats"
+    counters: bool = False
+    """Whether to include `counters`. A manager before 0.6.0 fails on a field that it does not know."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

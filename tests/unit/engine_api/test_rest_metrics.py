@@ -14,7 +14,7 @@ from pyswarm.api import InfoResponse
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.host.nodeconfig import NodeConfig
-from pyswarm.objects import ContainerStats, Node, Service, Task
+from pyswarm.objects import ContainerStats, Node, Service, Task, UsageCounters
 from tests.unit.cli_manager import CliManager
 from tests.unit.docker_engine import NODE1, world
 
@@ -46,6 +46,7 @@ def test_metrics_cover_the_cluster_its_services_and_containers() -> None:
         pids=3,
         probes=5,
         failed_probes=2,
+        counters=UsageCounters(user_nanos=1_500_000_000),
     )
     gone = ContainerStats(task_id="gone", memory=1)
     usage = Scrape(
@@ -69,6 +70,8 @@ def test_metrics_cover_the_cluster_its_services_and_containers() -> None:
     labels = {"name": name, "container_label_com_docker_swarm_service_name": "web"}
     assert value(found, "container_cpu_usage_seconds_total", **labels) == 2.5
     assert value(found, "container_memory_working_set_bytes", **labels) == 4096
+    assert value(found, "container_cpu_user_seconds_total", **labels) == 1.5
+    assert "container_fs_usage_bytes" not in {metric for metric, _ in found}, "it was not measured"
     # The labels that dashboards for cAdvisor and dockerd select by.
     container = f"/docker/{tasks[0].id}"
     assert value(found, "container_memory_usage_bytes", id=container) == 5000

@@ -7,8 +7,9 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from engine_api.containers.view import containers
 from engine_api.metrics import Scrape, exposition
+from node_agent.interfaces import LogLine
 from node_agent.logs.forwarding import origin
-from node_agent.logs.sinks import LogLine, gelf_message
+from node_agent.logs.sinks import gelf_message
 from pyswarm.api import InfoResponse
 from pyswarm.objects import ContainerStats, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Driver, ServiceSpec, TaskSpec

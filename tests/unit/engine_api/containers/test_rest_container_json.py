@@ -21,6 +21,7 @@ from pyswarm.objects import (
     Task,
     TaskState,
     TaskStatus,
+    UsageCounters,
 )
 from pyswarm.specs import (
     ContainerSpec,
@@ -180,6 +181,19 @@ def test_inspect_merges_the_request_over_the_images_config() -> None:
 )
 def test_a_container_that_cannot_start_gets_dockers_exit_code(reason: str, code: int) -> None:
     assert view.exit_code(TaskStatus(state=TaskState.FAILED, err=reason)) == code
+
+
+def test_stats_show_a_counter_only_if_the_node_reports_it() -> None:
+    counters = UsageCounters(system_nanos=4, periods=3, throttled_periods=2, throttled_nanos=1, rx_packets=5)
+    new, old = (
+        view.stats(Container(task=TASK), ContainerStats(task_id="t", counters=reported), None, 1)
+        for reported in (counters, None)
+    )
+    assert new["cpu_stats"]["throttling_data"] == {"periods": 3, "throttled_periods": 2, "throttled_time": 1}
+    assert new["cpu_stats"]["cpu_usage"]["usage_in_kernelmode"] == 4
+    assert new["networks"]["eth0"]["rx_packets"] == 5
+    assert "throttling_data" not in old["cpu_stats"]
+    assert "rx_packets" not in old["networks"]["eth0"]
 
 
 def test_system_cpu_usage_fits_into_64_bits() -> None:

@@ -8,6 +8,7 @@ import pytest
 
 from node_agent.runtime import cgroups
 from node_agent.runtime.cgroups import CgroupLayout
+from pyswarm.objects import UsageCounters
 
 HYBRID = """\
 31 23 0:28 / /sys/fs/cgroup rw,relatime - tmpfs tmpfs rw,mode=755
@@ -53,15 +54,29 @@ def test_directories_are_one_per_hierarchy() -> None:
 
 @pytest.fixture
 def v1(tmp_path: Path) -> CgroupLayout:
-    names = ("cpuacct", "memory", "pids", "blkio")
+    names = ("cpu", "cpuacct", "memory", "pids", "blkio")
     for name in names:
         (tmp_path / name / "p/t").mkdir(parents=True)
     return CgroupLayout(version="v1", v1={name: str(tmp_path / name) for name in names}, unified="")
 
 
+COUNTERS = UsageCounters(
+    user_nanos=50_000_000,
+    system_nanos=20_000_000,
+    periods=9,
+    throttled_periods=8,
+    throttled_nanos=6000,
+    reads=1,
+    writes=3,
+)
+
+
 def test_usage_v1(v1: CgroupLayout, tmp_path: Path) -> None:
     files = {
         "cpuacct/p/t/cpuacct.usage": "12345\n",
+        "cpuacct/p/t/cpuacct.stat": "user 5\nsystem 2\n",
+        "cpu/p/t/cpu.stat": "nr_periods 9\nnr_throttled 8\nthrottled_time 6000\n",
+        "blkio/p/t/blkio.throttle.io_serviced": "8:0 Read 1\n8:0 Write 3\nTotal 4\n",
         "memory/p/t/memory.usage_in_bytes": "5000\n",
         "memory/p/t/memory.limit_in_bytes": "9000\n",
         "memory/p/t/memory.stat": "inactive_file 7\ntotal_inactive_file 2000\ntotal_cache 2500\ntotal_rss 400\n",
@@ -80,6 +95,7 @@ def test_usage_v1(v1: CgroupLayout, tmp_path: Path) -> None:
         pids=4,
         block_read=11,
         block_write=5,
+        counters=COUNTERS,
     )
     assert cgroups.oom_kills(v1, "/p/t") == 3
     (tmp_path / "memory/p/t/memory.limit_in_bytes").write_text("9223372036854771712\n")
@@ -92,15 +108,16 @@ def test_usage_v1(v1: CgroupLayout, tmp_path: Path) -> None:
 
 def test_usage_v2(tmp_path: Path) -> None:
     layout = CgroupLayout(unified=str(tmp_path))
-    (tmp_path / "p/t").mkdir(parents=True)
+    (tmp_path / "p/t/container").mkdir(parents=True)
     files = {
-        "cpu.stat": "usage_usec 7\nuser_usec 5\n",
+        "cpu.stat": "usage_usec 7\nuser_usec 50000\nsystem_usec 20000\n",
+        "container/cpu.stat": "nr_periods 9\nnr_throttled 8\nthrottled_usec 6\n",
         "memory.current": "5000\n",
         "memory.max": "max\n",
         "memory.stat": "anon 400\nfile 2500\ninactive_file 2000\n",
         "memory.events": "low 0\noom 2\noom_kill 1\n",
         "pids.current": "4\n",
-        "io.stat": "8:0 rbytes=10 wbytes=5 rios=1\n8:16 rbytes=1 wbytes=0\n",
+        "io.stat": "8:0 rbytes=10 wbytes=5 rios=1 wios=3\n8:16 rbytes=1 wbytes=0\n",
     }
     for name, text in files.items():
         (tmp_path / "p/t" / name).write_text(text)
@@ -113,6 +130,7 @@ def test_usage_v2(tmp_path: Path) -> None:
         pids=4,
         block_read=11,
         block_write=5,
+        counters=COUNTERS,
     )
     assert cgroups.oom_kills(layout, "/p/t") == 1
     (tmp_path / "p/t/memory.max").write_text("64\n")

@@ -67,7 +67,7 @@ RELEASED = {
     "task.read": "task path",
     "task.restart": "task timeout",
     "task.stat": "task path",
-    "task.stats": "task",
+    "task.stats": "task counters",
     "task.top": "task args",
     "task.write": "task path keep",
     "volume.ls": "",
