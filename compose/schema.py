@@ -56,7 +56,11 @@ PROJECT = Obj[Any](
         "volumes": _named(model.Volume, "volume"),
         "secrets": _named(model.FileObject, "secret"),
         "configs": _named(model.ConfigObject, "config"),
-    }
+    },
+    deprecated={
+        "jobs": 'write each job under "services:", with `x-pyswarm: {schedule: "0 3 * * *"}` for a schedule, or with '
+        "`profiles: [manual]` to start it only with `pyswarm compose run`"
+    },
 )
 """The parser for the top-level mapping of a Compose file."""
 

@@ -427,6 +427,11 @@ def test_a_pipe_with_a_writer_is_read(tmp_path: Path) -> None:
             "1:40: services.a.environment[0]: required variable B is missing a value",
         ),
         (
+            "services: {a: {image: x}}\njobs: {b: {image: x, triggers: {manual: true}}}",
+            '2:1: unknown key "jobs": write each job under "services:", with `x-pyswarm: {schedule: "0 3 * * *"}` for '
+            "a schedule, or with `profiles: [manual]` to start it only with `pyswarm compose run`",
+        ),
+        (
             "services:\n  a: {image: x}\n  volumes:\n    data:\n",
             '3:3: services.volumes: "volumes" is not a service: to define the project\'s volumes, write it without '
             "indentation",
