@@ -119,14 +119,15 @@ class Images:
         found = await asyncio.gather(
             *(self._found_on_any_node(_key(spec), node_ids[spec.name]) for spec in running)
         )
-        if problems := [
-            f"service {spec.name}: {failures[_key(spec)]}"
-            for spec, known in zip(running, found, strict=True)
-            if not known
-        ]:
+        errors = {
+            spec.name: failures[_key(spec)] for spec, known in zip(running, found, strict=True) if not known
+        }
+        if errors:
+            outage = all(isinstance(error, Unavailable) for error in errors.values())
+            remedy = "Try again when the registry is available" if outage else "Specify an image that exists"
             raise Invalid(
-                "\n".join(problems)
-                + "\nNothing was changed, so the running tasks are kept. Specify an image that exists, "
+                "".join(f"service {name}: {error}\n" for name, error in errors.items())
+                + f"Nothing was changed, so the running tasks are kept. {remedy}, "
                 "or skip this check with `--no-resolve-image` or `--resolve-image=never`"
             )
 

@@ -182,9 +182,8 @@ async def _show(client: Client, state: DnsResponse, *, paused: bool) -> None:
         click.echo("No DNS provider is connected: see `pyswarm domain dns --help`.")
         return
     kind = "private" if settings.private_addresses else "public"
-    records = (
-        "only for certificates" if settings.certificates_only else f"{kind} addresses, TTL {settings.ttl}s"
-    )
+    ttl = described.ttl_text(settings.ttl, state.names)
+    records = "only for certificates" if settings.certificates_only else f"{kind} addresses, {ttl}"
     click.echo(
         f"Provider: {settings.provider}, with the secret {settings.secret}\n"
         f"Zones:    {', '.join(settings.zones)}\n"

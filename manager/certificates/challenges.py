@@ -114,7 +114,12 @@ async def resolve(host: str) -> list[str]:
 
 @asynccontextmanager
 async def published(
-    settings: AcmeSettings, provider: ChallengeRecords, host: str, values: Sequence[str]
+    settings: AcmeSettings,
+    provider: ChallengeRecords,
+    host: str,
+    values: Sequence[str],
+    *,
+    urgent: bool = False,
 ) -> AsyncGenerator[None]:
     """Publish the TXT records of the host's DNS-01 challenges while the `async with` block runs, and remove them
     afterwards. If the block is cancelled, the records are not removed, because the next leader may be continuing the
@@ -124,7 +129,7 @@ async def published(
         async with (
             _by_command(settings, f"{name}.", values)
             if settings.dns_command
-            else provider.published(name, values, must_see=not settings.dns_wait)
+            else provider.published(name, values, must_see=not settings.dns_wait, urgent=urgent)
         ):
             await asyncio.sleep(settings.dns_wait)
             yield

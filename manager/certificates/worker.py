@@ -45,6 +45,8 @@ DNS_PERIOD = 10.0
 """Seconds between look-ups of the names whose HTTP challenge has failed."""
 DNS_WAIT = 2.0
 """Seconds for which an attempt waits to learn its name's addresses."""
+URGENT = 7 * schedule.DAY
+"""Seconds before a certificate's expiry from which its renewal matters more than a short gap in DNS."""
 _Job = tuple[str, str, float]
 """Identifies one job of the certificate worker, as a tuple of the host name, a digest of the certificate's settings
 (`Certificate.inputs`), and the time at which its order was opened. That time is 0 for a job that orders nothing and
@@ -293,4 +295,6 @@ class _StoredProgress:
         return challenges.until_served(self.worker.controller, self.worker.reports, tokens)
 
     def published(self, values: Sequence[str]) -> AbstractAsyncContextManager[None]:
-        return challenges.published(self.settings, self.worker.dns_provider, self.record.id, values)
+        record = self.record
+        urgent = bool(record.chain) and record.not_after - self.worker.clock.now() < URGENT
+        return challenges.published(self.settings, self.worker.dns_provider, record.id, values, urgent=urgent)

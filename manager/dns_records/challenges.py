@@ -13,6 +13,7 @@ from manager.controller import Controller
 from manager.dns_records import provider, status
 from manager.dns_records.neighbours import RecordsLost, list_again
 from manager.dns_records.provider import Account, Connect, Provider, ProviderError
+from manager.dns_records.steps import challenge_obstacle
 from manager.dns_records.zone import Change, Record
 from manager.routing.dns_names import is_public, zone_of
 from manager.state import View
@@ -26,7 +27,10 @@ from pyswarm.status.reasons import reason
 
 log = logging.getLogger(__name__)
 
-RECORDS_WAIT, PROPAGATION_TIMEOUT, POLL = 60.0, 300.0, 1.0
+RECORDS_WAIT, POLL, MAX_POLL = 60.0, 1.0, 30.0
+PROPAGATION_TIMEOUT, SLOW_PROPAGATION_TIMEOUT = 300.0, 3600.0
+_PROMPT = ("cloudflare", "ddns", "hetzner", "powerdns", "route53")
+"""The providers that get the shorter timeout. Others may update their name servers only a few times an hour."""
 
 
 class NotPublished(PyswarmError):
@@ -44,14 +48,19 @@ class ChallengeRecords:
     """A name and its wildcard share a record set, which some providers can only replace as a whole."""
 
     @asynccontextmanager
-    async def published(self, name: str, values: Sequence[str], *, must_see: bool) -> AsyncGenerator[None]:
+    async def published(
+        self, name: str, values: Sequence[str], *, must_see: bool, urgent: bool = False
+    ) -> AsyncGenerator[None]:
         """Publish TXT records while the block runs. Raises NotPublished; with `must_see`, also if no name server can be
         reached. If the block is cancelled, the records stay, because the next leader may be continuing the order."""
         records = [Record(name, "TXT", value) for value in values]
         try:
             async with self._session(name) as (session, zone):
-                await self._write(session, zone, "create", records)
-                seen = await _until_served(session, zone, name, "TXT", lambda found: {*values} <= {*found})
+                await self._write(session, zone, "create", records, urgent=urgent)
+                seconds = await self.controller.read(_propagation_timeout)
+                seen = await _until_served(
+                    session, zone, name, "TXT", lambda found: {*values} <= {*found}, seconds
+                )
             if must_see and not seen:
                 raise NotPublished(reason(Code.DNS_SERVERS_UNREACHABLE, zone=zone))
             yield
@@ -77,7 +86,10 @@ class ChallengeRecords:
         with suppress(NotPublished):  # the challenge then shows whether it matters
             async with self._session(name.id) as (session, zone):
                 await session.list(zone)
-                await _until_served(session, zone, name.id, record_type(name.published[0]), leads_here)
+                seconds = await self.controller.read(_propagation_timeout)
+                await _until_served(
+                    session, zone, name.id, record_type(name.published[0]), leads_here, seconds
+                )
 
     @asynccontextmanager
     async def _session(self, name: str) -> AsyncGenerator[tuple[Provider, str]]:
@@ -94,17 +106,23 @@ class ChallengeRecords:
             raise NotPublished(loss.reason) from None
 
     async def _write(
-        self, session: Provider, zone: str, action: Literal["create", "delete"], records: Sequence[Record]
+        self,
+        session: Provider,
+        zone: str,
+        action: Literal["create", "delete"],
+        records: Sequence[Record],
+        *,
+        urgent: bool = False,
     ) -> None:
         async with self._writing:
             if stop := await self.controller.read(lambda view: stop_reason(view.cluster, challenges=True)):
                 raise NotPublished(stop)
             listing = await session.list(zone)
             for record in records:
-                if action == "create" and (blocking := listing.at(record.name, "CNAME", "NS")):
-                    raise NotPublished(
-                        reason(Code.DNS_CHALLENGE_DELEGATED, host=record.name, records=blocking[0])
-                    )
+                if action == "create" and (
+                    obstacle := challenge_obstacle(record.name, listing, urgent=urgent)
+                ):
+                    raise NotPublished(obstacle)
                 if (record in listing.at(record.name)) != (action == "create"):
                     await session.apply(zone, Change(action, record))
                     listing = await list_again(session, listing)
@@ -123,12 +141,22 @@ def _is_pending(view: View, host: str) -> bool:
     return finding is not None and finding[0] == "pending"
 
 
+def _propagation_timeout(view: View) -> float:
+    prompt = view.settings.dns is not None and view.settings.dns.provider in _PROMPT
+    return (PROPAGATION_TIMEOUT if prompt else SLOW_PROPAGATION_TIMEOUT) + view.settings.acme.dns_wait
+
+
 async def _until_served(
-    session: Provider, zone: str, name: str, type: str, complete: Callable[[Collection[str]], bool]
+    session: Provider,
+    zone: str,
+    name: str,
+    type: str,
+    complete: Callable[[Collection[str]], bool],
+    seconds: float,
 ) -> bool:
     """Wait until every name server that answers has the records. Returns False if none answers."""
     now = asyncio.get_running_loop().time
-    deadline = now() + PROPAGATION_TIMEOUT
+    deadline, pause = now() + seconds, POLL
     answers: dict[str, Collection[str]] = {}
     while True:
         answers |= await session.served(zone, name, type)  # a server that is behind may miss a query
@@ -136,4 +164,5 @@ async def _until_served(
             return bool(answers)
         if now() >= deadline:
             raise NotPublished(reason(Code.DNS_NOT_PROPAGATED, host=name, servers=", ".join(behind)))
-        await asyncio.sleep(POLL)
+        await asyncio.sleep(pause)
+        pause = min(pause * 1.1, MAX_POLL)

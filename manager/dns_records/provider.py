@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import json
 import os
 import sys
 from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import AsyncGenerator, Callable, Mapping
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import asdict, dataclass, field
 from typing import Any, Protocol
 
 from manager.dns_records.zone import Change, Record, Zone
 from manager.state import View
 from pyswarm.clock import SystemClock
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.host import node_proxy
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
@@ -27,6 +29,8 @@ from pyswarm.validation.dns import provider_options
 LIST_TIMEOUT, CALL_TIMEOUT = 60.0, 30.0
 WRITE_DEADLINE = 5.0
 """Seconds within which the process must begin a change. Later, as after a pause, this manager may no longer lead."""
+PARALLELISM = {"cloudflare": 10, "hetzner": 10}
+"""The number of record sets that change at once. Other providers get one, because they may rewrite or lock the zone."""
 _MAX_ANSWER = 32 << 20
 """The size limit of a zone's listing in bytes, which is about 200,000 records."""
 
@@ -53,6 +57,10 @@ class Provider(Protocol):
 
     async def served(self, zone: str, name: str, type: str) -> Mapping[str, frozenset[str]]:
         """Return the answer of each of the zone's name servers that can be reached. Call `list` before."""
+        ...
+
+    async def served_ttl(self, zone: str, name: str, type: str) -> int:
+        """Return the longest TTL in those answers, or 0."""
         ...
 
 
@@ -88,6 +96,7 @@ async def connect(account: Account) -> AsyncGenerator[Provider]:
         except (Invalid, OSError) as error:
             raise ProviderError(str(error)) from None
         session = _Session(process)
+        await stack.enter_async_context(run_concurrently(session.read_answers()))
         await session.open(settings, options)
         yield session
 
@@ -96,42 +105,72 @@ class _Session:
     def __init__(self, process: Process) -> None:
         self._process = process
         self._adapted = False
+        self._parallelism = 1
+        self._ids = itertools.count()
+        self._waiting: dict[int, asyncio.Queue[Mapping[str, Any] | None]] = {}
+
+    async def read_answers(self) -> None:
+        """Pass each answer to its call, and None to those that still wait when the process fails."""
+        assert self._process.stdin is not None and self._process.stdout is not None
+        with suppress(ValueError):
+            async for line in self._process.stdout:
+                answer = json.loads(line)
+                self._waiting.pop(answer["id"]).put_nowait(answer)
+        self._process.stdin.close()
+        for call in self._waiting.values():
+            call.put_nowait(None)
 
     async def open(self, settings: DnsSettings, options: Mapping[str, str]) -> None:
+        self._parallelism = PARALLELISM.get(settings.provider, 1)
         self._adapted = await self._call(
             "open", provider=settings.provider, options=options, ttl=settings.ttl
         )
 
     async def list(self, zone: str) -> Zone:
         records = await self._call("list", LIST_TIMEOUT, zone=zone)
-        return Zone(zone, (Record(**record) for record in records), adapted=self._adapted)
+        return Zone(
+            zone,
+            (Record(**record) for record in records),
+            adapted=self._adapted,
+            parallelism=self._parallelism,
+        )
 
     async def apply(self, zone: str, change: Change) -> None:
         deadline = SystemClock().now() + WRITE_DEADLINE
         await self._call(
-            "apply", zone=zone, action=change.action, record=asdict(change.record), deadline=deadline
+            "apply",
+            threaded=self._parallelism > 1,
+            zone=zone,
+            action=change.action,
+            record=asdict(change.record),
+            deadline=deadline,
         )
 
     async def served(self, zone: str, name: str, type: str) -> Mapping[str, frozenset[str]]:
         answers = await self._call("served", zone=zone, name=name, type=type)
         return {server: frozenset(contents) for server, contents in answers.items()}
 
+    async def served_ttl(self, zone: str, name: str, type: str) -> int:
+        return await self._call("served_ttl", zone=zone, name=name, type=type)
+
     async def _call(
         self, method: str, seconds: float = CALL_TIMEOUT, **arguments: object
     ) -> Any:  # `Any`: JSON
         process = self._process
-        assert process.stdin is not None and process.stdout is not None
+        assert process.stdin is not None
         if process.stdin.is_closing():
             raise NoAnswer("an earlier call got no answer")
+        id = next(self._ids)
+        call = self._waiting[id] = asyncio.Queue(1)
+        process.stdin.write(json.dumps({"id": id, "method": method, **arguments}).encode() + b"\n")
         try:
             async with asyncio.timeout(seconds):
-                process.stdin.write(json.dumps({"method": method, **arguments}).encode() + b"\n")
-                answer = json.loads(await process.stdout.readline())
-        except (TimeoutError, ValueError) as error:
+                answer = await call.get()
+        except TimeoutError:
             process.stdin.close()
-            timed_out = isinstance(error, TimeoutError)
-            text = f"no answer within {seconds:g} s" if timed_out else "the process that calls it has failed"
-            raise NoAnswer(text) from None
+            raise NoAnswer(f"no answer within {seconds:g} s") from None
+        if answer is None:
+            raise NoAnswer("the process that calls it has failed")
         if "error" in answer:
             raise ProviderError(answer["error"])
         return answer["result"]

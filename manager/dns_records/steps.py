@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
-from itertools import takewhile
 
 from manager.dns_records.zone import ADDRESS_TYPES, Change, Record, Zone
 from pyswarm.backups.series import descends_from
@@ -123,21 +122,29 @@ def _foreign(name: DnsName, zone: Zone, writer: Writer) -> Reason | None:
 
 
 def _hidden_wildcard(host: str, zone: Zone, writer: Writer) -> Reason | None:
-    """Return what a new name would take from a wildcard. A wildcard answers only for names that do not exist, and a
-    record makes all names above it exist (RFC 4592). So the name's neighbours can lose their answers too."""
-    created = list(takewhile(lambda each: not zone.exists(each), (host, *zone.parents(host))))
-    if not created:
-        return None
-    wildcard = f"*.{created[-1].partition('.')[2]}"
-    lost = zone.at(wildcard)
-    if created == [host]:  # it gets addresses of its own
+    """Return what a new name would take from a wildcard. Its neighbours can lose their answers too."""
+    created, lost = zone.hidden_by(host)
+    wildcard = f"*.{created.partition('.')[2]}"
+    if created == host:  # it gets addresses of its own
         owned = writer.owner in zone.owners(wildcard)
         lost = [r for r in lost if not (r.type in ADDRESS_TYPES and (owned or r.content in writer.addresses))]
     return (
-        reason(Code.DNS_HIDES_WILDCARD, host=created[-1], wildcard=wildcard, records=_listed(lost))
+        reason(Code.DNS_HIDES_WILDCARD, host=created, wildcard=wildcard, records=_listed(lost))
         if lost
         else None
     )
+
+
+def challenge_obstacle(name: str, zone: Zone, *, urgent: bool) -> Reason | None:
+    """Return why a challenge's record must not be added. An `urgent` one may hide a wildcard while it exists."""
+    if redirects := zone.at(name, "CNAME", "NS"):
+        return reason(Code.DNS_CHALLENGE_DELEGATED, host=name, records=redirects[0])
+    created, lost = zone.hidden_by(name.partition(".")[2])
+    if lost and not urgent:
+        return reason(
+            Code.DNS_CHALLENGE_HIDES_WILDCARD, host=created, wildcard=lost[0].name, records=_listed(lost)
+        )
+    return None
 
 
 def _maintain(name: DnsName, zone: Zone, writer: Writer, present: Sequence[Record]) -> Step:

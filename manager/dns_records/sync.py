@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from manager.dns_records.neighbours import list_again
 from manager.dns_records.provider import NoAnswer, Provider, ProviderError
 from manager.dns_records.steps import Step, Writer, next_step
 from manager.dns_records.zone import Change, Record, Zone
+from pyswarm.concurrency import run_concurrently
 from pyswarm.objects import DnsName
+from pyswarm.status.codes import Code
+from pyswarm.status.dns import record_type
 
 log = logging.getLogger(__name__)
 
@@ -45,6 +49,9 @@ class Sync:
         """Raises RecordsLost, and changes nothing more, if a group of changes has cost someone else's record."""
         listing: Zone | None = None
         strays: list[Record] = []
+        # After a failure, changes go one at a time, in case the provider has refused them for coming together.
+        retrying = any(name.reason and name.reason.code == Code.DNS_PROVIDER_FAILED for name in names)
+        known_ttls = {name.id: name.ttl for name in names}
         while True:
             try:
                 listing = await (
@@ -60,10 +67,43 @@ class Sync:
             strays = [record for step in steps for record in step.strays]
             changes = [(step.name, change) for step in steps for change in self._untried(step)]
             if not changes or self._failed_in_a_row >= MAX_FAILED_CHANGES:
-                return [self._outcome(step) for step in steps]
-            for name, change in changes:
-                if self._failed_in_a_row < MAX_FAILED_CHANGES:
-                    await self._apply(name, change)
+                outcomes = [self._outcome(step) for step in steps]
+                return outcomes if listing.adapted else await self._with_ttls(outcomes, known_ttls)
+            await self._apply_all(changes, 1 if retrying or self._errors else listing.parallelism)
+
+    async def _with_ttls(self, outcomes: list[Outcome], known: Mapping[str, int]) -> list[Outcome]:
+        """Fill in the TTLs that the provider does not list. They are the zone's default, so one name is looked up."""
+        unlisted = {o.name.id: o.name for o in outcomes if o.name.published and not o.name.ttl}
+        if not unlisted:
+            return outcomes
+        sample = unlisted[min(unlisted)]
+        try:
+            ttl = await self.provider.served_ttl(self.zone, sample.id, record_type(sample.published[0]))
+        except ProviderError as error:
+            ttl, self.session_ended = 0, isinstance(error, NoAnswer)
+        filled = {host: replace(name, ttl=ttl or known[host]) for host, name in unlisted.items()}
+        return [replace(outcome, name=filled.get(outcome.name.id, outcome.name)) for outcome in outcomes]
+
+    async def _apply_all(self, changes: Sequence[tuple[DnsName, Change]], parallelism: int) -> None:
+        """Change several record sets at once. One set's changes go in turn, since each may replace all of it."""
+        record_sets: dict[tuple[str, str], list[tuple[DnsName, Change]]] = {}
+        for name, change in changes:
+            record_sets.setdefault((change.record.name, change.record.type), []).append((name, change))
+        waiting = iter(record_sets.values())
+
+        async def send() -> None:
+            for record_set in waiting:
+                for name, change in record_set:
+                    if self._failed_in_a_row < MAX_FAILED_CHANGES:
+                        await self._apply(name, change)
+
+        if parallelism == 1:
+            await send()
+            return
+        async with run_concurrently(*(send() for _ in range(parallelism))) as senders:
+            await asyncio.wait(senders)  # one's error must not abandon the others' requests
+        for sender in senders:
+            sender.result()
 
     def _untried(self, step: Step) -> Sequence[Change]:
         groups = () if step.name.id in self._outdated else step.groups

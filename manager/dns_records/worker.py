@@ -170,11 +170,12 @@ def _record(tx: Transaction, before: DnsName, outcome: Outcome) -> None:
     found, stored = outcome.name, tx.view.get(DnsName, before.id)
     if stored is None or stored.zone != found.zone:
         return
-    for ip in {*stored.published} - {*found.published}:
-        if address := tx.view.get(DnsAddress, ip):
-            ttl = stored.ttl or (tx.view.settings.dns.ttl if tx.view.settings.dns else 0)
-            if address.cached_until < tx.now + ttl:
-                tx.put(replace(address, cached_until=tx.now + ttl))
+    ttl = max(stored.ttl, found.ttl) or (tx.view.settings.dns.ttl if tx.view.settings.dns else 0)
+    shortened = 0 < found.ttl < stored.ttl  # resolvers keep their answers for the earlier TTL
+    for ip in stored.published:
+        address = tx.view.get(DnsAddress, ip)
+        if address and (shortened or ip not in found.published) and address.cached_until < tx.now + ttl:
+            tx.put(replace(address, cached_until=tx.now + ttl))
     gone = found.removing and stored.removing and outcome.finished and not found.owned
     if gone and (found.reason is None or found.reason.code != Code.DNS_PROVIDER_FAILED):
         tx.delete(stored)

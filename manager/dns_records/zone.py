@@ -6,6 +6,7 @@ import hashlib
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from itertools import takewhile
 from typing import Literal
 
 from pyswarm.printable import plain
@@ -44,11 +45,12 @@ class Change:
 
 
 class Zone:
-    def __init__(self, name: str, records: Iterable[Record], *, adapted: bool) -> None:
+    def __init__(self, name: str, records: Iterable[Record], *, adapted: bool, parallelism: int = 1) -> None:
         """`adapted` says whether pyswarm has an adapter for the provider. Only then can it change TTLs, and keep the
-        provider's own settings on a record."""
+        provider's own settings on a record. `parallelism` is the number of record sets that may change at once."""
         self.name = name
         self.adapted = adapted
+        self.parallelism = parallelism
         self._records: dict[str, list[Record]] = defaultdict(list)
         self._users: dict[str, list[Record]] = defaultdict(list)
         self.records = [record for record in records if record.type not in _SIGNING]
@@ -68,9 +70,12 @@ class Zone:
         """Return the records that send mail, DNS queries or another protocol to the name's addresses."""
         return self._users.get(name, [])
 
-    def exists(self, name: str) -> bool:
-        """Return whether the name, or one below it, has records other than a challenge's."""
-        return name in self._existing
+    def hidden_by(self, name: str) -> tuple[str, list[Record]]:
+        """Return the highest name that a record at or below `name` would create, and the wildcard's records that
+        answer for it until then. A wildcard answers only for names that do not exist, and a record makes all names
+        above it exist (RFC 4592)."""
+        created = list(takewhile(lambda parent: parent not in self._existing, (name, *self.parents(name))))
+        return (created[-1], self.at(f"*.{created[-1].partition('.')[2]}")) if created else (name, [])
 
     def at(self, name: str, *types: str) -> list[Record]:
         """Return a name's records of these types, or all of them."""

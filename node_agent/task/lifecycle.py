@@ -318,7 +318,8 @@ def pull_error(error: PyswarmError, image: str) -> Reason:
     It is `final` if another attempt would get the same answer. An image with a digest may yet come from another node.
     """
     final = "@" not in image and external.image_refused(str(error))
-    return reason(external.pull_error(str(error)), detail=error, final="true" if final else "")
+    outage = "true" if external.registry_unavailable(str(error)) else ""
+    return reason(external.pull_error(str(error)), detail=error, final="true" if final else "", outage=outage)
 
 
 def _check_output(health: Health) -> str:

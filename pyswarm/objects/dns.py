@@ -61,4 +61,4 @@ class DnsAddress(Message):
     leaving_until: float = 0.0
     """Until when it is left out because its node is about to leave the cluster."""
     cached_until: float = 0.0
-    """Until when resolvers may still return it, after it was last removed from a name."""
+    """Until when resolvers may still return it, after it was last removed from a name or got a shorter TTL."""

@@ -219,6 +219,7 @@ class Code(StrEnum):
     WILDCARD_NEEDS_DNS = auto()
     DNS_COMMAND_FAILED = auto()
     DNS_CHALLENGE_DELEGATED = auto()
+    DNS_CHALLENGE_HIDES_WILDCARD = auto()
     DNS_NOT_PROPAGATED = auto()
     DNS_SERVERS_UNREACHABLE = auto()
 

@@ -39,6 +39,15 @@ def by_type(addresses: Sequence[str]) -> list[str]:
     return [f"{kind} {', '.join(group)}" for kind, group in groups.items() if group]
 
 
+def ttl_text(requested: int, names: Iterable[DnsName]) -> str:
+    """Return the TTL that the records have at the provider, and the requested one if it differs."""
+    ttls = sorted({name.ttl for name in names if name.published})
+    if ttls in ([], [requested]):
+        return f"TTL {requested}s"
+    actual = " or ".join(f"{ttl}s" if ttl else "chosen by the provider" for ttl in ttls)
+    return f"TTL {actual} ({requested}s requested)"
+
+
 def records_line(records: PlannedRecords) -> str:
     """Return a deploy's line for a host's records, or "" if they do not change. Its outcome explains a problem."""
     if records.problem or records.action == "keep":
@@ -53,7 +62,12 @@ def withdrawal(
     node_id: str, addresses: Iterable[DnsAddress], names: Iterable[DnsName], now: float
 ) -> Withdrawal:
     """Return what remains of a node in DNS. An address that a name cannot do without is not waited for."""
-    own = {each.id: each for each in addresses if each.node_id == node_id}
+    names = [name for name in names if name.published]
+    own = {
+        address.id: address
+        for address in addresses
+        if address.node_id == node_id and not (names and all(address.id in name.wanted for name in names))
+    }
     stale = [name for name in names if any(a in own and a not in name.wanted for a in name.published)]
     return Withdrawal(
         pending=bool(stale),

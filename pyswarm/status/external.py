@@ -21,6 +21,12 @@ _DENIED = re.compile(
 )
 """A registry's refusal. The same words do not count as part of an image name or a URL. Later versions of buildah,
 such as Debian 13's, leave out the registry's error code "unauthorized" and report only its message."""
+_MIRROR_ERRORS = re.compile(r"\(mirrors also failed: \[.*?\]\): ", re.DOTALL)
+"""What buildah puts before the registry's own error. A mirror may lack or refuse an image that exists."""
+_OUTAGE = re.compile(
+    r"(status:?|status code|from registry|answered) (429|5\d\d)\b|toomanyrequests: |too many requests|dial tcp"
+    r"|i/o timeout|handshake timeout|connection reset"
+)
 _EXEC = re.compile(r'(exec: ".*?": |\bexec /\S*: |executable file )(?P<error>.*)', re.DOTALL)
 """How runc (Go's `exec.Error`) and crun report a command that they cannot run."""
 _SHELL_NOT_FOUND = re.compile(
@@ -34,16 +40,25 @@ _ALTERNATIVE = re.compile(r"\|\|(?!\s*(?:exit\b|false\b))|;|\n")
 """Shell syntax with which a command line may succeed although one of its programs is missing."""
 
 
+def _registry_error(output: str) -> str:
+    return _MIRROR_ERRORS.sub("", output.lower())
+
+
+def registry_unavailable(output: str) -> bool:
+    """Return whether a registry could not be reached, has failed or limits its rate."""
+    return _OUTAGE.search(_registry_error(output)) is not None and not image_refused(output)
+
+
 def access_denied(output: str) -> bool:
     """Return whether buildah's error output says that a registry refused access."""
-    return _DENIED.search(output.lower()) is not None
+    return _DENIED.search(_registry_error(output)) is not None
 
 
 def image_refused(output: str) -> bool:
     """Return whether a registry has answered that it lacks an image, or will not serve it.
 
     Docker Hub and others deny access to a repository that does not exist, so as not to reveal the private ones."""
-    return _UNKNOWN_IMAGE.search(output.lower()) is not None or access_denied(output)
+    return _UNKNOWN_IMAGE.search(_registry_error(output)) is not None or access_denied(output)
 
 
 def pull_error(output: str) -> Code:

@@ -311,6 +311,8 @@ TEXT: dict[str, Template] = {
     Code.WILDCARD_NEEDS_DNS: "a wildcard certificate needs a DNS-01 challenge, and no DNS provider or command is set",
     Code.DNS_COMMAND_FAILED: "the DNS command {command} failed: {detail}",
     Code.DNS_CHALLENGE_DELEGATED: "{host} leads to another name or zone ({records})",
+    Code.DNS_CHALLENGE_HIDES_WILDCARD: "during the DNS-01 challenge, {wildcard} ({records}) would not answer for "
+    "{host} and the names below it",
     Code.DNS_NOT_PROPAGATED: "the record {host} has not reached the name servers {servers}",
     Code.DNS_SERVERS_UNREACHABLE: "no name server of zone {zone} answers the leader",
     # DNS records.
@@ -434,6 +436,15 @@ def _constraint_advice(fields: Fields) -> str:
     return "Change the placement constraint, or check the nodes with `pyswarm node inspect --pretty NODE`."
 
 
+def _image_advice(fields: Fields) -> str:
+    if fields["outage"]:
+        return "The registry is unreachable or busy. If that lasts, check its name and the node's connection to it."
+    return (
+        "Check the image name and tag. To use your own image, add `build:` to the Compose file "
+        "or run `pyswarm image build`."
+    )
+
+
 def _port_advice(fields: Fields) -> str:
     if fields["program"] == "systemd-resolve":  # the kernel cuts process names to 15 characters
         return (
@@ -492,8 +503,7 @@ ADVICE: Mapping[str, Template] = {
     Code.WAITING_FOR_VOLUME_NODE: _volume_node_advice,
     Code.REGISTRY_DENIED: "Check the image name for a typing error. If the image is private, run "
     "`pyswarm login` and deploy with `--with-registry-auth`.",
-    Code.IMAGE_UNAVAILABLE: "Check the image name and tag. To use your own image, add `build:` to the Compose file "
-    "or run `pyswarm image build`.",
+    Code.IMAGE_UNAVAILABLE: _image_advice,
     Code.INSUFFICIENT_CPU: _RESERVE_LESS,
     Code.INSUFFICIENT_MEMORY: _RESERVE_LESS,
     Code.CONSTRAINT_UNMET: _constraint_advice,
@@ -531,7 +541,9 @@ ADVICE: Mapping[str, Template] = {
     Code.CHALLENGE_FAILED: _challenge_advice,
     Code.WILDCARD_NEEDS_DNS: "Connect its zone with `pyswarm domain dns`, set a command with `pyswarm domain acme "
     "--dns-command PATH`, or use your own certificate.",
-    Code.DNS_NOT_PROPAGATED: "Check that these servers get the zone's changes.",
+    Code.DNS_NOT_PROPAGATED: "Check that these servers get the zone's changes. If they are only slow, give them more "
+    "time with `pyswarm domain acme --dns-wait 30m`.",
+    Code.DNS_CHALLENGE_HIDES_WILDCARD: "Copy the wildcard's records to {host}, and to used names below it.",
     Code.DNS_SERVERS_UNREACHABLE: "Let the managers reach them on port 53, or wait a fixed time instead with "
     "`pyswarm domain acme --dns-wait 60s`.",
     Code.DNS_PAUSED: f"{rehearsal.REMEDY}.",

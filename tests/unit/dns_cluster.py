@@ -46,11 +46,13 @@ class MemoryProvider:
     """If set, every session fails with it."""
     drops: set[Record] = field(default_factory=set)
     """Records that every change deletes too."""
+    ttl: int = 0
 
     @asynccontextmanager
     async def connect(self, account: Account):
         if self.error or b"wrong" in account.secret:
             raise ProviderError(self.error or "the token is invalid")
+        self.ttl = account.settings.ttl
         yield self
 
     async def list(self, zone: str) -> Zone:
@@ -58,7 +60,13 @@ class MemoryProvider:
 
     async def apply(self, zone: str, change: Change) -> None:
         self.records -= self.drops
-        (self.records.discard if change.action == "delete" else self.records.add)(change.record)
+        if change.action == "set_ttl":
+            key = change.record.name, change.record.type
+            self.records = {replace(r, ttl=self.ttl) if (r.name, r.type) == key else r for r in self.records}
+        elif change.action == "create":
+            self.records.add(replace(change.record, ttl=self.ttl))
+        else:
+            self.records.discard(change.record)
 
 
 @contextmanager

@@ -1,11 +1,12 @@
-"""Answers each JSON line `{"method", ...}` on standard input with a line `{"result"}` or `{"error"}`. The first method
-is `open`. See `manager.dns_records.provider`."""
+"""Answers each JSON line `{"id", "method", ...}` on standard input with a line `{"id", "result"}` or `{"id", "error"}`.
+The first method is `open`. A request with `threaded` does not delay the next. See `manager.dns_records.provider`."""
 
 from __future__ import annotations
 
 import json
 import os
 import sys
+import threading
 from collections.abc import Mapping
 from dataclasses import asdict
 from typing import Any
@@ -45,18 +46,28 @@ class Session:
     def served(self, zone: str, name: str, type: str) -> Mapping[str, object]:
         return name_servers.answers(zone, list(self._zones[zone].listed), name, type)
 
+    def served_ttl(self, zone: str, name: str, type: str) -> int:
+        return name_servers.ttl(zone, list(self._zones[zone].listed), name, type)
+
 
 def main() -> None:
     answers = os.fdopen(os.dup(1), "w")
     os.dup2(2, 1)  # some providers print
-    session = Session()
-    for line in sys.stdin:
-        request = json.loads(line)
+    session, writing = Session(), threading.Lock()
+
+    def respond(id: int, method: str, **arguments: object) -> None:
         try:
-            answer = {"result": getattr(session, request.pop("method"))(**request)}
+            answer = {"result": getattr(session, method)(**arguments)}
         except Exception as error:  # lexicon's providers raise errors of any class
             answer = {"error": describe(error, session.options)}
-        print(json.dumps(answer), file=answers, flush=True)
+        with writing:
+            print(json.dumps({"id": id, **answer}), file=answers, flush=True)
+
+    for request in map(json.loads, sys.stdin):
+        if request.pop("threaded", False):
+            threading.Thread(target=respond, kwargs=request).start()
+        else:
+            respond(**request)
 
 
 main()

@@ -22,6 +22,18 @@ _MAX_ADDRESSES = 32
 
 def answers(zone: str, listed: Sequence[Record], name: str, type: str) -> Mapping[str, Sequence[str]]:
     """Return the records from each address of the zone's name servers that gives an authoritative answer."""
+    return {
+        server: [record.content for record in records]
+        for server, records in _ask_all(zone, listed, name, type).items()
+    }
+
+
+def ttl(zone: str, listed: Sequence[Record], name: str, type: str) -> int:
+    served = _ask_all(zone, listed, name, type).values()
+    return max((record.ttl for records in served for record in records), default=0)
+
+
+def _ask_all(zone: str, listed: Sequence[Record], name: str, type: str) -> Mapping[str, Sequence[Record]]:
     servers = [(server, ip) for server in _servers(zone, listed) for ip in _addresses(server, listed)][
         :_MAX_ADDRESSES
     ]
@@ -48,7 +60,7 @@ def _addresses(server: str, listed: Sequence[Record]) -> list[str]:
     return found
 
 
-def _ask(address: str, name: str, type: str) -> list[str] | None:
+def _ask(address: str, name: str, type: str) -> list[Record] | None:
     query = dns.message.make_query(name, type, flags=dns.flags.Flag(0))
     try:
         response, _ = dns.query.udp_with_fallback(query, address, timeout=_TIMEOUT)
@@ -58,5 +70,8 @@ def _ask(address: str, name: str, type: str) -> list[str] | None:
         return None
     wanted = dns.rdatatype.from_text(type)
     return [
-        each.to_text().strip('"') for rrset in response.answer if rrset.rdtype == wanted for each in rrset
+        Record(name, type, data.to_text().strip('"'), rrset.ttl)
+        for rrset in response.answer
+        if rrset.rdtype == wanted
+        for data in rrset
     ]

@@ -66,6 +66,7 @@ class World:
     def __init__(self, outcome: Outcome, group: asyncio.TaskGroup) -> None:
         self.rng, self._group, self._exercised = random.Random(outcome.seed), group, outcome.exercised
         self.provider = MemoryProvider(self.rng, group, outcome.log, outcome.exercised)
+        self.provider.parallelism = 1 if outcome.seed % 8 < 4 else 3
         self.clusters: list[SimCluster] = []
         self._numbers = count(1)
         self.provider.fault_rate = self.rng.choice((0.0, 0.05, 0.3))

@@ -29,6 +29,7 @@ class MemoryProvider:
     log: list[str]
     exercised: set[str]
     records: Records = field(default_factory=dict)
+    parallelism: int = 1
     down: bool = False
     fault_rate: float = 0.0
     delay_next_write: bool = False
@@ -57,14 +58,16 @@ class _Session:
     _listed: Records = field(default_factory=dict)
     _writes_listed: int = 0
     _sent: set[Change] = field(default_factory=set)
+    _changing: set[tuple[str, str]] = field(default_factory=set)
     _ended: bool = False
 
     async def list(self, zone: str) -> Zone:
+        require("calls", not self._changing, "the zone is listed during a change")
         fault = await self._send("list")
         invariants.hand_over(self.provider.records, self.term.cluster, self.requested)
         self._own_restored_records()
         self._listed, self._writes_listed = dict(self.provider.records), len(self.provider.writes)
-        listing = Zone(ZONE, self._listed, adapted=True)
+        listing = Zone(ZONE, self._listed, adapted=True, parallelism=self.provider.parallelism)
         await self._answer(fault)
         return listing
 
@@ -77,6 +80,18 @@ class _Session:
                 records[record].owners.add(cluster.name)
 
     async def apply(self, zone: str, change: Change) -> None:
+        record_set = change.record.name, change.record.type
+        allowed = record_set not in self._changing and len(self._changing) < self.provider.parallelism
+        require("calls", allowed, f"{change} is sent while {sorted(self._changing)} change")
+        if self._changing:
+            self.provider.exercised.add("changes were sent together")
+        self._changing.add(record_set)
+        try:
+            await self._apply(change)
+        finally:
+            self._changing.remove(record_set)
+
+    async def _apply(self, change: Change) -> None:
         require("calls", change not in self._sent, f"{change} is repeated in one visit")
         self._sent.add(change)
         invariants.check_sent(self.term, change, self._listed)
@@ -128,10 +143,11 @@ class _Session:
         return fault
 
     async def _answer(self, fault: Fault) -> None:
-        self._ended = fault in ("lost answer", "late")
-        await asyncio.sleep(CALL_TIMEOUT if self._ended else self.provider.rng.uniform(0.02, 0.3))
+        lost = fault in ("lost answer", "late")
+        await asyncio.sleep(CALL_TIMEOUT if lost else self.provider.rng.uniform(0.02, 0.3))
         await self.term.running.wait()
-        if self._ended:
+        if lost:
+            self._ended = True
             raise NoAnswer("no answer")
 
 

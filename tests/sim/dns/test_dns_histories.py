@@ -23,6 +23,10 @@ def test_an_original_that_yields_leaves_its_addresses_to_the_restored_cluster() 
     assert "a restored cluster took over" in outcome.exercised
 
 
+def test_changes_are_sent_together_where_the_provider_allows_it() -> None:
+    assert "changes were sent together" in play(4).exercised
+
+
 def test_a_seed_determines_its_history() -> None:
     first, second = play(3), play(3)
     assert first.commits > 10

@@ -2,6 +2,7 @@
 
 import pytest
 
+from manager.dns_records import withdrawals
 from manager.dns_records.challenges import ChallengeRecords, NotPublished
 from manager.dns_records.zone import Record
 from manager.notifications import watcher
@@ -123,3 +124,22 @@ def test_the_access_check_and_challenges_notice_a_lost_neighbour(swarm, monkeypa
     swarm.provider.records.add(MAIL)
     assert OLD_VALUE in call(swarm, refused_challenge(swarm))
     assert_reported(swarm, monkeypatch, OLD_VALUE)
+
+
+def test_a_challenge_does_not_hide_a_wildcard(swarm):
+    connect(swarm, "cloudflare", "--certificates-only")
+    swarm.provider.records.add(Record("*.example.com", "A", "192.0.2.9"))
+    assert f"*.example.com (A 192.0.2.9) would not answer for {SHOP}" in call(swarm, refused_challenge(swarm))
+
+
+def test_an_address_stays_cached_for_its_earlier_ttl(swarm, project):
+    connect(swarm, "cloudflare", "--ttl", "1h")
+    deploy(swarm, project)
+    stored(swarm, SHOP, lambda name: name.published == ADDRESSES)
+    swarm("domain", "dns", "--ttl", "60s")
+    stored(swarm, SHOP, lambda name: name.ttl == 60)
+    swarm("node", "update", "--availability", "drain", NODES[1].id)
+    stored(swarm, SHOP, lambda name: name.published == ADDRESSES[:1])
+    now = SystemClock().now()
+    needed, drained = swarm.objects(lambda view: [withdrawals.progress(view, n.id, now) for n in NODES])
+    assert needed.seconds == 0 and drained.seconds > 3000

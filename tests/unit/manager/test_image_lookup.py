@@ -98,7 +98,7 @@ async def test_nothing_is_stopped_for_an_image_that_does_not_exist() -> None:
             await pinned(leader, Nodes(missing), "app:1.99")
         image, warnings = await pinned(leader, Nodes(missing, n1="app:1.99"), "app:1.99")
         assert (image, len(warnings)) == ("app:1.99", 1), "a node has the image"
-        with pytest.raises(Invalid, match="no registry"):
+        with pytest.raises(Invalid, match=r"no registry\n.* Try again when the registry is available"):
             await pinned(leader, Nodes(Unavailable("no registry")), "app:1.99")
         behind = Nodes(Unavailable("no registry"), n1="registry")
         assert (await pinned(leader, behind, "app:1.99"))[0] == "app:1.99", (

@@ -11,5 +11,5 @@ async def test_a_name_server_that_is_behind_is_awaited_even_if_it_misses_a_query
         async def served(self, *_: str) -> dict:
             return answers.pop(0)
 
-    assert await _until_served(Session(), "example.com", "example.com", "TXT", bool)
+    assert await _until_served(Session(), "example.com", "example.com", "TXT", bool, 300)
     assert not answers

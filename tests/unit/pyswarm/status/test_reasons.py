@@ -12,9 +12,9 @@ from engine_api.metrics import Scrape, exposition
 from manager.dispatcher.registration import sanitized
 from manager.scheduler import filters
 from node_agent.interfaces import BindSourceMissing
-from node_agent.task.lifecycle import Health, start_error, unhealthy_error
+from node_agent.task.lifecycle import Health, pull_error, start_error, unhealthy_error
 from pyswarm.api import InfoResponse
-from pyswarm.errors import reworded
+from pyswarm.errors import Invalid, reworded
 from pyswarm.objects import Reason, Service, Task, TaskState, TaskStatus, UpdateStatus, Volume
 from pyswarm.status import diagnosis, external, released, wording
 from pyswarm.status.codes import Code
@@ -270,3 +270,18 @@ def test_a_pull_shows_its_elapsed_time_without_counting_as_a_change() -> None:
     )
     assert pending_reason(task, 112.0).text == "pulling image a (12 s)"
     assert change_key(pending_reason(task, 112.0)) == change_key(pending_reason(task, 100.0))
+
+
+@pytest.mark.parametrize("mirror", ["manifest unknown", "unauthorized", "dial tcp [::1]:80: i/o timeout"])
+@pytest.mark.parametrize(
+    ("registry", "final"),
+    [
+        ("manifest unknown", True),
+        ("toomanyrequests: slow down", False),
+        ("received unexpected HTTP status: 503 Service Unavailable", False),
+    ],
+)
+def test_a_failed_pull_is_judged_by_the_registry_and_not_its_mirror(mirror, registry, final) -> None:
+    failure = pull_error(Invalid(f"(Mirrors also failed: [m/app:1: {mirror}]): r/app:1: {registry}"), "app:1")
+    assert (failure.code, bool(failure.argument("final"))) == (Code.IMAGE_UNAVAILABLE, final)
+    assert ("image name" in wording.advice(failure)) == final
