@@ -1,6 +1,6 @@
-"""Stand-ins for Cloudflare's and Hetzner Cloud's DNS APIs, which refuse what their documentation rules out.
+"""Stand-ins for DNS providers' APIs, which refuse what their documentation rules out.
 
-Lexicon has their URLs built in, so each is an HTTP proxy that answers its host's HTTPS requests itself."""
+The adapters have their URLs built in, so each is an HTTP proxy that answers its host's HTTPS requests itself."""
 
 from __future__ import annotations
 
@@ -13,17 +13,26 @@ import ssl
 import threading
 import time
 from abc import abstractmethod
-from collections.abc import Generator
+from collections.abc import Generator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from ipaddress import ip_address
 from pathlib import Path
-from typing import ClassVar
+from typing import ClassVar, NamedTuple
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from pyswarm.transport import pki
 from tests.dns_servers import ZONE, DnsServer, Row, first_rows
+
+Reply = tuple[int, Mapping[str, str], bytes]
+"""An HTTP status, headers and a body."""
+
+
+class Page(NamedTuple):
+    items: list
+    next_url: str | None
+    """Sent in a Link header."""
 
 
 class Rejected(Exception):
@@ -33,18 +42,42 @@ class Rejected(Exception):
 @dataclass
 class Api(DnsServer):
     host: ClassVar[str]
+    options: ClassVar[str] = "auth_token={token}\n"
     token: str = ""
     proxy: str = ""
     cacert: Path = Path()
     hosts: set[str] = field(default_factory=set)
     """Every host that a client has asked the proxy for."""
     fault: str = ""
-    """`hang` and `rate limit` affect all requests. `ignore`, `read only` and `fail` affect changes."""
+    """`hang` and `rate limit` affect all requests, `busy` one, and `ignore`, `read only` and `fail` changes."""
     closed: threading.Event = field(default_factory=threading.Event)
     ids: itertools.count = field(default_factory=lambda: itertools.count(1))
+    lock: threading.Lock = field(default_factory=threading.Lock)
 
     @abstractmethod
-    def answer(self, method: str, path: str, query: dict, body: dict | None, token: str) -> dict: ...
+    def reply(self, method: str, target: str, headers: Mapping[str, str], data: bytes) -> Reply: ...
+
+
+class JsonApi(Api):
+    scheme: ClassVar[str] = "Bearer"
+
+    def reply(self, method: str, target: str, headers: Mapping[str, str], data: bytes) -> Reply:
+        url, token = urlsplit(target), headers.get("Authorization", "").removeprefix(f"{self.scheme} ")
+        query, body = dict(parse_qsl(url.query, keep_blank_values=True)), json.loads(data) if data else None
+        if self.fault == "busy":
+            self.fault = ""
+            return 429, {"Retry-After": "1"}, b""
+        try:
+            status, answer = 200, self.answer(method, unquote(url.path), query, body, token)
+        except Rejected as rejected:
+            status, answer = rejected.args[0], self.error(*rejected.args[1:])
+        if answer is None:
+            return 204, {}, b""
+        answer, next_url = answer if isinstance(answer, Page) else (answer, None)
+        return status, {"Link": f'<{next_url}>; rel="next"'} if next_url else {}, json.dumps(answer).encode()
+
+    @abstractmethod
+    def answer(self, method: str, path: str, query: dict, body: dict | None, token: str) -> object: ...
 
     @abstractmethod
     def error(self, code: object, message: str) -> dict: ...
@@ -56,8 +89,8 @@ def _page(items: list, query: dict, per_page: int) -> tuple[list, int, int]:
 
 
 @dataclass
-class Cloudflare(Api):
-    host = "api.cloudflare.com"
+class Cloudflare(JsonApi):
+    host, min_ttl, page_size = "api.cloudflare.com", 60, 1000
     records: list[dict] = field(default_factory=list)
 
     def dump(self) -> set[Row]:
@@ -117,6 +150,8 @@ class Cloudflare(Api):
         if method == "DELETE":
             self.records.remove(old)
             return {"id": old["id"]}
+        if not {"name", "type"} <= body.keys():
+            raise Rejected(400, 9000, "DNS name and type are required.")
         new = {**(old or {"ttl": 1}), **body}
         if new["ttl"] != 1 and not 60 <= new["ttl"] <= 86_400:
             raise Rejected(400, 9021, "TTL must be between 60 and 86400 seconds, or 1 for Automatic.")
@@ -136,10 +171,10 @@ class Cloudflare(Api):
 
 
 @dataclass
-class Hetzner(Api):
+class Hetzner(JsonApi):
     """A change takes effect when its action is polled."""
 
-    host = "api.hetzner.cloud"
+    host, min_ttl, page_size = "api.hetzner.cloud", 60, 100
     default_ttl: ClassVar[int] = 3600
     rrsets: dict[tuple[str, str], dict] = field(default_factory=dict)
     actions: dict[str, tuple] = field(default_factory=dict)
@@ -236,6 +271,205 @@ class Hetzner(Api):
             del self.rrsets[key]
 
 
+@dataclass
+class _RowApi(JsonApi):
+    """Stores rows by id. Its API takes relative names, in which `apex` stands for the zone's own."""
+
+    apex: ClassVar[str]
+    rows: dict[str, Row] = field(default_factory=dict)
+
+    def dump(self) -> set[Row]:
+        return {*self.rows.values()}
+
+    def add(self, *rows: Row) -> None:
+        self.rows |= {str(next(self.ids)): row for row in rows}
+
+    def _relative(self, name: str) -> str:
+        return self.apex if name == self.zone else name.removesuffix(f".{self.zone}")
+
+    def _row(self, name: str, type: str, content: str, ttl: int) -> Row:
+        if name != self.apex and not re.fullmatch(r"(\*|[\w-]+)(\.[\w-]+)*", name):
+            raise Rejected(400, "invalid", "invalid name")
+        if ttl < self.min_ttl:
+            raise Rejected(400, "invalid", f"the TTL must be at least {self.min_ttl}")
+        return Row(self.zone if name == self.apex else f"{name}.{self.zone}", type, content, ttl)
+
+    def _store(self, id: str, name: str, type: str, text: str, ttl: int) -> None:
+        self.rows[id] = self._row(name, type, f'"{text}"' if type == "TXT" else text, ttl)
+
+    def _sets(self) -> dict[tuple[str, str], list[Row]]:
+        sets = {}
+        for row in self.rows.values():
+            sets.setdefault((self._relative(row.name), row.type), []).append(row)
+        return sets
+
+    def _replace(self, name: str, type: str, contents: list[str], ttl: int) -> None:
+        old, new = (
+            self._sets().get((name, type), ()),
+            [self._row(name, type, content, ttl) for content in contents],
+        )
+        self.rows = {id: row for id, row in self.rows.items() if row not in old}
+        self.add(*new)
+
+
+def _bare(row: Row) -> str:
+    """Return the content without quotes, a priority or a final dot."""
+    return row.content.strip('"') if row.type == "TXT" else row.content.split()[-1].removesuffix(".")
+
+
+class DigitalOcean(_RowApi):
+    """Follows DigitalOcean's SDK, godo."""
+
+    host, min_ttl, page_size, apex = "api.digitalocean.com", 30, 200, "@"
+
+    def error(self, code: object, message: str) -> dict:
+        return {"id": code, "message": message}
+
+    def answer(self, method: str, path: str, query: dict, body: dict | None, token: str) -> object:
+        if token != self.token:
+            raise Rejected(401, "unauthorized", "Unable to authenticate you.")
+        match method, path.removeprefix("/v2/domains/").split("/"):
+            case "GET", [self.zone]:
+                return {"domain": {"name": self.zone, "ttl": 1800}}
+            case "GET", [self.zone, "records"]:
+                ids, page, pages = _page(
+                    [*self.rows], query, min(int(query.get("per_page", 20)), self.page_size)
+                )
+                links = (
+                    {"pages": {"next": f"https://{self.host}{path}?page={page + 1}"}} if page < pages else {}
+                )
+                return {"domain_records": [*map(self._record, ids)], "links": links}
+            case "POST", [self.zone, "records"]:
+                return self._write(str(next(self.ids)), body)
+            case "PUT", [self.zone, "records", id] if id in self.rows:
+                return self._write(id, body)
+            case "DELETE", [self.zone, "records", id] if id in self.rows:
+                del self.rows[id]
+                return None
+        raise Rejected(404, "not_found", "The resource you requested could not be found.")
+
+    def _write(self, id: str, body: dict) -> dict:
+        self._store(id, body["name"], body["type"], body["data"], body["ttl"])
+        return {"domain_record": self._record(id)}
+
+    def _record(self, id: str) -> dict:
+        row = self.rows[id]
+        data = "@" if _bare(row) == self.zone else _bare(row)
+        return {
+            "id": int(id),
+            "name": self._relative(row.name),
+            "type": row.type,
+            "data": data,
+            "ttl": row.ttl,
+        }
+
+
+class Porkbun(_RowApi):
+    """Follows Porkbun's API overview and its public clients. It raises a low TTL without an error."""
+
+    host, min_ttl, apex = "api.porkbun.com", 600, ""
+    options = "auth_key=pyswarm-key\nauth_secret={token}\n"
+
+    def error(self, code: object, message: str) -> dict:
+        return {"status": "ERROR", "message": message}
+
+    def answer(self, method: str, path: str, query: dict, body: dict | None, token: str) -> object:
+        if method != "POST" or (body["apikey"], body["secretapikey"]) != ("pyswarm-key", self.token):
+            raise Rejected(400, None, "Invalid API key.")
+        match path.removeprefix("/api/json/v3/dns/").split("/"):
+            case ["retrieve", self.zone]:
+                records = [
+                    {**row._asdict(), "id": id, "content": _bare(row), "ttl": str(row.ttl)}
+                    for id, row in self.rows.items()
+                ]
+                return {"status": "SUCCESS", "records": records}
+            case ["create", self.zone]:
+                self._write(str(next(self.ids)), body)
+            case ["edit", self.zone, id] if id in self.rows:
+                self._write(id, body)
+            case ["delete", self.zone, id] if id in self.rows:
+                del self.rows[id]
+            case _:
+                raise Rejected(400, None, "Invalid domain or record ID.")
+        return {"status": "SUCCESS"}
+
+    def _write(self, id: str, body: dict) -> None:
+        self._store(id, body["name"], body["type"], body["content"], max(int(body["ttl"]), self.min_ttl))
+
+
+class Desec(_RowApi):
+    """Follows deSEC's API reference. The zone has a minimum TTL of its own."""
+
+    host, min_ttl, page_size, apex, scheme = "desec.io", 900, 500, "", "Token"
+
+    def error(self, code: object, message: str) -> dict:
+        return {"detail": message}
+
+    def answer(self, method: str, path: str, query: dict, body: list | None, token: str) -> object:
+        if token != self.token:
+            raise Rejected(401, None, "Invalid token.")
+        match method, path.removeprefix("/api/v1/domains/").split("/"):
+            case "GET", [self.zone, ""]:
+                return {"name": self.zone, "minimum_ttl": self.min_ttl}
+            case "GET", [self.zone, "rrsets", ""]:
+                rrsets = [
+                    {
+                        "subname": name,
+                        "name": f"{rows[0].name}.",
+                        "type": type,
+                        "ttl": rows[0].ttl,
+                        "records": [row.content for row in rows],
+                    }
+                    for (name, type), rows in self._sets().items()
+                    if (query.get("subname", name), query.get("type", type)) == (name, type)
+                ]
+                items, page, pages = _page(rrsets, {"page": query.get("cursor") or 1}, self.page_size)
+                if pages > 1 and "cursor" not in query:
+                    raise Rejected(400, None, "Pagination required.")
+                return Page(items, f"https://{self.host}{path}?cursor={page + 1}" if page < pages else None)
+            case "PUT", [self.zone, "rrsets", ""]:
+                for rrset in body:
+                    self._replace(rrset["subname"], rrset["type"], rrset["records"], rrset["ttl"])
+                return [rrset for rrset in body if rrset["records"]]
+        raise Rejected(404, None, "Not found.")
+
+
+class Gandi(_RowApi):
+    """Follows the SDK go-gandi."""
+
+    host, min_ttl, page_size, apex = "api.gandi.net", 300, 500, "@"
+
+    def error(self, code: object, message: str) -> dict:
+        return {"object": code, "message": message}
+
+    def answer(self, method: str, path: str, query: dict, body: dict | None, token: str) -> object:
+        if token != self.token:
+            raise Rejected(403, "HTTPForbidden", "Access was denied to this resource.")
+        rrsets = {
+            (name, type): {
+                "rrset_name": name,
+                "rrset_type": type,
+                "rrset_ttl": rows[0].ttl,
+                "rrset_values": [row.content for row in rows],
+            }
+            for (name, type), rows in self._sets().items()
+        }
+        match method, path.removeprefix("/v5/livedns/domains/").split("/"):
+            case "GET", [self.zone]:
+                return {"fqdn": self.zone}
+            case "GET", [self.zone, "records"]:
+                items, page, pages = _page([*rrsets.values()], query, self.page_size)
+                return Page(items, f"https://{self.host}{path}?page={page + 1}" if page < pages else None)
+            case "GET", [self.zone, "records", name, type] if (name, type) in rrsets:
+                return rrsets[name, type]
+            case "PUT", [self.zone, "records", name, type] if body["rrset_values"]:
+                self._replace(name, type, body["rrset_values"], body["rrset_ttl"])
+                return {"message": "DNS Record Created"}
+            case "DELETE", [self.zone, "records", name, type] if (name, type) in rrsets:
+                return self._replace(name, type, [], 0)
+        raise Rejected(404, "HTTPNotFound", "The resource could not be found.")
+
+
 class _Request(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
@@ -249,24 +483,21 @@ class _Request(BaseHTTPRequestHandler):
                 _Request(tunnel, self.client_address, self.server)
 
     def do_GET(self) -> None:
-        api, url = self.server.api, urlsplit(self.path)
+        api = self.server.api
         data = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        token = self.headers.get("Authorization", "").removeprefix("Bearer ")
         if api.fault == "hang":
             api.closed.wait()
             return
-        try:
-            query, body = dict(parse_qsl(url.query)), json.loads(data) if data else None
-            status, answer = 200, api.answer(self.command, unquote(url.path), query, body, token)
-        except Rejected as rejected:
-            status, answer = rejected.args[0], api.error(*rejected.args[1:])
-        text = json.dumps(answer).encode()
+        with api.lock:
+            status, headers, text = api.reply(self.command, self.path, self.headers, data)
         self.send_response(status)
+        for header in {**headers, "Connection": "close"}.items():
+            self.send_header(*header)
         self.send_header("Content-Length", str(len(text)))
         self.end_headers()
         self.wfile.write(text)
 
-    do_POST = do_PATCH = do_DELETE = do_GET
+    do_POST = do_PUT = do_PATCH = do_DELETE = do_GET
 
     def log_message(self, *_: object) -> None:
         pass
@@ -282,7 +513,9 @@ def stand_in(kind: type[Api], folder: Path) -> Generator[Api]:
     (folder / "api.pem").write_bytes(own.cert + own.key)
     with ThreadingHTTPServer(("127.0.0.1", 0), _Request) as server:
         proxy = f"http://127.0.0.1:{server.server_port}"
-        api = kind(kind.__name__.lower(), f"auth_token={token}\n", ZONE, token, proxy, folder / "root.pem")
+        api = kind(
+            kind.__name__.lower(), kind.options.format(token=token), ZONE, token, proxy, folder / "root.pem"
+        )
         api.add(*first_rows(ZONE, "127.0.0.1"))
         server.api, server.tls = api, ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         server.tls.load_cert_chain(folder / "api.pem")

@@ -16,7 +16,7 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 ZONE = "example.com"
 _SCHEMA = Path("/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql")
@@ -51,10 +51,13 @@ class DnsServer(ABC):
     secret: str
     """The text of the file for `--secret-file`."""
     zone: str
+    min_ttl: ClassVar[int] = 0
+    page_size: ClassVar[int] = 0
+    """How many records fill the first page of pyswarm's listing, or 0 if it has no pages."""
 
     @abstractmethod
     def dump(self) -> set[Row]:
-        """Return the zone's records, except the SOA record."""
+        """Return the zone's records, except those that the server keeps by itself."""
 
     @abstractmethod
     def add(self, *rows: Row) -> None: ...
@@ -85,7 +88,7 @@ class Knot(DnsServer):
         return {
             Row(name.removesuffix("."), type, content, int(ttl))
             for _, name, ttl, type, content in lines
-            if type != "SOA"
+            if type not in ("SOA", "RRSIG", "NSEC", "DNSKEY", "CDS", "CDNSKEY")
         }
 
     def add(self, *rows: Row) -> None:
@@ -174,6 +177,7 @@ zone:
         server = Knot("ddns", secret, zone, Path(run, "knot.sock"), folder / "knotd.log")
         command = ["knotd", "-c", str(folder / "knot.conf")]
         with _running(command, folder, enter, lambda log: "] loaded" in log and server.socket.exists()):
+            assert not signed or "RRSIG" in server.control(f"zone-read {zone}")
             yield server
 
 
@@ -185,6 +189,7 @@ def powerdns(
     enter: Sequence[str] = (),
     zone: str = ZONE,
     rows: Sequence[Row] = (),
+    signed: bool = False,
 ) -> Generator[PowerDns]:
     """Run PowerDNS at `address`, with its API on port 8081. `enter` is the command that enters its namespace."""
     assert _SCHEMA.exists(), "install pdns-backend-sqlite3: scripts/install-deps.sh --dev"
@@ -201,6 +206,7 @@ def powerdns(
         (folder / "pdns.conf").write_text(f"""
 launch=gsqlite3
 gsqlite3-database={server.database}
+gsqlite3-dnssec={"yes" if signed else "no"}
 gsqlite3-pragma-synchronous=0
 local-address={address}
 socket-dir={run}
@@ -214,7 +220,12 @@ query-cache-ttl=0
 negquery-cache-ttl=0
 distributor-threads=1
 disable-syslog=yes
+loglevel=6
 """)
+        if signed:
+            subprocess.run(
+                ["pdnsutil", f"--config-dir={folder}", "secure-zone", zone], check=True, capture_output=True
+            )
         command = ["pdns_server", f"--config-dir={folder}"]
         with _running(command, folder, enter, lambda log: "operating unthreaded" in log):
             yield server

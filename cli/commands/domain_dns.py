@@ -79,8 +79,9 @@ async def dns(
     """Connect a DNS provider, or show its records.
 
     pyswarm then points each domain in the zones at the nodes that serve it, removes nodes that fail, and gets wildcard
-    certificates. PROVIDER is a name from dns-lexicon. Tested are cloudflare, hetzner, powerdns and ddns (RFC 2136).
-    Others serve only certificates unless you add --allow-untested, and those that are known to do harm are refused.
+    certificates. PROVIDER is a name from dns-lexicon. Tested are cloudflare, desec, digitalocean, gandi, hetzner,
+    porkbun, powerdns, route53 and ddns (RFC 2136). Others serve only certificates unless you add --allow-untested, and
+    those that are known to do harm are refused.
 
     Options that you leave out keep their values."""
     changes = {name: value for name, value in given.items() if value not in (None, ())}

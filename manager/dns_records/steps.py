@@ -167,7 +167,9 @@ def _maintain(name: DnsName, zone: Zone, writer: Writer, present: Sequence[Recor
     other_ttl = {
         record.type: record
         for record in ours
-        if zone.adapted and record.ttl not in (0, writer.ttl) and record.type not in shared_types
+        if zone.adapted
+        and record.ttl not in (0, max(writer.ttl, record.min_ttl))
+        and record.type not in shared_types
     }
     missing = [Record(name.id, record_type(ip), ip) for ip in name.wanted if ip not in published]
     return Step(

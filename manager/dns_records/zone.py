@@ -32,6 +32,8 @@ class Record:
     """0 if it is unknown, or the provider chooses it."""
     disabled: bool = field(default=False, compare=False)
     """Whether the provider stores the record without serving it."""
+    min_ttl: int = field(default=0, compare=False)
+    """The lowest TTL that the provider would give it, or 0 if that is unknown."""
 
     def __str__(self) -> str:
         return plain(f"{self.type} {self.content}")
@@ -40,7 +42,7 @@ class Record:
 @dataclass(frozen=True, slots=True)
 class Change:
     action: Literal["create", "delete", "set_ttl"]
-    """`set_ttl` gives all records of this name and type the configured TTL."""
+    """`set_ttl` gives all records of this name and type the configured TTL, or their `min_ttl` if that is higher."""
     record: Record
 
 

@@ -7,7 +7,8 @@ from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
-TESTED = ("cloudflare", "ddns", "hetzner", "powerdns")
+TESTED = ("cloudflare", "ddns", "desec", "digitalocean", "gandi", "hetzner", "porkbun", "powerdns", "route53")
+"""The providers that pass the contract test in tests/integration/test_dns_providers.py."""
 _HARM_OF_ANY_RECORD = {
     "duckdns": "any record overwrites the domain's only one of that type",
     "namecheap": "each change rewrites the whole zone without its mail setting, and a removal deletes similar names",
@@ -20,12 +21,7 @@ _HARM_OF_ADDRESSES = {
     ),
     "godaddy": "adding an address to the zone's own name can replace the addresses of all other names",
 }
-_LIMITS = {
-    **dict.fromkeys(
-        ("azure", "desec", "digitalocean", "gandi", "vultr"), "the zone's own name cannot fail over"
-    ),
-    "route53": "a wildcard cannot fail over",
-}
+_LIMITS = dict.fromkeys(("azure", "vultr"), "the zone's own name cannot fail over")
 """Faults that cost no other record, and that show as the name's error."""
 
 

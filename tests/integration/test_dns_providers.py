@@ -1,5 +1,5 @@
-"""The four adapted DNS providers, through the real child process: Knot, PowerDNS, and stand-ins for Cloudflare and
-Hetzner. All run in a network namespace that has only loopback."""
+"""The tested DNS providers, through the real child process: Knot, PowerDNS, moto, and stand-ins for the others. All
+run in a network namespace that has only loopback."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import DnsName
 from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
-from tests.dns_apis import Api, Cloudflare, Hetzner, stand_in
+from pyswarm.status.dns import record_type
+from pyswarm.status.dns_providers import TESTED
+from tests.dns_apis import Api, Cloudflare, Desec, DigitalOcean, Gandi, Hetzner, Porkbun, stand_in
+from tests.dns_route53 import Route53
 from tests.dns_servers import ZONE, DnsServer, Row, knot, powerdns
 from tests.no_route_out import only_loopback
 
@@ -37,14 +40,21 @@ class GoDaddy(Cloudflare):
     host = "api.godaddy.com"
 
 
+CONTRACT = {
+    "ddns": partial(knot, signed=True),
+    "powerdns": partial(powerdns, signed=True),
+    **{
+        api.__name__.lower(): partial(stand_in, api)
+        for api in (Cloudflare, Desec, DigitalOcean, Gandi, Hetzner, Porkbun, Route53)
+    },
+}
 SERVERS = {
-    "ddns": knot,
-    "powerdns": powerdns,
-    "cloudflare": partial(stand_in, Cloudflare),
-    "hetzner": partial(stand_in, Hetzner),
+    **CONTRACT,
+    "unsigned-ddns": knot,
+    "unsigned-powerdns": powerdns,
     "godaddy": partial(stand_in, GoDaddy),
 }
-ADAPTED = ("ddns", "powerdns", "cloudflare", "hetzner")
+OWNER = '"heritage=pyswarm,pyswarm/owner=series"'
 SHOP, OLD = f"shop.{ZONE}", "198.51.100.9"
 ONE, TWO, THREE, SIX = "203.0.113.1", "203.0.113.2", "203.0.113.3", "2001:db8::1"
 
@@ -52,6 +62,7 @@ ONE, TWO, THREE, SIX = "203.0.113.1", "203.0.113.2", "203.0.113.3", "2001:db8::1
 @pytest.fixture(autouse=True)
 def no_route_out(monkeypatch: pytest.MonkeyPatch) -> Generator[None]:
     monkeypatch.setattr(provider, "WRITE_DEADLINE", 300.0)  # a busy machine must not count as stalled
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
     with only_loopback():
         yield
 
@@ -64,11 +75,12 @@ def server(
         if isinstance(running, Api):
             monkeypatch.setattr(node_proxy, "_current", RegistryAccess(proxy=running.proxy))
             monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(running.cacert))
+            monkeypatch.setenv("AWS_CA_BUNDLE", str(running.cacert))
         yield running
 
 
-def at(*names: str):
-    return pytest.mark.parametrize("server", names or ADAPTED, indirect=True)
+def at(*names):
+    return pytest.mark.parametrize("server", names, indirect=True)
 
 
 def account(server: DnsServer, secret: str = "", **settings) -> Account:
@@ -99,71 +111,106 @@ async def refusal(account: Account) -> str:
     return str(raised.value)
 
 
-@at()
-async def test_names_are_published_fail_over_and_leave_the_zone_as_it_was(server: DnsServer) -> None:
-    server.add(Row(f"{ZONE}.{ZONE}", "A", OLD))  # a common slip, which is not the zone's own name
-    server.add(Row(f"workshop.{ZONE}", "A", ONE))  # a similar name with a node's address
-    before = server.dump()
-    await access_check.check(account(server))
-    assert server.dump() == before
-
-    async with connect(account(server)) as session:
-        names = await visit(session, name(ZONE, ONE), name(f"*.{ZONE}", ONE), name(SHOP, SIX, ONE, TWO))
-        assert [(each.reason, each.published) for each in names] == [(None, each.wanted) for each in names]
-        marker = '"heritage=pyswarm,pyswarm/owner=series"'
-        assert server.dump() ^ before == {
-            *(Row(host, "A", ONE, 60) for host in (ZONE, f"*.{ZONE}", SHOP)),
-            Row(SHOP, "A", TWO, 60),
-            Row(SHOP, "AAAA", SIX, 60),
-            *(Row(f"_pyswarm{label}.{ZONE}", "TXT", marker, 60) for label in ("", "-_wildcard", "-shop")),
-        }
-        names = await visit(session, *(replace(each, wanted=(TWO, THREE)) for each in names))
-        assert [addresses(server, each.id) for each in names] == [{(TWO, 60), (THREE, 60)}] * 3
-
-    async with connect(account(server, ttl=120)) as session:
-        names = await visit(session, *names, ttl=120)
-        assert [addresses(server, each.id) for each in names] == [{(TWO, 120), (THREE, 120)}] * 3
-        names = await visit(
-            session, *(replace(each, unused_since=1.0, removing=True) for each in names), ttl=120
-        )
-    assert [(each.reason, each.owned) for each in names] == [(None, False)] * 3
-    assert server.dump() == before
+def test_exactly_the_providers_under_the_contract_count_as_tested() -> None:
+    assert {*CONTRACT} == {*TESTED}
 
 
-@pytest.mark.parametrize(
-    ("server", "size"),
-    [
-        *(("ddns", 1), ("powerdns", 1), ("hetzner", 120), ("cloudflare", 1100)),
-        *(pytest.param(name, 2500, marks=pytest.mark.extended) for name in ADAPTED),
-    ],
-    indirect=["server"],
+@at(
+    *CONTRACT,
+    *(pytest.param(f"unsigned-{name}", marks=pytest.mark.extended) for name in ("ddns", "powerdns")),
 )
-async def test_a_name_at_the_end_of_a_zone_is_taken_over_only_on_request(
-    server: DnsServer, size: int
-) -> None:
-    server.add(*(Row(f"host{number}.{ZONE}", "A", OLD) for number in range(size)), Row(SHOP, "TXT", '"kept"'))
-    kept = server.dump()
-    server.add(Row(SHOP, "A", OLD), Row(SHOP, "AAAA", "2001:db8::9", 600))
-    async with connect(account(server)) as session:
-        [refused] = await visit(session, name(SHOP, ONE))
-        assert refused.reason.code == Code.DNS_FOREIGN_RECORDS
-        assert addresses(server, SHOP) == {(OLD, 3600), ("2001:db8::9", 600)}
-        [taken] = await visit(session, replace(refused, take_over=True))
-    assert (taken.reason, addresses(server, SHOP)) == (None, {(ONE, 60)})
-    assert {row.name for row in server.dump() ^ kept} == {SHOP, f"_pyswarm-{SHOP}"} and kept < server.dump()
+async def test_the_contract(server: DnsServer) -> None:
+    """What a provider must do to get address records. Each step compares the whole zone."""
+    # Neighbours with similar names and the nodes' addresses. The zone's name doubled is a common slip.
+    labels = ("workshop", "shop2", "eu.shop", "*.shop", ZONE)
+    server.add(*(Row(f"{label}.{ZONE}", "A", address) for label in labels for address in (ONE, TWO)))
+    server.add(Row(SHOP, "TXT", '"kept"'), Row(f"www.{ZONE}", "CNAME", f"{ZONE}."))
+    before = server.dump()
+    markers = [f"_pyswarm{label}.{ZONE}" for label in ("", "-_wildcard", "-shop")]
+    names = [name(host) for host in (ZONE, f"*.{ZONE}", SHOP)]
+    low, high = 10, 7200
+    raised = max(low, server.min_ttl)
+
+    def expect(ttl: int) -> None:
+        assert [(name.reason, name.published, name.ttl) for name in names] == [
+            (None, name.wanted, ttl) for name in names
+        ]
+        assert server.dump() == {
+            *before,
+            *(Row(marker, "TXT", OWNER, raised) for marker in markers),
+            *(Row(name.id, record_type(ip), ip, ttl) for name in names for ip in name.wanted),
+        }
+
+    async with connect(account(server, ttl=low)) as session:
+        await access_check.check(account(server), lambda _: nullcontext(session))
+        assert server.dump() == before
+        for wanted in ((SIX, ONE, TWO), (TWO, THREE)):
+            names = await visit(session, *(replace(name, wanted=wanted) for name in names), ttl=low)
+            expect(raised)
+        [www] = await visit(session, name(f"www.{ZONE}", TWO), ttl=low)
+        assert www.alias_of == ZONE
+
+    async with connect(account(server, ttl=high)) as session:
+        names = await visit(session, *names, ttl=high)
+        expect(high)
+        names = await visit(
+            session, *(replace(name, unused_since=1.0, removing=True) for name in names), ttl=high
+        )
+        assert [(name.reason, name.owned) for name in names] == [(None, False)] * 3
+        assert server.dump() == before
+        await share_a_record_set(server, session)
+        await take_over_a_late_name(server, session, after=server.page_size, ttl=high)
 
 
-@at("ddns", "powerdns", "hetzner")
-async def test_a_change_keeps_a_record_that_was_added_to_its_set_since_the_listing(server: DnsServer) -> None:
+async def share_a_record_set(server: DnsServer, session: Provider) -> None:
+    """Check that a change keeps a record that was added to its set since the listing."""
     ours = Record(f"_acme-challenge.{ZONE}", "TXT", "a; b")
-    server.add(Row(ours.name, "TXT", '"first"', 600))
+    server.add(Row(ours.name, "TXT", '"first"', 7200))
+    for action, other in (("create", '"second"'), ("delete", '"third"')):
+        await session.list(ZONE)
+        server.add(Row(ours.name, "TXT", other, 7200))
+        before = server.dump()
+        await session.apply(ZONE, Change(action, ours))
+        assert server.dump() ^ before == {Row(ours.name, "TXT", '"a; b"', 7200)}
+
+
+async def take_over_a_late_name(server: DnsServer, session: Provider, *, after: int, ttl: int) -> None:
+    """Check that a name that is listed after this many records is seen, and is taken over only on request."""
+    foreign = {Row(SHOP, "A", OLD), Row(SHOP, "AAAA", "2001:db8::9")}
+    server.add(*(Row(f"host{number}.{ZONE}", "A", OLD) for number in range(after)), *foreign)
+    before = server.dump()
+    [refused] = await visit(session, name(SHOP, ONE), ttl=ttl)
+    assert (refused.reason.code, server.dump()) == (Code.DNS_FOREIGN_RECORDS, before)
+    [taken] = await visit(session, replace(refused, take_over=True), ttl=ttl)
+    ours = {Row(SHOP, "A", ONE, ttl), Row(f"_pyswarm-{SHOP}", "TXT", OWNER, ttl)}
+    assert (taken.reason, server.dump()) == (None, before - foreign | ours)
+
+
+@pytest.mark.extended
+@at(*TESTED)
+async def test_a_large_zone_is_listed_whole(server: DnsServer) -> None:
+    async with connect(account(server, ttl=7200)) as session:
+        await take_over_a_late_name(server, session, after=2500, ttl=7200)
+
+
+@at("route53")
+async def test_an_alias_or_a_routing_policy_blocks_its_name(server: Route53) -> None:
+    alias = {"HostedZoneId": "Z1", "DNSName": "balancer.example.net.", "EvaluateTargetHealth": False}
+    weighted = {"SetIdentifier": "blue", "Weight": 1, "TTL": 60, "ResourceRecords": [{"Value": OLD}]}
+    server.put({"Name": ZONE, "Type": "A", "AliasTarget": alias}, {"Name": SHOP, "Type": "A", **weighted})
+    before = server.dump()
     async with connect(account(server)) as session:
-        for action, other, expected in (("create", '"second"', {'"a; b"'}), ("delete", '"third"', set())):
-            await session.list(ZONE)
-            server.add(Row(ours.name, "TXT", other, 600))
-            await session.apply(ZONE, Change(action, ours))
-            assert server.contents(ours.name, "TXT") - {'"second"'} >= {'"first"', *expected}
-    assert server.contents(ours.name, "TXT") == {'"first"', '"second"', '"third"'}
+        names = await visit(session, *(name(host, ONE, take_over=True) for host in (ZONE, SHOP)))
+    assert ([name.reason.code for name in names], server.dump()) == ([Code.DNS_BLOCKED] * 2, before)
+
+
+@at("desec")
+async def test_a_change_waits_for_a_short_rate_limit(server: Api) -> None:
+    async with connect(account(server)) as session:
+        await session.list(ZONE)
+        server.fault = "busy"
+        await session.apply(ZONE, Change("create", Record(SHOP, "A", ONE)))
+    assert addresses(server, SHOP) == {(ONE, server.min_ttl)}
 
 
 @at("cloudflare")
@@ -188,9 +235,11 @@ async def test_a_disabled_record_blocks_its_name(server) -> None:
     assert (shop.reason.code, server.dump()) == (Code.DNS_BLOCKED, before)
 
 
-@pytest.mark.parametrize("raises_serial", [False, True])
+@pytest.mark.parametrize(("raises_serial", "silent"), [(False, True), (True, True), (True, False)])
 @at("powerdns")
-async def test_a_zone_with_secondaries_must_raise_its_serial(server, raises_serial: bool) -> None:
+async def test_a_zone_with_secondaries_must_raise_its_serial(
+    server, raises_serial: bool, silent: bool
+) -> None:
     with closing(sqlite3.connect(server.database)) as db, db:
         db.execute("UPDATE domains SET type = 'MASTER'")
         if raises_serial:
@@ -198,7 +247,8 @@ async def test_a_zone_with_secondaries_must_raise_its_serial(server, raises_seri
                 "INSERT INTO domainmetadata (domain_id, kind, content) VALUES (1, 'SOA-EDIT-API', 'DEFAULT')"
             )
     with nullcontext() if raises_serial else pytest.raises(Invalid, match="SOA-EDIT-API"):
-        await access_check.check(account(server, f"{server.secret}pdns_disable_notify=true"))
+        await access_check.check(account(server, f"{server.secret}pdns_disable_notify={silent}"))
+    assert ("/notify" in server.database.with_name("pdns_server.log").read_text()) != silent
 
 
 @pytest.mark.parametrize("action", ["transfer", "update"])
@@ -208,7 +258,7 @@ async def test_a_key_needs_both_permissions(tmp_path: Path, action: str) -> None
     assert "allowed to transfer and update the zone" in text
 
 
-@at()
+@at("ddns", "powerdns", "cloudflare", "hetzner", "desec")
 async def test_wrong_credentials_are_named_as_the_cause_and_not_shown(server: DnsServer) -> None:
     wrong = "WrongWrong" * 4
     text = await refusal(account(server, re.sub(r"[^:=\n]{32,}=?", wrong, server.secret)))
@@ -234,19 +284,7 @@ async def test_an_apis_failures_become_the_names_reason(server: Api) -> None:
         server.fault = ""
         with pytest.raises(ProviderError, match=r"no zone example\.org"):
             await session.list("example.org")
-    assert re.search(r"TTL .* 60", await refusal(account(server, ttl=10)))
     assert (server.dump(), server.hosts) == (before, {server.host})
-
-
-async def test_a_signed_zone_is_connected_and_fails_over(tmp_path: Path) -> None:
-    with knot(tmp_path, signed=True) as server:
-        await access_check.check(account(server))
-        assert not [row for row in server.dump() if row.name.startswith("pyswarm-check")]
-        async with connect(account(server)) as session:
-            [shop] = await visit(session, name(SHOP, ONE))
-            [shop] = await visit(session, replace(shop, wanted=(TWO,)))
-        assert (shop.reason, addresses(server, SHOP)) == (None, {(TWO, 60)})
-        assert server.contents(SHOP, "RRSIG")
 
 
 @at("cloudflare")

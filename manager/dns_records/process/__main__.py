@@ -28,8 +28,9 @@ class Session:
     def open(self, provider: str, options: Mapping[str, str], ttl: int) -> bool:
         self._provider, self.options, self._ttl = provider, options, ttl
         self._typed = catalog.typed_options(provider, options)
-        adapters.ADAPTERS.get(provider, Adapter).check(options)
-        return provider in adapters.ADAPTERS
+        adapter = adapters.choose(provider, options)
+        adapter.check(options)
+        return adapter is not adapters.Untested
 
     def list(self, zone: str) -> list[dict[str, object]]:
         if zone not in self._zones:

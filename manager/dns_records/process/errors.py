@@ -15,7 +15,7 @@ _MAX_TEXT = 400
 _MIN_SECRET = 4
 """A shorter value is a number or a flag. Hiding it would garble the text."""
 _NOT_SECRET = re.compile(r"(server|endpoint|entrypoint|region|server_id|zone_id)$")
-_JSON_MESSAGE = re.compile(r'"(?:message|error)":\s*"((?:[^"\\]|\\.)+)"')
+_JSON_MESSAGE = re.compile(r'"(?:message|error|detail)":\s*"((?:[^"\\]|\\.)+)"')
 
 
 class Refused(Exception):

@@ -68,7 +68,7 @@ def test_every_provider_loads_or_names_its_missing_library() -> None:
             assert catalog.typed_options(name, {}), name
         except Refused as error:
             lacking[name] = str(error)
-    assert lacking.keys() <= {"gransy", "oci", "qcloud", "route53", "softlayer"}
+    assert lacking.keys() <= {"gransy", "oci", "qcloud", "softlayer"}
     assert all(f"install dns-lexicon[{name}]" in text for name, text in lacking.items())
     guide = Path(__file__).parents[3] / "docs/guides/dns.md"
     assert f"The {len(catalog.names()) - len(adapters.ADAPTERS)} other providers" in guide.read_text()
@@ -88,10 +88,16 @@ def test_an_option_reaches_its_provider_with_its_type(name, options, option, exp
     assert provider._get_provider_option(option) == expected
 
 
-@pytest.mark.parametrize(("value", "expected"), [("true", True), ("false", None)])
-def test_powerdns_notifications_can_be_turned_off(value: str, expected: bool | None) -> None:
-    options = {"auth_token": TOKEN, "pdns_server": "http://127.0.0.1:1", "pdns_disable_notify": value}
-    assert adapters.log_in("powerdns", options, "example.com", 60).provider.disable_slave_notify is expected
+@pytest.mark.parametrize(
+    ("length", "protocol", "expected"),
+    [(24, None, "Untested"), (24, "rest", "Gandi"), (40, None, "Gandi"), (40, "rpc", "Untested")],
+)
+def test_a_connection_to_gandis_older_api_stays_with_it(
+    length: int, protocol: str | None, expected: str
+) -> None:
+    assert (
+        adapters.choose("gandi", {"auth_token": "x" * length, "api_protocol": protocol}).__name__ == expected
+    )
 
 
 @pytest.mark.parametrize(

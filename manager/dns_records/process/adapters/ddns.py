@@ -1,0 +1,90 @@
+"""Any server with zone transfers and dynamic updates (RFC 2136)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Generator, Iterator, Mapping
+from contextlib import contextmanager
+from ipaddress import ip_address
+
+import dns.exception
+import dns.message
+import dns.query
+import dns.rcode
+import dns.tsig
+import dns.tsigkeyring
+import dns.update
+import dns.xfr
+import dns.zone
+
+from manager.dns_records.process.adapters.base import Adapter, Listed, quoted, require
+from manager.dns_records.process.errors import Refused
+from manager.dns_records.zone import Record
+
+
+class Ddns(Adapter):
+    _TIMEOUT = 10
+    _PERMISSIONS = "The key must be allowed to transfer and update the zone"
+
+    @staticmethod
+    def check(options: Mapping[str, str]) -> None:
+        require(options, "auth_token", "ddns_server")
+        if not re.fullmatch(r"(?i)hmac-[\w.-]+:[^:\s]+:[a-z0-9+/]+=*", options["auth_token"]):
+            raise Refused("the option auth_token must be a TSIG key, written as hmac-sha256:KEYNAME:SECRET")
+        try:
+            ip_address(options["ddns_server"])
+        except ValueError:
+            raise Refused("the option ddns_server must be an IP address, without a port") from None
+
+    def log_in(self) -> None:
+        algorithm, name, secret = self.options["auth_token"].split(":")
+        self._keyring = dns.tsigkeyring.from_text({name: (algorithm, secret)})
+        self._server = self.options["ddns_server"]
+
+    def _list(self) -> Iterator[Listed]:
+        zone = dns.zone.Zone(self.zone, relativize=False)
+        query = dns.message.make_query(self.zone, "AXFR")
+        query.use_tsig(self._keyring)
+        with self._explained():
+            dns.query.inbound_xfr(self._server, zone, query, timeout=self._TIMEOUT)
+        for name, ttl, data in zone.iterate_rdatas():
+            yield {"name": name.to_text(), "type": data.rdtype.name, "content": data.to_text(), "ttl": ttl}
+
+    def create(self, record: Record) -> None:
+        with self._update() as update:
+            update.add(f"{record.name}.", self.ttl, record.type, quoted(record))
+
+    def delete(self, record: Record) -> None:
+        with self._update() as update:
+            update.delete(f"{record.name}.", record.type, quoted(record))
+
+    def set_ttl(self, record: Record) -> None:
+        """Knot ignores the TTL of a record that it already has, so the set is replaced, if it is still as listed."""
+        contents = [listed["content"] for listed in self._siblings(record.name, record.type)]
+        with self._update() as update:
+            update.present(f"{record.name}.", record.type, *contents)
+            update.replace(f"{record.name}.", self.ttl, record.type, *contents)
+
+    @contextmanager
+    def _update(self) -> Generator[dns.update.UpdateMessage]:
+        """Yield an update to fill in, and send it."""
+        update = dns.update.UpdateMessage(self.zone, keyring=self._keyring)
+        yield update
+        with self._explained():
+            code = dns.query.tcp(update, self._server, timeout=self._TIMEOUT).rcode()
+        if code != dns.rcode.NOERROR:
+            hint = f". {self._PERMISSIONS}" if code in (dns.rcode.REFUSED, dns.rcode.NOTAUTH) else ""
+            raise Refused(f"the server answered the update with {dns.rcode.to_text(code)}{hint}")
+
+    @contextmanager
+    def _explained(self) -> Generator[None]:
+        try:
+            yield
+        except dns.tsig.PeerBadTime:
+            raise Refused("the server's clock and this manager's are too far apart") from None
+        except dns.tsig.PeerError:  # Knot also gives this answer to a valid key that lacks a permission
+            raise Refused(f"it refuses the credentials. {self._PERMISSIONS}") from None
+        except dns.xfr.TransferError as error:
+            raise Refused(f"{error}. {self._PERMISSIONS}") from None
+        except (OSError, dns.exception.Timeout) as error:
+            raise Refused(f"cannot connect to TCP port 53 of {self._server}: {error}") from None
