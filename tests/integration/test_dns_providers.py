@@ -3,6 +3,7 @@ run in a network namespace that has only loopback."""
 
 from __future__ import annotations
 
+import asyncio
 import re
 import sqlite3
 from collections.abc import Generator
@@ -18,6 +19,7 @@ from manager.dns_records.provider import Account, NoAnswer, Provider, ProviderEr
 from manager.dns_records.steps import Writer
 from manager.dns_records.sync import Sync
 from manager.dns_records.zone import Change, Record
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid
 from pyswarm.host import node_proxy
 from pyswarm.images.access import RegistryAccess
@@ -335,3 +337,27 @@ async def test_no_provider_downloads_the_public_suffix_list(server: Api, tmp_pat
 async def test_an_unreachable_server_is_reported(kind: str, secret: str, message: str) -> None:
     text = await refusal(Account(DnsSettings(provider=kind, zones=(ZONE,)), secret.encode()))
     assert "cannot connect" in text and message in text and "c2VjcmV0" not in text
+
+
+@at("ddns")
+async def test_the_name_servers_give_a_records_ttl(server: DnsServer) -> None:
+    server.add(Row(SHOP, "A", OLD, 600))
+    async with connect(account(server)) as session:
+        await session.list(ZONE)
+        assert [await session.served_ttl(ZONE, SHOP, type) for type in ("A", "AAAA")] == [600, 0]
+
+
+@at("cloudflare")
+async def test_a_hanging_change_delays_no_other_and_ends_with_the_process(server: Api, monkeypatch) -> None:
+    change = Change("create", Record(SHOP, "A", ONE))
+    async with connect(account(server)) as session:
+        await session.list(ZONE)
+        server.fault = "hang"
+        async with run_concurrently(session.apply(ZONE, change)) as (hanging,):
+            await asyncio.sleep(0)
+            monkeypatch.setattr(provider, "WRITE_DEADLINE", -1.0)
+            with pytest.raises(ProviderError, match="was not sent"):
+                await session.apply(ZONE, change)
+            session._process.kill()
+            with pytest.raises(NoAnswer, match="has failed"):
+                await hanging
