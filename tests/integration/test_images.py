@@ -296,6 +296,29 @@ async def test_images_survive_a_reboot(lab: Lab, images: Images) -> None:
     assert mounts.is_mount(again)
 
 
+async def test_an_archive_may_omit_the_layers_in_the_store(lab: Lab, images: Images) -> None:
+    base = await images.store.listing.inspect(await built(lab, images))
+    file = lab.directory / "partial.tar"
+
+    def write_archive(layers: list[str]) -> Path:
+        rootfs = {"type": "layers", "diff_ids": layers}
+        (lab.context / "config.json").write_text(
+            json.dumps({"architecture": _architecture(), "os": "linux", "rootfs": rootfs})
+        )
+        (lab.context / "manifest.json").write_text(
+            json.dumps([{"Config": "config.json", "RepoTags": ["partial:1"], "Layers": layers}])
+        )
+        with tarfile.open(file, "w") as archive:
+            archive.add(lab.context, ".")
+        return file
+
+    assert await images.transfer.archives.load(write_archive(base["RootFS"]["Layers"])) == ["partial:1"]
+    await images.transfer.archives.save(["partial:1"], lab.directory / "whole.tar")
+    assert (lab.directory / "whole.tar").stat().st_size > base["Size"] / 2
+    with pytest.raises(Invalid, match="neither in the archive nor on this node"):
+        await images.transfer.archives.load(write_archive(["sha256:" + "ab" * 32]))
+
+
 async def test_save_and_load(lab: Lab, images: Images) -> None:
     image_id = await built(lab, images)
     await images.store.library.tag("demo:1", "team/other:2")

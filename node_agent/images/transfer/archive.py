@@ -10,6 +10,7 @@ import asyncio
 import bz2
 import gzip
 import hashlib
+import io
 import json
 import lzma
 import shutil
@@ -17,6 +18,7 @@ import tarfile
 import zlib
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from os.path import normpath
 from pathlib import Path
 from typing import Any, cast
 
@@ -78,9 +80,10 @@ class Archives:
         """Load the images of a Docker archive, or only those for `platforms`. Returns their names, or the ids of
         unnamed ones."""
         async with self._buildah.scratch("load") as work:
-            return await self._load(
-                await asyncio.to_thread(_decompress, source, work / "images.tar"), platforms
-            )
+            source = await asyncio.to_thread(_decompress, source, work / "images.tar")
+            stored = await in_thread(self._store.layer_digests)
+            source = await asyncio.to_thread(_with_placeholders, source, stored, work / "filled.tar")
+            return await self._load(source, platforms)
 
     async def _load(self, source: Path, platforms: Sequence[str]) -> Sequence[str]:
         loaded: list[str] = []
@@ -138,6 +141,56 @@ def _decompress(archive: Path, target: Path) -> Path:
     return target
 
 
+def _with_placeholders(archive: Path, stored: Sequence[str], target: Path) -> Path:
+    """Return an archive that has a file for every layer: `archive` itself, or a copy at `target`. Raises Invalid.
+
+    An archive may omit the layers whose digests are in `stored`. buildah requires a file for such a layer, but does not
+    read it, so the copy has an empty one."""
+    images, placeholders = _index(archive), dict[str, bytes]()
+    with tarfile.open(archive) as source:
+        members = {normpath(member.name): member for member in source}
+        for image in images:
+            for number, name in enumerate(_texts(image.get("Layers"))):
+                if _has_file(members, name):
+                    continue
+                digest = _layer_digest(archive, image, number)
+                if digest not in stored:
+                    raise Invalid(
+                        f"layer {digest or name} is neither in the archive nor on this node: load or pull the "
+                        "base image first"
+                    )
+                image["Layers"][number] = digest
+                placeholders[digest] = b""
+        if not placeholders:
+            return archive
+        added = {**placeholders, INDEX: json.dumps(images).encode()}
+        with tarfile.open(target, "w") as copy:
+            for name, member in members.items():
+                if name not in added and not member.issparse():
+                    copy.addfile(member, source.extractfile(member) if member.isfile() else None)
+            for name, data in added.items():
+                member = tarfile.TarInfo(name)
+                member.size = len(data)
+                copy.addfile(member, io.BytesIO(data))
+    return target
+
+
+def _has_file(members: Mapping[str, tarfile.TarInfo], name: str) -> bool:
+    """Return whether the name leads to a file. Older archives name their layers through symbolic links."""
+    member = members.get(normpath(name))
+    if member is not None and member.issym():
+        member = members.get(normpath(Path(name).parent / member.linkname))
+    return member is not None and not member.isdir()
+
+
+def _layer_digest(archive: Path, image: Mapping[str, Any], number: int) -> str:
+    """Return the digest that an image's configuration gives for a layer, or "" if it gives none."""
+    config = cast("Mapping[str, Any]", _read(archive, str(image.get("Config"))))
+    with suppress(LookupError, TypeError):
+        return str(config["rootfs"]["diff_ids"][number])
+    return ""
+
+
 def _texts(value: object) -> Iterator[str]:
     return (
         text for text in cast("list[Any]", value if isinstance(value, list) else []) if isinstance(text, str)
@@ -159,7 +212,7 @@ def _read(path: Path, name: str) -> object:
     """Return the contents of a JSON file in an archive. Raises Invalid if it is missing."""
     try:
         with tarfile.open(path) as archive:
-            file = archive.extractfile(name)
+            file = archive.extractfile(name if name in archive.getnames() else f"./{name}")
             return json.loads(file.read()) if file is not None else None
     except (tarfile.TarError, KeyError, ValueError, EOFError) as error:
         raise Invalid(
