@@ -1,7 +1,6 @@
-"""A helper process that chroots into a container's root, and then accesses the container's files or lists its
-processes.
+"""A helper process that chroots into a container's root, and then accesses the container's files.
 
-Arguments: `PLACE stat PATH | read PATH | write PATH [keep] [owner=UID:GID] [any-kind] [handed-over] | ps`.
+Arguments: `PLACE stat PATH | read PATH | write PATH [keep] [owner=UID:GID] [any-kind] [handed-over]`.
 
 PLACE is a JSON object with the container's `root` and the `mounts` (source, target, read-only) to set up in it. For
 `keep`, `owner` and `any-kind`, see the function `write`. With `handed-over`, standard input is a socket from the Engine
@@ -196,39 +195,6 @@ def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False, ow
             tar_files.extract(tar, member, destination, any_kind=any_kind)
 
 
-def processes() -> list[list[str]]:
-    """Return UID, PID, PPID, C, STIME, TTY, TIME and CMD for each process, as `ps -ef` shows them."""
-    ticks = os.sysconf("SC_CLK_TCK")
-    booted = int(Path("/proc/stat").read_text().partition("btime ")[2].split()[0])
-    rows: list[list[str]] = []
-    for pid in sorted(int(each.name) for each in Path("/proc").iterdir() if each.name.isdecimal()):
-        try:
-            rows.append(_process(pid, ticks, booted))
-        except (OSError, ValueError, IndexError):
-            continue  # the process has exited
-    return rows
-
-
-def _process(pid: int, ticks: int, booted: int) -> list[str]:
-    directory = Path(f"/proc/{pid}")
-    name, _, rest = (directory / "stat").read_text(errors="replace").rpartition(") ")
-    fields = rest.split()
-    command = (directory / "cmdline").read_text(errors="replace").replace("\0", " ").strip()
-    used = (int(fields[11]) + int(fields[12])) // ticks
-    start_time = time.strftime("%H:%M", time.localtime(booted + int(fields[19]) / ticks))
-    cpu_time = f"{used // 3600:02}:{used // 60 % 60:02}:{used % 60:02}"
-    return [
-        str(directory.stat().st_uid),
-        str(pid),
-        fields[1],
-        "0",
-        start_time,
-        "?",
-        cpu_time,
-        command or f"[{name.partition('(')[2]}]",
-    ]
-
-
 def main(arguments: Sequence[str]) -> int:
     view, verb, path = json.loads(arguments[0]), arguments[1], absolute("".join(arguments[2:3]))
     try:
@@ -249,8 +215,6 @@ def main(arguments: Sequence[str]) -> int:
                 else nullcontext(sys.stdin.buffer) as source
             ):
                 write(path, source, keep="keep" in options, any_kind="any-kind" in options, owner=owner)
-        else:
-            sys.stdout.write(json.dumps(processes()))
         return 0
     except (HelperError, tarfile.TarError, OSError) as error:
         refused = to_client_error(error, path)

@@ -1,4 +1,4 @@
-"""Copies files into and out of containers and lists their processes, using an `archive_helper` subprocess."""
+"""Copies files into and out of containers, using an `archive_helper` subprocess."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from node_agent.archive import archive_helper
 from node_agent.archive.container_rootfs import ContainerFiles, RootPaths, Target
 from node_agent.runtime import users
 from pyswarm.concurrency import filled
-from pyswarm.errors import Conflict, Invalid, named
+from pyswarm.errors import Invalid, named
 from pyswarm.host.subprocesses import spawn
 
 CHUNK = 512 * 1024
@@ -41,14 +41,6 @@ class Files:
             if paths.mounts:
                 return await _run_helper(_view_with_mounts(paths), "stat", path)
             return await asyncio.to_thread(_stat_directly, paths.root, archive_helper.absolute(path))
-
-    async def processes(self, target: Target) -> Any:
-        """Return a row for each process; see `archive_helper.processes`. Raises Conflict if the container is not
-        running."""
-        async with self._container_files.files(target) as paths:
-            if not paths.task:
-                raise Conflict("the container is not running")
-            return await _run_helper(_view_with_mounts(paths), "ps")
 
     async def read(self, target: Target, path: str, *, bare: bool = False) -> AsyncGenerator[bytes]:
         """Yield a tar archive of a container's file or directory in chunks.

@@ -108,7 +108,7 @@ class ContainerCommands:
     async def _top(self, request: ask.Top, exchange: Exchange) -> Any:
         if request.args:
             return await self._containers.top(request.task, request.args)
-        return await self._files.processes(target(request))
+        return await self._containers.processes(request.task)
 
     # ------------------------------------------------------------------------------ files
 

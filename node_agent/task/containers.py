@@ -20,6 +20,7 @@ from node_agent.interfaces import ImagePort
 from node_agent.network import namespaces
 from node_agent.runtime import users
 from node_agent.runtime.oci import Conmon
+from node_agent.runtime.process_table import process_rows
 from node_agent.storage import confined
 from node_agent.task.replaced_binds import replaced_sources
 from node_agent.worker import Worker
@@ -131,6 +132,11 @@ class Containers:
             for probe in probes
         ]
         return {"FailingStreak": probes[-1].streak if probes else 0, "Log": log}
+
+    async def processes(self, task: str) -> list[list[str]]:
+        """Return a row in the format of `ps -ef` for each of the container's processes, with the host's pids."""
+        self._worker.started(task)
+        return await asyncio.to_thread(process_rows, self._runtime.processes(task))
 
     async def top(self, task: str, arguments: str) -> Mapping[str, Any]:
         """Return the container's processes as `titles` and `rows`, from the host's `ps` run with these arguments."""

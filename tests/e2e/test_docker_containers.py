@@ -115,8 +115,9 @@ def test_docker_compose(shared: Cluster, command: Docker, tmp_path: Path) -> Non
 def test_inspecting_a_container_and_pausing_it(shared: Cluster, command: Docker) -> None:
     script = "echo new > /new; rm /bin/wc; mkdir /www/in; exec sleep 999"
     command("run", "--detach", "--name", "looked", "busybox", "sh", "-c", script)
-    until(lambda: "sleep" in command("top", "looked"), "the script is done")
+    until(lambda: " sh -c " not in command("top", "looked"), "the script is done")
     assert command("diff", "looked").splitlines() == ["C /bin", "D /bin/wc", "A /new", "C /www", "A /www/in"]
+    assert command("inspect", "-f", "{{.State.Pid}}", "looked").strip() in command("top", "looked").split()
     assert command("top", "looked", "-o", "pid,comm").split()[-1] == "sleep"
     use = command("stats", "--no-stream", "--format", "{{.Name}} {{.PIDs}}")
     assert use == "looked 1", "docker's client waits only two seconds for the first stats"
@@ -172,7 +173,7 @@ def test_a_container_is_committed_to_an_image(shared: Cluster, command: Docker) 
     script = "echo new > /new; rm /bin/wc; rm -r /www; mkdir /www; touch /www/in; exec sleep 999"
     asked = ("--env", 'PRICE=5$ "net"', "--label", "a=b", "--workdir", "/tmp")
     command("run", "--detach", "--name", "made", *asked, "busybox", "sh", "-c", script)
-    until(lambda: "sleep" in command("top", "made"), "the script is done")
+    until(lambda: " sh -c " not in command("top", "made"), "the script is done")
     made = command(
         "commit", "--author", "me", "--message", "why", "--change", "ENV MORE=1", "made", "ofmade:1"
     )

@@ -71,12 +71,6 @@ def test_extraction_stays_inside_the_target_directory(tmp_path: Path) -> None:
         archive_helper.write(__file__, archive, keep=True)
 
 
-def test_the_process_list_includes_this_process() -> None:
-    rows = {row[1]: row for row in archive_helper.processes()}
-    mine = rows[str(os.getpid())]
-    assert mine[0] == str(os.getuid()) and mine[2] == str(os.getppid()) and "python" in mine[7]
-
-
 @pytest.mark.parametrize("mode", [0o666, 0o4755, 0o1204, 0o2770])
 def test_a_copied_file_keeps_its_mode(tmp_path: Path, mode: int) -> None:
     archive = io.BytesIO()
