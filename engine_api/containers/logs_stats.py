@@ -126,15 +126,27 @@ async def image_of(client: Client, container: Container) -> Json:
 
 
 async def images_of(client: Client, found: Sequence[Container]) -> Mapping[str, Json]:
-    """Inspect the images of these containers on this manager's node. Returns the results keyed by image name, and omits
-    images that could not be inspected."""
+    """Inspect the images of these containers on this manager's node or, failing that, on a node that runs one of them.
+    Returns the results keyed by image name, and omits images that could not be inspected."""
+    nodes = {view.image_name(container): container.node for container in found if container.running}
+
+    async def inspect(name: str) -> Json:
+        image = await _inspect_cached(client, name)
+        if not image and name in nodes:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(REMOTE_IMAGE_TIMEOUT):
+                    return await _inspect_cached(client, name, nodes[name])
+        return image
+
     names = list(dict.fromkeys(map(view.image_name, found)))
-    responses = await asyncio.gather(*(_inspect_cached(client, name) for name in names))
+    responses = await asyncio.gather(*map(inspect, names))
     return {name: image for name, image in zip(names, responses, strict=True) if image}
 
 
 _IMAGES: WeakKeyDictionary[Client, dict[str, Json]] = WeakKeyDictionary()
 """Cache of inspected images by id. Querying the node for an image takes longer than the rest of a listing."""
+REMOTE_IMAGE_TIMEOUT = 2.0
+"""Seconds that a listing waits for another node, which may have just died."""
 MAX_CACHED_IMAGES = 500
 """Maximum number of cached images."""
 

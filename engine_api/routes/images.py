@@ -30,7 +30,7 @@ from pyswarm.api.node_commands import (
     TagImage,
 )
 from pyswarm.docker.pruning import chosen
-from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
 from pyswarm.images.references import familiar
 from pyswarm.objects import Task
 from pyswarm.remote import node_client
@@ -85,11 +85,26 @@ async def _name(call: Call) -> str:
     return name
 
 
-async def _inspected(call: Call, name: str) -> Image:
+async def _located(call: Call, name: str) -> tuple[str, Image]:
+    """Inspect an image on this node or, by its id, on the node of a container that uses it. Returns that node too.
+
+    A name is looked up only here, because clients inspect a name to decide whether to pull or build it."""
+    try:
+        return "", await _inspected(call, name)
+    except NotFound:
+        if id := re.fullmatch(r"(?:sha256:)?([0-9a-f]{12,64})", name):
+            users = [task for task in await call.client.tasks() if task.status.image_id.startswith(id[1])]
+            for node in sorted({task.node_id for task in users}):
+                with suppress(NotFound, Unavailable):
+                    return node, await _inspected(call, name, node)
+        raise
+
+
+async def _inspected(call: Call, name: str, node: str = "") -> Image:
     """Inspect an image. Raises NotFound, also if another platform was requested, since a node stores one platform per
     image."""
     try:
-        found = await node_client.ask(call.client, InspectImage(name=name))
+        found = await node_client.ask(call.client, InspectImage(name=name), node=node)
     except NotFound:
         raise no_image(name) from None
     platforms.check(name, found, platforms.read((*call.texts("platform"), *call.texts("platforms"))))
@@ -97,8 +112,7 @@ async def _inspected(call: Call, name: str) -> Image:
 
 
 async def inspect(call: Call) -> web.Response:
-    name = await _name(call)
-    found = await _inspected(call, name)
+    _, found = await _located(call, await _name(call))
     return json_response(
         with_virtual_size(call, structs.image(found, legacy=versions.requested(call.request.path) < (1, 45)))
     )
@@ -106,8 +120,8 @@ async def inspect(call: Call) -> web.Response:
 
 async def history(call: Call) -> web.Response:
     name = await _name(call)
-    await _inspected(call, name)
-    return json_response(await node_client.ask(call.client, ImageHistory(name=name)))
+    node, _ = await _located(call, name)
+    return json_response(await node_client.ask(call.client, ImageHistory(name=name), node=node))
 
 
 async def tag(call: Call) -> web.Response:
