@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Literal, Protocol
 
 from node_agent.bundles.cache import UnpackedBundle
+from pyswarm.api.streams import ExactTimes
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import (
     Config,
@@ -510,6 +511,8 @@ class LogSelection:
     stderr: bool = True
     tail_until: bool = False
     """Count `tail` back from `until` instead of from the end of the log."""
+    exact: ExactTimes | None = None
+    """See `LogsRequest.exact`."""
 
     @property
     def streams(self) -> frozenset[str]:

@@ -81,6 +81,7 @@ class StreamHandlers:
             stdout=request.stdout,
             stderr=request.stderr,
             tail_until=request.tail_until,
+            exact=request.exact,
         )
         if request.batches:
             async for lines in self._logs.batches(task_id, wanted):

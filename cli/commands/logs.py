@@ -14,9 +14,9 @@ from cli.lazy import GoCommand
 from cli.output.log_levels import LEVELS, Threshold
 from cli.project import SERVICE, TASK, current_project, given_project, name_argument, short_names
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.logs.lines import Prefix, ShortPrefix, chosen, lines
+from pyswarm.logs.time_options import with_times
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -100,9 +100,8 @@ async def show_logs(
         tasks=tuple(task.id for task in tasks),
         follow=follow,
         tail=parse_tail(tail),
-        since=moment(since, now),
-        until=moment(until, now),
     )
+    request = with_times(request, since, until, timestamps=timestamps, now=now)
     prefix = None
     if not raw:
         nodes = {} if no_resolve else {n.id: n.description.hostname for n in await client.nodes()}

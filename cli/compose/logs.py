@@ -19,6 +19,7 @@ from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.clock import rfc3339_nanos
 from pyswarm.errors import NoSuchObject
 from pyswarm.logs.position import Position
+from pyswarm.logs.time_options import with_times
 from pyswarm.objects import Service
 from pyswarm.remote.resuming import log_lines
 
@@ -151,9 +152,8 @@ async def logs(
         tasks=tasks,
         follow=follow,
         tail=plain.parse_tail(tail),
-        since=plain.moment(since, now),
-        until=plain.moment(until, now),
     )
+    request = with_times(request, since, until, timestamps=timestamps, now=now)
     printer = Printer(
         services, prefix=not no_log_prefix, colours=coloured() and not no_color, timestamps=timestamps
     )

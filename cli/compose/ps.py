@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, format_option, no_trunc_option, quiet_option
-from cli.commands import logs as plain
 from cli.commands import task
 from cli.compose.local import FILES_LABEL, PROJECT_LABEL
 from cli.compose.session import ComposeCommand, Scope, in_project
@@ -21,6 +20,7 @@ from cli.output.table import Layout, formatted, row
 from pyswarm.clock import rfc3339, rfc3339_nanos
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct, Time
+from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Service, Task
 from pyswarm.specs import STACK_LABEL, PortConfig
@@ -249,7 +249,7 @@ async def events(scope: Scope, as_json: bool, since: str, until: str, names: tup
 
     services = {each.id: each for each in scope.chosen(names, one_offs=not names)}
     known = {each.id: each for each in scope.tasks} if not since else {}
-    first, last = plain.moment(since, scope.app.now()), plain.moment(until, scope.app.now())
+    first, last = moment(since, scope.app.now()), moment(until, scope.app.now())
     stream = resuming.events(scope.client, [("type", "task"), ("type", "service")], since=first, until=last)
     async with aclosing(ending(stream, last, scope.app.now, past=bool(first), marked=True)) as bounded:
         async for event in bounded:

@@ -38,9 +38,9 @@ class LocalEventBus:
         for queue in self._listeners:
             queue.put_nowait(message)
 
-    def since(self, timestamp: float) -> list[Message]:
+    def since(self, nanos: int) -> list[Message]:
         """Return the retained events from that time on."""
-        return [each for each in self._history if each["timeNano"] >= timestamp * 1e9]
+        return [each for each in self._history if each["timeNano"] >= nanos]
 
     @contextmanager
     def listen(self) -> Generator[AsyncIterator[Message]]:

@@ -13,7 +13,7 @@ from aiohttp import web
 
 from engine_api.events.local_events import KEY
 from engine_api.events.object_cache import ObjectCache
-from engine_api.events.to_json import Message, checked, passes
+from engine_api.events.to_json import Message, checked, passes, time_nano
 from engine_api.http.own_node import own_node
 from engine_api.http.request import Call, Route, caller, start_stream
 from pyswarm.client import ending
@@ -21,7 +21,9 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.remote.resuming import RetryWindow
 
-EARLIEST = 1e-6
+ROUNDING = 1000
+"""Nanoseconds by which an event's `timeNano` can differ from the time that the leader has for it."""
+EARLIEST = 2 * ROUNDING
 """A timestamp earlier than all events. It is not 0, because 0 means that no past events are wanted."""
 HISTORY_TIMEOUT = 30.0
 """The maximum number of seconds to wait for the cluster's past events, so that they can be merged in order with the
@@ -38,7 +40,7 @@ async def events(call: Call) -> web.StreamResponse:
     """
     filters = checked(call.filters())
     known, since = call.request.app[KEY], _since(call)
-    if 0 < call.timestamp("until") < since:
+    if 0 < call.nanos("until") < since:
         raise Invalid(
             f"`since` time ({call.text('since')}) cannot be after `until` time ({call.text('until')})"
         )
@@ -54,7 +56,7 @@ async def events(call: Call) -> web.StreamResponse:
 
     with known.listen() as local_events:
         history = deque(known.since(since) if since and not restricted else ())
-        replayed, last = asyncio.Event(), (call.timestamp("until") or math.inf) * 1e9
+        replayed, last = asyncio.Event(), call.nanos("until") or math.inf
 
         async def of_clients() -> None:
             with suppress(TimeoutError):
@@ -77,13 +79,13 @@ async def events(call: Call) -> web.StreamResponse:
     return response
 
 
-def _since(call: Call) -> float:
-    """Return the Unix time from which to replay past events, or 0 if the client wants no past events.
+def _since(call: Call) -> int:
+    """Return the Unix nanoseconds from which to replay past events, or 0 if the client wants no past events.
 
     As in dockerd, two kinds of request get all past events: those with `since=0`, and those with `until` but no
     `since`.
     """
-    return call.timestamp("since") or (EARLIEST if call.text("since") or call.text("until") else 0.0)
+    return max(call.nanos("since"), EARLIEST) if call.text("since") or call.text("until") else 0
 
 
 async def _write_history(
@@ -101,7 +103,8 @@ async def _cluster_events(call: Call, node: str, replayed: asyncio.Event) -> Asy
     The first message is empty. It signals that the stream is ready, and that every later event will be delivered. If
     the client asked for past events (`since`), `replayed.set()` is called after the last past event.
     """
-    since, until = _since(call), call.timestamp("until")
+    first, last = _since(call), call.nanos("until")
+    since, until = (first and first - ROUNDING) / 1e9, (last and last + ROUNDING) / 1e9
     memory, retries = ObjectCache(node), RetryWindow()
     if since:
         await memory.preload(call.client)
@@ -134,7 +137,7 @@ async def _cluster_events(call: Call, node: str, replayed: asyncio.Event) -> Asy
                         yield {}
                         continue
                     converted = memory.messages(event)
-                    if event.time < since or (until and event.time > until):
+                    if not first <= time_nano(event.time) <= (last or math.inf):
                         continue
                     for message in converted:
                         yield message

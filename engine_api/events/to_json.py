@@ -298,8 +298,13 @@ def message(
         "Actor": {"ID": id, "Attributes": dict(attributes)},
         "scope": scope,
         "time": int(time),
-        "timeNano": round(time * 1_000_000) * 1000,
+        "timeNano": time_nano(time),
     }
+
+
+def time_nano(time: float) -> int:
+    """Return a Unix time as an event's `timeNano`."""
+    return round(time * 1_000_000) * 1000
 
 
 def checked(filters: Iterable[tuple[str, str]]) -> Filters:

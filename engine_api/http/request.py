@@ -17,7 +17,7 @@ from aiohttp import web
 
 from pyswarm.client import Client, ObjectT
 from pyswarm.clock import Clock
-from pyswarm.docker.time_parsing import moment
+from pyswarm.docker.time_parsing import moment_nanos
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.images import registries
@@ -109,9 +109,9 @@ class Call:
                 raise Invalid(f'invalid resize {label} "{text}": value out of range')
         return self.number("h"), self.number("w")
 
-    def timestamp(self, name: str) -> float:
-        """Return a time parameter in Unix seconds, or 0 if it is not given."""
-        return moment(self.text(name), self.backend.clock.now())
+    def nanos(self, name: str) -> int:
+        """Return a time parameter in Unix nanoseconds, or 0 if it is not given."""
+        return moment_nanos(self.text(name), self.backend.clock.now())
 
     async def current(self, cls: type[ObjectT]) -> ObjectT:
         """Fetch the object named in the URL path, and check that the request's `version` parameter matches its current

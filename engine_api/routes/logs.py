@@ -14,6 +14,7 @@ from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.client import LONGEST_LINE
 from pyswarm.clock import rfc3339_nanos
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.logs.time_options import with_times
 from pyswarm.remote import resuming
 from pyswarm.specs import TaskSpec
 
@@ -26,16 +27,16 @@ def request(call: Call, *, services: tuple[str, ...] = (), tasks: tuple[str, ...
     if not (stdout or stderr):
         raise Invalid("Bad parameters: you must choose at least one stream")
     tail = call.text("tail", "all")
-    return LogsRequest(
+    wanted = LogsRequest(
         services=services,
         tasks=tasks,
         follow=call.flag("follow"),
         tail=int(tail) if tail.isdecimal() else -1,  # as in Docker, any other value means all
-        since=call.timestamp("since"),
-        until=call.timestamp("until"),
         stdout=stdout,
         stderr=stderr,
     )
+    since, until = call.text("since"), call.text("until")
+    return with_times(wanted, since, until, timestamps=call.flag("timestamps"), now=call.backend.clock.now())
 
 
 BUFFER_SIZE = 64 * 1024

@@ -25,6 +25,7 @@ from typing import Literal, cast
 
 from node_agent.interfaces import LogLine, LogSelection, Paths
 from node_agent.logs import inotify
+from node_agent.logs.exact_times import LineTimes, with_time
 from node_agent.threads import in_thread
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.docker.units import parse_size
@@ -42,6 +43,10 @@ _CHUNK = 1 << 18
 _BLOCK_SIZE = 1 << 12
 _HEAD = 64
 """Number of bytes at the start of a log line that hold its time and stream."""
+_FLOAT_ERROR = 1000
+"""Nanoseconds by which a Unix time in a float can be off."""
+_MTIME_ERROR = 1.0
+"""Seconds by which a file's modification time can precede its last line."""
 _TICK = 2.0
 """Seconds after which a follower checks the file anyway, in case an event was lost."""
 
@@ -238,6 +243,13 @@ class _Files:
         self.carry = lines.pop()
         return lines
 
+    def previous_group(self) -> list[bytes]:
+        """Return the last lines before the read position that share a timestamp, in order."""
+        lines = (line for _, line in lines_backward(self.descriptors[0], self.offset)) if self.offset else ()
+        for _, group in itertools.groupby(lines, key=lambda line: line.partition(b" ")[0]):
+            return list(group)[::-1]
+        return []
+
     def written(self) -> float:
         """Return the modification time of the newest file, or 0 if there is none."""
         return os.fstat(self.descriptors[-1]).st_mtime if self.descriptors else 0.0
@@ -307,6 +319,8 @@ class Logs:
             await in_thread(_position, files, wanted)
             source = self._followed(task_id, files, wanted.until) if wanted.follow else _existing_lines(files)
             chosen = _LineFilter(wanted, await in_thread(files.written))
+            if wanted.exact:  # a line's time must not depend on where the tail starts
+                chosen.of(await in_thread(files.previous_group))
             async for lines in source:
                 found = chosen.of(lines)
                 if found:
@@ -420,24 +434,32 @@ class _LineFilter:
         self._in_order = written > wanted.until
         self._streams = wanted.streams
         self._first, self._last = round(wanted.since * 1e9), round(wanted.until * 1e9)
+        self._times = LineTimes() if wanted.exact else None
+        self._resumed = self._first - _FLOAT_ERROR
+        """A resumed request has a later `since` than its exact one, and may start inside a line."""
+        if wanted.exact:
+            self._first, self._last = wanted.exact.since, wanted.exact.until
         self._parser = Parser("")
         self.done = False
         """Whether all remaining lines are newer than `until`."""
 
     def of(self, lines: Sequence[bytes]) -> Sequence[bytes]:
-        if len(self._streams) == 2 and not self._first and not self._last:
+        if len(self._streams) == 2 and not (self._first or self._last or self._times):
             return lines
         found: list[bytes] = []
         for text in lines:
             line = self._parser.parse(text)
-            if line is None or line.stream not in self._streams or line.nanos < self._first:
+            if line is None:
                 continue
-            if self._last and line.nanos > self._last:
+            nanos, start = self._times.assign(line) if self._times else (line.nanos, line.nanos)
+            if line.stream not in self._streams or start < self._first or nanos < self._resumed:
+                continue
+            if self._last and start > self._last:
                 if not self._in_order:
                     continue
                 self.done = True
                 break
-            found.append(text)
+            found.append(text if nanos == line.nanos else with_time(text, nanos))
         return found
 
 
@@ -456,7 +478,7 @@ def _position(files: _Files, wanted: LogSelection) -> None:
             (
                 i
                 for i, descriptor in enumerate(files.descriptors)
-                if os.fstat(descriptor).st_mtime >= wanted.since
+                if os.fstat(descriptor).st_mtime >= wanted.since - _MTIME_ERROR
             ),
             last,
         )

@@ -9,6 +9,14 @@ from pyswarm.transport.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ExactTimes(Message):
+    """The inclusive bounds of a log in Unix nanoseconds, which a float cannot hold. 0 means no limit."""
+
+    since: int = 0
+    until: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class LogsRequest(Message):
     services: tuple[str, ...] = ()
     """The ids of the services whose logs to send."""
@@ -26,6 +34,9 @@ class LogsRequest(Message):
     """Count `tail` back from `until` instead of from the end, for paging backwards."""
     batches: bool = False
     """Whether the caller accepts several lines per message (`LogMessage.lines`)."""
+    exact: ExactTimes | None = None
+    """If set, each line gets a timestamp of its own, and these bounds refine `since` and `until`. Releases before 0.6.0
+    ignore it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,6 +8,9 @@ from datetime import UTC, datetime
 from pyswarm.docker.units import parse_duration
 from pyswarm.errors import Invalid
 
+_LATEST = 9e9
+"""A Unix time near the last whose nanoseconds fit into 64 bits."""
+
 
 def duration(text: str) -> float:
     """Return the seconds of a Go duration such as `1h30m`, `250ms` or `0`. Raises Invalid."""
@@ -54,6 +57,15 @@ def moment(text: str, now: float) -> float:
             f"invalid time {text!r}: use a duration such as 42m or 24h, a date or timestamp such as 2026-01-02 or "
             "2026-01-02T15:04:05Z, or Unix seconds"
         ) from None
+
+
+def moment_nanos(text: str, now: float) -> int:
+    """Parse a time like `moment`, but into Unix nanoseconds, without rounding its fraction."""
+    seconds, fraction = moment(text, now), 0
+    if parts := re.fullmatch(r"(\d+|\d{4}-.*)\.(\d+)(Z|[+-].*)?", text):
+        seconds, fraction = moment(parts[1] + (parts[3] or ""), now), int(parts[2][:9].ljust(9, "0"))
+    whole, rest = divmod(min(max(seconds, 0), _LATEST), 1)
+    return int(whole) * 1_000_000_000 + round(rest * 1e9) + fraction
 
 
 def parse_rfc3339(text: str, where: str = "time") -> float:

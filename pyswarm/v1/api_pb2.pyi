@@ -920,8 +920,16 @@ class SignInResponse(_message.Message):
     ends: float
     def __init__(self, session: _Optional[str] = ..., ends: _Optional[float] = ...) -> None: ...
 
+class ExactTimes(_message.Message):
+    __slots__ = ("since", "until")
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
+    since: int
+    until: int
+    def __init__(self, since: _Optional[int] = ..., until: _Optional[int] = ...) -> None: ...
+
 class LogsRequest(_message.Message):
-    __slots__ = ("services", "tasks", "nodes", "follow", "tail", "since", "until", "stdout", "stderr", "tail_until", "batches")
+    __slots__ = ("services", "tasks", "nodes", "follow", "tail", "since", "until", "stdout", "stderr", "tail_until", "batches", "exact")
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
@@ -933,6 +941,7 @@ class LogsRequest(_message.Message):
     STDERR_FIELD_NUMBER: _ClassVar[int]
     TAIL_UNTIL_FIELD_NUMBER: _ClassVar[int]
     BATCHES_FIELD_NUMBER: _ClassVar[int]
+    EXACT_FIELD_NUMBER: _ClassVar[int]
     services: _containers.RepeatedScalarFieldContainer[str]
     tasks: _containers.RepeatedScalarFieldContainer[str]
     nodes: _containers.RepeatedScalarFieldContainer[str]
@@ -944,7 +953,8 @@ class LogsRequest(_message.Message):
     stderr: bool
     tail_until: bool
     batches: bool
-    def __init__(self, services: _Optional[_Iterable[str]] = ..., tasks: _Optional[_Iterable[str]] = ..., nodes: _Optional[_Iterable[str]] = ..., follow: _Optional[bool] = ..., tail: _Optional[int] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., stdout: _Optional[bool] = ..., stderr: _Optional[bool] = ..., tail_until: _Optional[bool] = ..., batches: _Optional[bool] = ...) -> None: ...
+    exact: ExactTimes
+    def __init__(self, services: _Optional[_Iterable[str]] = ..., tasks: _Optional[_Iterable[str]] = ..., nodes: _Optional[_Iterable[str]] = ..., follow: _Optional[bool] = ..., tail: _Optional[int] = ..., since: _Optional[float] = ..., until: _Optional[float] = ..., stdout: _Optional[bool] = ..., stderr: _Optional[bool] = ..., tail_until: _Optional[bool] = ..., batches: _Optional[bool] = ..., exact: _Optional[_Union[ExactTimes, _Mapping]] = ...) -> None: ...
 
 class LogMessage(_message.Message):
     __slots__ = ("task_id", "service_id", "service_name", "slot", "node_id", "nanos", "stream", "data", "warning", "lines")

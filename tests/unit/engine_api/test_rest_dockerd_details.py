@@ -10,7 +10,10 @@ from dataclasses import replace
 import pytest
 
 from pyswarm import __version__
-from pyswarm.objects import AllocatedPool, Cluster, Network, Task, TaskState
+from pyswarm.clock import rfc3339_nanos
+from pyswarm.errors import NotFound
+from pyswarm.objects import AllocatedPool, Cluster, Network, Task, TaskState, TaskStatus
+from pyswarm.remote import node_client
 from pyswarm.specs import Driver, IpamPool, NetworkSpec
 from tests.unit.cli_manager import NODE
 from tests.unit.docker_engine import world
@@ -86,3 +89,38 @@ async def test_the_engine_has_a_docker_version_and_pyswarm_is_a_component(tmp_pa
     assert tuple(map(int, version["Version"].split("."))) >= (28, 3, 0)
     assert components == {"Engine": version["Version"], "pyswarm": __version__}
     assert info["ServerVersion"] == version["Version"]
+
+
+async def test_events_resume_to_the_nanosecond(tmp_path):
+    async with rest_over(tmp_path, *world(0.0)) as rest, asyncio.timeout(60):
+        rest.manager.played.answers |= {"image.inspect": {"Id": "sha256:" + "ab" * 32}, "image.tag": {}}
+        await rest("POST", "/images/web/tag?repo=shop&tag=2", status=201)
+
+        async def times(since: int, until: int) -> list[int]:
+            query = {"since": rfc3339_nanos(since), "until": rfc3339_nanos(until)}
+            async with rest.http.get("/events", params=query) as response:
+                return [json.loads(line)["timeNano"] for line in (await response.read()).splitlines()]
+
+        (tagged,) = await times(0, time.time_ns())
+        assert await times(tagged, tagged) == [tagged]
+        assert await times(tagged + 1, time.time_ns()) == await times(0, tagged - 1) == []
+
+
+async def test_a_containers_image_is_found_by_id_on_its_worker(tmp_path, monkeypatch):
+    image = {"Id": "sha256:" + "ab" * 32, "Size": 1, "Created": "", "Config": {"Labels": {"from": "image"}}}
+    status = TaskStatus(state=TaskState.RUNNING, container_id="t" * 25, image_id="ab" * 32, started_at=1.0)
+
+    async def only_on_worker(client, request, node=""):
+        if node != "worker":
+            raise NotFound("no such image")
+        return image
+
+    monkeypatch.setattr(node_client, "ask", only_on_worker)
+    async with rest_over(tmp_path, Task(id="t" * 25, node_id="worker", status=status)) as rest:
+        (listed,) = await rest("GET", "/containers/json")
+        for name in (listed["ImageID"], "ab" * 32, "ab" * 6):
+            assert (await rest("GET", f"/images/{name}/json"))["Id"] == image["Id"]
+            await rest("GET", f"/images/{name}/history")
+        assert listed["Labels"]["from"] == "image"
+        await rest("GET", f"/images/{'cd' * 32}/json", status=404)
+        await rest("DELETE", f"/images/{image['Id']}", status=404)

@@ -10,6 +10,7 @@ import pytest
 from node_agent.interfaces import LogLine, LogSelection, Paths
 from node_agent.logs import log_files
 from node_agent.logs.log_files import Limits, Logs, Parser
+from pyswarm.api.streams import ExactTimes
 from pyswarm.errors import Invalid
 from pyswarm.specs import Driver
 
@@ -216,3 +217,20 @@ async def test_tail_with_until_returns_the_last_lines_before_that_time(paths: Pa
         ):
             found.append(int(line.data.rstrip(b"x\n")))
         assert found == list(range(max(0, last - 6), last + 1)), last
+
+
+async def test_exact_times_split_a_burst_after_any_line(paths: Paths) -> None:
+    pieces = ((100, "F a"), (100, "F b"), (100, "P c"), (900, "F d"), (900, "F e"), (900, "F f"))
+    write(paths, "log", *(f"{stamp(nanos)} stdout {text}" for nanos, text in pieces))
+
+    async def lines(since: int = 0, until: int = 0, tail: int = -1) -> list[LogLine]:
+        exact = ExactTimes(since=since, until=until)
+        wanted = LogSelection(since=since / 1e9, until=until / 1e9, tail=tail, exact=exact)
+        return [line async for line in Logs(paths).read("t", wanted)]
+
+    burst = await lines()
+    assert [line.nanos % 10**9 for line in burst] == [100, 101, 102, 900, 901, 902]
+    for tail, (start, end) in enumerate(((5, 6), (4, 5), (2, 4), (1, 2), (0, 1)), 1):
+        assert await lines(since=burst[start].nanos) == await lines(tail=tail) == burst[start:]
+        assert await lines(since=burst[start].nanos + 1) == burst[end:]
+        assert await lines(until=burst[start].nanos) == burst[:end]
