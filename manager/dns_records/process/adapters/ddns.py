@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import select
+import socket
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import contextmanager
 from ipaddress import ip_address
@@ -20,6 +22,22 @@ import dns.zone
 from manager.dns_records.process.adapters.base import Adapter, Listed, quoted, require
 from manager.dns_records.process.errors import Refused
 from manager.dns_records.zone import Record
+
+
+def _read_ahead(connection: socket.socket) -> Iterator[bytes]:
+    """Yield DNS messages, and empty the socket before each. dnspython reads only as fast as it parses, and Knot drops a
+    transfer that is blocked for half a second."""
+    received, is_open = bytearray(), True
+    while True:
+        end = 2 + int.from_bytes(received[:2])
+        if is_open and (len(received) < end or select.select([connection], [], [], 0)[0]):
+            received += (chunk := connection.recv(1 << 20))
+            is_open = bool(chunk)
+        elif len(received) < end:
+            return
+        else:
+            yield bytes(received[2:end])
+            del received[:end]
 
 
 class Ddns(Adapter):
@@ -42,13 +60,27 @@ class Ddns(Adapter):
         self._server = self.options["ddns_server"]
 
     def _list(self) -> Iterator[Listed]:
-        zone = dns.zone.Zone(self.zone, relativize=False)
-        query = dns.message.make_query(self.zone, "AXFR")
-        query.use_tsig(self._keyring)
-        with self._explained():
-            dns.query.inbound_xfr(self._server, zone, query, timeout=self._TIMEOUT)
+        with self._explained(), socket.create_connection((self._server, 53), self._TIMEOUT) as connection:
+            zone = self._transfer(connection)
         for name, ttl, data in zone.iterate_rdatas():
             yield {"name": name.to_text(), "type": data.rdtype.name, "content": data.to_text(), "ttl": ttl}
+
+    def _transfer(self, connection: socket.socket) -> dns.zone.Zone:
+        zone, context = dns.zone.Zone(self.zone, relativize=False), None
+        query = dns.message.make_query(self.zone, "AXFR")
+        query.use_tsig(self._keyring)
+        connection.sendall(query.to_wire(prepend_length=True))
+        with dns.xfr.Inbound(zone) as transfer:
+            for wire in _read_ahead(connection):
+                message = dns.message.from_wire(
+                    wire, query.keyring, query.mac, xfr=True, tsig_ctx=context, multi=True
+                )
+                context = message.tsig_ctx
+                if transfer.process_message(message):
+                    if not message.had_tsig:
+                        raise Refused("the server did not sign the zone transfer")
+                    return zone
+        raise Refused("the server closed the connection during the zone transfer")
 
     def create(self, record: Record) -> None:
         with self._update() as update:
