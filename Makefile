@@ -113,6 +113,10 @@ test-recovery: deps-dev .venv/installed-dev
 test-migrate: deps-dev deps-migrate .venv/installed-dev
 	$(BIN)/python -m pytest -v -s tests/migrate $(ARGS)
 
+# Run Traefik, OpenTofu, Ansible, Testcontainers and Prometheus against two nodes; needs `micromamba` in PATH (as root)
+test-tools: deps-dev .venv/installed-dev
+	tests/tools/with-tools.sh $(BIN)/python -m pytest -v tests/tools $(ARGS)
+
 GUEST_TESTS := $(BIN)/python -m pytest -v --timeout=0
 
 test-machines: deps-machines .venv/installed-dev ## Test on Debian 12 and 13 guests under QEMU, from installation to purge (as root)

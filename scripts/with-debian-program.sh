@@ -3,7 +3,7 @@
 # unpacked into the test cache ($PYSWARM_TEST_CACHE, or ~/.cache/pyswarm-tests), not installed.
 # usage: with-debian-program.sh PROGRAM bookworm|trixie COMMAND...
 set -euo pipefail
-[[ $# -ge 3 && $1$2 =~ ^[a-z]+$ ]] || { echo "usage: $0 PROGRAM bookworm|trixie COMMAND..." >&2; exit 2; }
+[[ $# -ge 3 && $1$2 =~ ^[a-z][a-z-]+$ ]] || { echo "usage: $0 PROGRAM bookworm|trixie COMMAND..." >&2; exit 2; }
 program=$1
 release=$2
 shift 2

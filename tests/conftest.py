@@ -18,8 +18,8 @@ TESTS = Path(__file__).parent
 NEED_ROOT = (TESTS / "integration", TESTS / "e2e")
 CORE_MODULES = {TESTS / module for module in CORE}
 SLOW_MARKERS = {"root", "e2e", "sim", "differential"}
-collect_ignore = ["machines", "migrate"]
-"""These run only when they are named, as `make test-machines` and `make test-migrate` do."""
+collect_ignore = ["machines", "migrate", "tools"]
+"""These run only when they are named, as `make test-machines`, `test-migrate` and `test-tools` do."""
 FAILED = pytest.StashKey[bool]()
 
 settings.register_profile(
