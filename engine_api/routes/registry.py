@@ -25,6 +25,7 @@ from pyswarm.api.node_commands import (
     ListTags,
     PullImage,
     PushImage,
+    ResolveImage,
     SearchImages,
 )
 from pyswarm.docker import human
@@ -257,11 +258,26 @@ def _push_lines(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]:
 
 
 async def inspect(call: Call) -> web.Response:
-    """Describe an image from its registry or from the cluster's own images. The Docker client uses this to pin a
-    service's image."""
+    """Describe an image from its registry or from the cluster's own images.
+
+    Docker's CLI pins a service's image with the answer, and so deploys a rebuilt image. Docker's Go library does the
+    same without telling its caller, and Terraform's provider then plans to undo the change. So the library gets an
+    error for a built image, as it does from dockerd.
+    """
     # Clients expand short names, but an image built in the cluster is stored under its short name.
     request = DescribeImage(reference=familiar(call.part("name")), auth=call.registry_auth())
+    from_go_library = call.request.headers.get("User-Agent", "").startswith("Go-http-client/")
+    if from_go_library and await _was_built(call, request.reference):
+        raise NotFound(f"image {request.reference} was built in the cluster, not pulled from a registry")
     return json_response(await node_client.ask(call.client, request))
+
+
+async def _was_built(call: Call, reference: str) -> bool:
+    try:
+        await node_client.ask(call.client, ResolveImage(reference=reference, built=True))
+    except NotFound:
+        return False
+    return True
 
 
 async def search(call: Call) -> web.Response:
