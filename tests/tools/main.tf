@@ -65,7 +65,9 @@ resource "docker_service" "web" {
       image             = docker_image.web.name
       command           = ["httpd", "-f", "-h", "/www"]
       env               = { NODE = "{{.Node.Hostname}}-${var.release}" }
-      stop_grace_period = "1s"
+      stop_grace_period = "10s"
+      # httpd ignores SIGTERM, and a destroy fails unless the containers are gone within the grace period.
+      stop_signal = "SIGKILL"
       secrets {
         secret_id   = docker_secret.password.id
         secret_name = docker_secret.password.name
