@@ -17,7 +17,7 @@ from tests.dns_servers import Row
 @dataclass
 class Route53(Api):
     host, page_size = "route53.amazonaws.com", 300
-    options = "auth_access_key=pyswarm\nauth_access_secret={token}\nprivate_zone=false\n"
+    options = "auth_access_key=pyswarm\nauth_access_secret={token}\n"
 
     def __post_init__(self) -> None:
         route53_backends.reset()

@@ -484,7 +484,7 @@ def _challenge_advice(fields: Fields) -> str:
         return "Allow this CA in the domain's CAA records."
     if fields["challenge"] == "dns-01":
         return (
-            "Check that the DNS command publishes the TXT record, or raise `pyswarm domain acme --dns-wait`."
+            "Check that the TXT record gets published, or raise `pyswarm domain acme --dns-wait`."
         )
     if fields["type"] == "dns":
         return "Check the domain's DNS records and name servers."

@@ -164,6 +164,12 @@ async def test_the_contract(server: DnsServer) -> None:
         await take_over_a_late_name(server, session, after=server.page_size, ttl=high)
 
 
+@at("ddns")
+async def test_a_new_record_keeps_the_ttl_of_its_set(server: DnsServer) -> None:
+    async with connect(account(server, ttl=10)) as session:
+        await share_a_record_set(server, session)
+
+
 async def share_a_record_set(server: DnsServer, session: Provider) -> None:
     """Check that a change keeps a record that was added to its set since the listing."""
     ours = Record(f"_acme-challenge.{ZONE}", "TXT", "a; b")

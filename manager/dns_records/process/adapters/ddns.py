@@ -83,8 +83,10 @@ class Ddns(Adapter):
         raise Refused("the server closed the connection during the zone transfer")
 
     def create(self, record: Record) -> None:
+        """The server gives the new record's TTL to its whole set, so an existing set's TTL is sent."""
+        ttl = next((listed["ttl"] for listed in self._siblings(record.name, record.type)), self.ttl)
         with self._update() as update:
-            update.add(f"{record.name}.", self.ttl, record.type, quoted(record))
+            update.add(f"{record.name}.", ttl, record.type, quoted(record))
 
     def delete(self, record: Record) -> None:
         with self._update() as update:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from lexicon.exceptions import AuthenticationError
+
 from manager.dns_records.process import catalog
 from manager.dns_records.process.adapters.base import Listed, RecordSetAdapter
 from manager.dns_records.zone import ADDRESS_TYPES, Record
@@ -11,7 +13,18 @@ from manager.dns_records.zone import ADDRESS_TYPES, Record
 
 class Route53(RecordSetAdapter):
     def log_in(self) -> None:
-        lexicon = catalog.provider(self.provider, self.options, self.zone, self.ttl)
+        """Unless the options choose, a public zone comes before a private one of the same name."""
+        chosen = self.options.get("private_zone")
+        try:
+            self._find_zone(private=chosen or "false")
+        except AuthenticationError:
+            if chosen:
+                raise
+            self._find_zone(private="true")
+
+    def _find_zone(self, *, private: str) -> None:
+        options = {**self.options, "private_zone": private}
+        lexicon = catalog.provider(self.provider, options, self.zone, self.ttl)
         lexicon.authenticate()
         self._client, self._zone_id = lexicon.r53_client, lexicon.domain_id
 
