@@ -6,10 +6,11 @@ because an agent that was killed during a call repeats it."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+import asyncio
+from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Literal, Protocol
+from typing import Any, Literal, Protocol
 
 from node_agent.bundles.cache import UnpackedBundle
 from pyswarm.api.streams import ExactTimes
@@ -27,6 +28,9 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.specs import Healthcheck, PortConfig
+
+Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
+"""Runs a coroutine in the background, until it ends or its owner stops."""
 
 
 class ProjectFileConflict(Invalid):

@@ -190,6 +190,8 @@ class Agent:
             proxy=self._proxy,
             disk_stalled=self._stalls.excuses,
         )
+        forwarder = Forwarder(self._paths, self._logs, node)
+        self._worker.before_removal.append(forwarder.flush)
         self._housekeeping = Housekeeping(
             self._paths,
             self._worker,
@@ -197,7 +199,7 @@ class Agent:
             self._images.collection.budget,
             self._storage,
             self._logs,
-            Forwarder(self._paths, self._logs, node),
+            forwarder,
         )
         self._reserve = Reserve(self._paths, self._worker, lambda: self._config.role)
         self._oom_ranking = OomRanking(self._runtime, self._worker.tasks)

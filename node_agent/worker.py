@@ -15,6 +15,7 @@ import os
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from node_agent.bundles.cache import BundleCache
@@ -25,6 +26,7 @@ from node_agent.interfaces import (
     Paths,
     ProxyPort,
     RuntimePort,
+    Spawn,
     StoragePort,
 )
 from node_agent.task import lifecycle, preflight
@@ -102,6 +104,8 @@ class Worker:
         self._dependencies = Dependencies(owner=self._owner)
         self.run_watchers: set[Callable[[str], None]] = set()
         """Called before a container's processes start or resume, with the id of its task or standalone container."""
+        self.before_removal: list[Callable[[Task, Spawn], Awaitable[None]]] = []
+        """Awaited after a removed task has ended, and before its log and other files are deleted."""
         self.bundles = bundles
         self._context = NodeContext(
             paths=paths,
@@ -621,6 +625,10 @@ class Worker:
                 await until_first(supervisor.runner, timeout=max(0.0, CLEANUP_TIMEOUT - age))
 
     async def _forget(self, supervisor: Supervisor) -> None:
+        for prepare in self.before_removal:
+            await prepare(
+                supervisor.assigned.with_status(), partial(self._spawn, name=f"remove {supervisor.id}")
+            )
         await self._records.on_disk.forget(supervisor.id)
         await attempt("delete its files", supervisor.id, self._storage.forget(supervisor.id))
         self._records.forget(supervisor.id)

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from contextlib import closing, suppress
 from pathlib import Path
 
-from node_agent.interfaces import LogSelection, Paths
+from node_agent.interfaces import LogSelection, Paths, Spawn
 from node_agent.logs.joining import LineJoiner
 from node_agent.logs.log_files import Logs
 from node_agent.logs.sinks import Origin, open_sink
@@ -31,6 +31,8 @@ log = logging.getLogger(__name__)
 
 RETRY = 5.0
 """Seconds before retrying a server that failed."""
+FLUSH_TIMEOUT = 2.0
+"""Seconds for which a slow or unreachable server can hold up the removal of a task."""
 _BATCH = 256
 """Number of lines that are forwarded between two saves of the position in the log."""
 
@@ -47,14 +49,26 @@ class Forwarder:
     async def start_readers(self, tasks: Mapping[str, Task], group: asyncio.TaskGroup) -> None:
         """Start a reader in `group` for each of the node's tasks that needs one. A reader exits after the task's last
         line."""
-        for task_id, task in tasks.items():
-            driver = task.spec.log_driver
-            if driver is None or driver.name not in FORWARDING or task_id in self._work:
-                continue
-            if await in_thread(self._paths.log(task_id).exists):
-                self._work[task_id] = group.create_task(self._forward(task))
+        for task in tasks.values():
+            await self._start_reader(task, group.create_task)
         for task_id in [id for id, work in self._work.items() if work.done() and id not in tasks]:
             del self._work[task_id]
+
+    async def flush(self, task: Task, spawn: Spawn) -> None:
+        """Wait up to FLUSH_TIMEOUT until an ended task's log is forwarded. A short task may not have a reader yet.
+
+        A reader that has opened the log goes on after its deletion, for as long as the server takes the lines."""
+        await self._start_reader(task, spawn)
+        if reader := self._work.get(task.id):
+            await asyncio.wait((reader,), timeout=FLUSH_TIMEOUT)
+
+    async def _start_reader(self, task: Task, spawn: Spawn) -> None:
+        driver = task.spec.log_driver
+        if driver is None or driver.name not in FORWARDING or task.id in self._work:
+            return
+        has_log = await in_thread(self._paths.log(task.id).exists)
+        if has_log and task.id not in self._work:  # another caller may have started one meanwhile
+            self._work[task.id] = spawn(self._forward(task))
 
     async def _forward(self, task: Task) -> None:
         logged = False

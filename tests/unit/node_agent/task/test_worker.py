@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import socket
 from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -14,6 +15,8 @@ from typing import Any
 import pytest
 
 from node_agent.interfaces import Paths, PortInUse
+from node_agent.logs import forwarding
+from node_agent.logs.log_files import Logs
 from node_agent.task import lifecycle
 from node_agent.task.context import WorkerOptions
 from node_agent.task.lifecycle import StopOverrides
@@ -43,6 +46,7 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import (
     ContainerSpec,
+    Driver,
     EndpointSpec,
     FileReference,
     GenericResource,
@@ -1102,3 +1106,27 @@ async def test_open_requests_delay_the_stop_signal(bench: Bench, end: str) -> No
         elif end == "fencing":
             worker.stop_task("t1", 1)
         await bench.reaches("t1", S.SHUTDOWN)
+
+
+@pytest.mark.parametrize("reachable", [True, False])
+async def test_removal_forwards_the_log_first_unless_the_server_is_unreachable(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch, reachable: bool
+) -> None:
+    monkeypatch.setattr(forwarding, "FLUSH_TIMEOUT", DEADLINE if reachable else 0.01)
+    with socket.socket(type=socket.SOCK_DGRAM if reachable else socket.SOCK_STREAM) as server:
+        server.bind(("127.0.0.1", 0))
+        server.settimeout(1)
+        address = f"{'udp' if reachable else 'tcp'}://127.0.0.1:{server.getsockname()[1]}"
+        spec = replace(task().spec, log_driver=Driver(name="syslog", options={"syslog-address": address}))
+        async with bench.agent() as worker:
+            worker.before_removal.append(
+                forwarding.Forwarder(bench.paths, Logs(bench.paths), Node(id="n")).flush
+            )
+            await worker.apply(Assignments(complete=True, tasks=(replace(task(), spec=spec),)))
+            await bench.reaches("t1", S.RUNNING)
+            bench.paths.task_state("t1").mkdir(parents=True, exist_ok=True)
+            bench.paths.log("t1").write_text("2023-11-14T22:13:20.000000001+00:00 stdout F last\n")
+            await worker.apply(Assignments(complete=True))
+            await bench.until(lambda: not worker.tasks(), "removed")
+        if reachable:
+            assert server.recv(1000).endswith(b": last")
