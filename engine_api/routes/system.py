@@ -67,7 +67,7 @@ async def info(call: Call) -> web.Response:
             version=versions.ENGINE, node_id=config.node_id, node_addr=config.advertise_addr
         )
         return json_response(structs.info(local_info, None, "locked", manager=False))
-    found = await call.client.info()
+    found = replace(await call.client.info(), version=versions.ENGINE)
     node = await own_node(call)
     local_node = await call.client.get(Node, node or "self")
     if node:
