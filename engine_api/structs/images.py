@@ -10,7 +10,7 @@ from pyswarm.docker.filters import by_key
 from pyswarm.docker.labels import carries
 from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.images.references import tagged
+from pyswarm.images.references import familiar, tagged
 
 Image = Mapping[str, Any]
 FILTERS = ("before", "dangling", "label", "reference", "since", "until")
@@ -25,7 +25,7 @@ def select(images: Sequence[Image], pairs: Sequence[tuple[str, str]], now: float
     before = [_find_image(images, ref)["Created"] for ref in filters.get("before", ())]
     before += [moment(value, now) for value in filters.get("until", ())]
     since = [_find_image(images, ref)["Created"] for ref in filters.get("since", ())]
-    patterns = filters.get("reference", ())
+    patterns = [familiar(pattern) for pattern in filters.get("reference", ())]
     found = [
         _with_names(image, patterns) if patterns else image
         for image in images
@@ -45,9 +45,10 @@ def flag(text: str) -> bool:
 
 
 def _find_image(images: Sequence[Image], ref: str) -> Image:
+    tag = familiar(tagged(ref))
     for image in images:
         id = str(image["Id"]).removeprefix("sha256:")
-        if tagged(ref) in image["RepoTags"] or (len(ref) >= 4 and id.startswith(ref.removeprefix("sha256:"))):
+        if tag in image["RepoTags"] or (len(ref) >= 4 and id.startswith(ref.removeprefix("sha256:"))):
             return image
     raise NotFound(f"No such image: {ref}")
 

@@ -66,3 +66,10 @@ def test_invalid_filters_are_refused() -> None:
         select_images(IMAGES, [("dangling", "maybe")], NOW)
     with pytest.raises(NotFound, match="No such image: none"):
         select_images(IMAGES, [("since", "none")], NOW)
+
+
+@pytest.mark.parametrize("prefix", ["localhost/", "docker.io/library/"])
+def test_a_filter_accepts_the_full_name_of_an_image(prefix):
+    tag = IMAGES[0]["RepoTags"][0]
+    for key in ("reference", "since", "before"):
+        assert select_images(IMAGES, [(key, prefix + tag)], NOW) == select_images(IMAGES, [(key, tag)], NOW)
