@@ -36,6 +36,7 @@ INDEX = "manifest.json"
 ORIGINS_FILE = "pyswarm.json"
 """pyswarm's addition to an archive: for each image id, its digest in each repository and the matching manifests."""
 _MAX_MANIFESTS = 100
+_ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
 _COMPRESSIONS = ((b"\x1f\x8b", gzip.GzipFile), (b"BZh", bz2.BZ2File), (b"\xfd7zXZ", lzma.LZMAFile))
 
 
@@ -130,6 +131,8 @@ def _decompress(archive: Path, target: Path) -> Path:
     Raises Invalid."""
     with archive.open("rb") as file:
         start = file.read(8)
+    if start.startswith(_ZSTD_MAGIC):
+        raise Invalid("cannot load an archive that is compressed with zstd: unpack it first with `zstd -dc`")
     opened = next((each for magic, each in _COMPRESSIONS if start.startswith(magic)), None)
     if opened is None:
         return archive
@@ -215,8 +218,9 @@ def _read(path: Path, name: str) -> object:
             file = archive.extractfile(name if name in archive.getnames() else f"./{name}")
             return json.loads(file.read()) if file is not None else None
     except (tarfile.TarError, KeyError, ValueError, EOFError) as error:
+        reason = "it is not a complete tar file" if isinstance(error, tarfile.TarError) else error
         raise Invalid(
-            f"this is not an archive of images, as `pyswarm image save` writes them: {error}"
+            f"this is not an archive of images, as `pyswarm image save` writes them: {reason}"
         ) from None
 
 
