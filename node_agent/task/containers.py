@@ -141,18 +141,7 @@ class Containers:
     async def top(self, task: str, arguments: str) -> Mapping[str, Any]:
         """Return the container's processes as `titles` and `rows`, from the host's `ps` run with these arguments."""
         self._worker.started(task)
-        program = shutil.which("ps")
-        if program is None:
-            raise MissingProgram("ps", "procps", "needed to list a container's processes")
-        try:
-            ps_args = shlex.split(arguments)
-        except ValueError as error:
-            raise Invalid(f"ps: {error}") from None
-        async with spawn(program, *ps_args) as process:
-            output, errors = await process.communicate()
-        if process.returncode:
-            raise Invalid(f"ps: {errors.decode(errors='replace').strip()}")
-        return table(output.decode(errors="replace"), self._runtime.processes(task))
+        return await ps_table(arguments, self._runtime.processes(task))
 
     async def commit(self, target: Target, image: node_commands.Commit) -> str:
         """Create an image from the container and return its id. With `pause`, the container is paused meanwhile."""
@@ -192,6 +181,25 @@ class Containers:
             lower = await self._images.mount(image)
             found = await asyncio.to_thread(lambda: list(differences(paths.upper, lower, paths.mounted)))
         return [{"Path": path, "Kind": kind} for path, kind in found]
+
+
+async def ps_table(arguments: str, pids: Collection[int]) -> Mapping[str, Any]:
+    """Run `ps` with these arguments and return its `table` for `pids`. Raises Invalid or MissingProgram."""
+    program = shutil.which("ps")
+    if program is None:
+        raise MissingProgram("ps", "procps", "needed to list a container's processes")
+    try:
+        ps_args = shlex.split(arguments)
+    except ValueError as error:
+        raise Invalid(f"ps: {error}") from None
+    # By default ps selects only its own user's processes. Some arguments conflict with a selection by pid.
+    errors = b""
+    for selection in (["-p", ",".join(map(str, pids))], []):
+        async with spawn(program, *ps_args, *selection) as process:
+            output, errors = await process.communicate()
+        if not process.returncode:
+            return table(output.decode(errors="replace"), pids)
+    raise Invalid(f"ps: {errors.decode(errors='replace').strip()}")
 
 
 def table(output: str, pids: Collection[int]) -> Mapping[str, Any]:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
 
-from node_agent.task.containers import differences, table
+from node_agent.task.containers import differences, ps_table, table
 from pyswarm.errors import Invalid
 
 OUTPUT = """\
@@ -35,3 +36,10 @@ def test_links_of_an_image_are_not_followed(tmp_path: Path) -> None:
     assert list(differences(upper, lower, ("/link/file",))) == [], (
         "paths created only as mount points are not changes"
     )
+
+
+@pytest.mark.parametrize("arguments", ["-o pid,ppid,args", "aux", "-ef --forest", "-eo pid --sort pid"])
+async def test_ps_lists_a_process_of_any_user_and_terminal(arguments):
+    pid = os.getpid()
+    listing = await ps_table(arguments, [1, pid])
+    assert {int(row[listing["titles"].index("PID")]) for row in listing["rows"]} == {1, pid}
