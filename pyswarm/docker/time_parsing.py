@@ -46,7 +46,7 @@ def moment(text: str, now: float) -> float:
     """Parse `42m` (ago), `2026-01-02T15:04:05Z`, `2026-01-02` or Unix seconds into Unix seconds; "" gives 0."""
     if not text:
         return 0.0
-    if re.fullmatch(r"\d+(\.\d+)?", text):
+    if re.fullmatch(r"-?\d+(\.\d+)?", text):
         return float(text)
     if re.match(r"\d{4}-\d\d", text):
         return parse_rfc3339(text)

@@ -14,4 +14,6 @@ def with_times(request: LogsRequest, since: str, until: str, *, timestamps: bool
     exact = ExactTimes(since=moment_nanos(since, now), until=moment_nanos(until, now))
     if not (exact.since or exact.until or timestamps):
         return request
-    return replace(request, since=moment(since, now), until=moment(until, now), exact=exact)
+    first, last = (max(moment(text, now), 0.0) for text in (since, until))  # Go's zero time means no bound
+    follow = request.follow and not 0 < last <= now
+    return replace(request, since=first, until=last, exact=exact, follow=follow)
