@@ -6,9 +6,9 @@ from dataclasses import asdict
 
 from aiohttp import web
 
-from pyswarm.backups.fetch_protection import fetch_protection
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Volume
+from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.remote.node_client import ready
 from pyswarm.remote.volume_deletion import remove_volume
 from pyswarm.remote.volumes import Copy, all_copies

@@ -19,7 +19,6 @@ from cli.machine import initializing
 from manager.backups import destination
 from manager.store.backup import Backup, is_encrypted
 from manager.store.backup_images import archives
-from pyswarm.backups.events import Notice
 from pyswarm.backups.restic import Repository
 from pyswarm.backups.series import copy_of
 from pyswarm.client import Client
@@ -29,6 +28,7 @@ from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Cluster, Node, Service, Volume
+from pyswarm.operations.backups.events import Notice
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis
 

@@ -17,16 +17,16 @@ from manager.orchestrator.volume_replication import restore_group
 from manager.store.backup import Backup
 from pyswarm.api.node_commands import Backup as VolumeBackup
 from pyswarm.api.node_commands import ListBackups
-from pyswarm.backups.events import Notice, Transferring
-from pyswarm.backups.progress import follow_group
 from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.restic import Repository
-from pyswarm.backups.volume_restore import older_backup_remedy
 from pyswarm.backups.volume_rules import backup_settings, choose_backup, choose_group
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Cluster, Node, Secret, Service, Volume
+from pyswarm.operations.backups.events import Notice, Transferring
+from pyswarm.operations.backups.progress import follow_group
+from pyswarm.operations.backups.volume_restore import older_backup_remedy
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import arrived
 from pyswarm.specs import STACK_LABEL, ClusterSpec, SecretSpec

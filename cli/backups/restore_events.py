@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from pyswarm.backups.events import Notice
+from pyswarm.operations.backups.events import Notice
 
 
 class Step(Enum):

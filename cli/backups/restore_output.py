@@ -14,10 +14,10 @@ from cli.backups.recovery import VolumeRecovery
 from cli.backups.restore_events import Event, Loading, LoadingEnded, ManagerReady, Step
 from cli.backups.survivors import Survey
 from cli.machine.status_line import StatusLine
-from pyswarm.backups.events import Notice
 from pyswarm.clock import Clock
 from pyswarm.docker import human
 from pyswarm.objects import Node, NodeState
+from pyswarm.operations.backups.events import Notice
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis, rehearsal
 from pyswarm.status.domains import utc

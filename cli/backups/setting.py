@@ -13,10 +13,10 @@ from cli.app import current_app, show_warning
 from cli.backups.rendering import rendering
 from compose.units import format_duration
 from pyswarm.api import SetUpBackupsRequest
-from pyswarm.backups.on_request import back_up_cluster
-from pyswarm.backups.setup import set_up_backups, turn_off_backups
 from pyswarm.backups.volume_rules import KEEP_ALL
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.operations.backups.on_request import back_up_cluster
+from pyswarm.operations.backups.setup import set_up_backups, turn_off_backups
 from pyswarm.specs import KEEP, DataBackupSpec
 
 if TYPE_CHECKING:

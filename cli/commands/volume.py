@@ -34,15 +34,15 @@ from cli.parsing import values
 from cli.project import VOLUME, NameArgument, name_argument
 from engine_api import structs
 from pyswarm.api.node_commands import VerifyBackup
-from pyswarm.backups.on_request import back_up_volume
 from pyswarm.backups.reference import LATEST
-from pyswarm.backups.volume_restore import ListedBackup, list_backups, restore_volume
 from pyswarm.clock import RandomIds, rfc3339
 from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import NodeState, Volume
+from pyswarm.operations.backups.on_request import back_up_volume
+from pyswarm.operations.backups.volume_restore import ListedBackup, list_backups, restore_volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
 from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of, replaced_data

@@ -19,10 +19,10 @@ from cli.output.peer_paths import overview
 from cli.output.wrap import paragraph
 from pyswarm import hostport, node_addresses
 from pyswarm.api.node_commands import Examine, Way
-from pyswarm.backups.fetch_protection import fetch_protection
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.host.tested_versions import UNTESTED
 from pyswarm.objects import Cluster, Finding, Node, NodeState
+from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.remote.status import fetch_dns

@@ -1,1 +1,1 @@
-"""Backups: the rules that managers, nodes and clients share, restic, and the operations of clients."""
+"""Backups: the rules that managers, nodes and clients share, and restic."""

@@ -165,7 +165,9 @@ def test_a_redeployed_volume_points_to_the_backups_of_the_removed_one(tmp_path: 
         assert remedy in swarm("backup", "--now").stderr
         assert remedy not in swarm("backup", "--now").stderr
 
-        monkeypatch.setattr("pyswarm.backups.volume_restore.arrived", AsyncMock())  # this agent cannot
+        monkeypatch.setattr(
+            "pyswarm.operations.backups.volume_restore.arrived", AsyncMock()
+        )  # this agent cannot
         said = swarm("volume", "restore", "--snapshot", old, "shop_eu_rows").stderr
         assert re.search(rf"Restoring backup {old} of shop_eu_rows, from 20.* \(.* ago\)", said)
 

@@ -31,7 +31,7 @@ def test_a_destination_is_checked_and_holds_its_secret(tmp_path):
 
 def test_backup_now_names_the_volume_of_a_global_service(tmp_path, monkeypatch):
     monkeypatch.setattr(
-        "pyswarm.backups.on_request.pending_images", lambda *_: ()
+        "pyswarm.operations.backups.on_request.pending_images", lambda *_: ()
     )  # no image worker runs here
     settings = ClusterSpec(backup=BackupSpec(to="/b", secret="restic"), data_backup=DataBackupSpec(every=60))
     task = TaskSpec(container=ContainerSpec(image="a:1", mounts=(Mount(source="logs", target="/logs"),)))

@@ -9,7 +9,6 @@ from cli.backups import recovery
 from manager.backups.volume_verifier import verification_time
 from manager.volumes.mover import record_move
 from pyswarm.api.node_commands import ListBackups
-from pyswarm.backups.volume_restore import restore_volume
 from pyswarm.client import Client
 from pyswarm.errors import Conflict
 from pyswarm.objects import (
@@ -22,6 +21,7 @@ from pyswarm.objects import (
     VolumeBackups,
     VolumeMove,
 )
+from pyswarm.operations.backups.volume_restore import restore_volume
 from pyswarm.specs import BackupSpec, VolumeSpec
 from tests.golden.stage import Stage
 from tests.unit.cli_manager import NODE, CliManager

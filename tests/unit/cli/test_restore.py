@@ -288,7 +288,9 @@ def test_the_cluster_continues_with_the_destination_that_it_came_from(tmp_path, 
 
 
 def test_a_failed_backup_names_each_volume_of_the_group(tmp_path, monkeypatch):
-    monkeypatch.setattr("pyswarm.backups.on_request.pending_images", lambda *_: ())  # no image worker runs
+    monkeypatch.setattr(
+        "pyswarm.operations.backups.on_request.pending_images", lambda *_: ()
+    )  # no image worker runs
     spec = ClusterSpec(backup=BackupSpec(to="/b", secret="s"), data_backup=DataBackupSpec())
     mounts = tuple(Mount(source=name, target=f"/{name}") for name in ("rows", "wal"))
     db = Service(id="db", spec=with_container(ServiceSpec(name="db"), mounts=mounts))

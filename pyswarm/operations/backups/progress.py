@@ -8,8 +8,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import TransferProgress
-from pyswarm.backups.events import Transferring
 from pyswarm.errors import PyswarmError
+from pyswarm.operations.backups.events import Transferring
 from pyswarm.remote import node_client
 
 if TYPE_CHECKING:

@@ -9,9 +9,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import Backup, ListBackups
-from pyswarm.backups import events
-from pyswarm.backups.events import OnEvent, ignore
-from pyswarm.backups.progress import follow_group
 from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.series import is_copy, same_writer
 from pyswarm.backups.volume_rules import (
@@ -21,6 +18,9 @@ from pyswarm.backups.volume_rules import (
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import Volume
+from pyswarm.operations.backups import events
+from pyswarm.operations.backups.events import OnEvent, ignore
+from pyswarm.operations.backups.progress import follow_group
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import ReplacedData, arrived, replaced_data
 from pyswarm.volume_owners import display_name

@@ -10,13 +10,9 @@ from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import ListBackups
-from pyswarm.backups import events
-from pyswarm.backups.events import Notice, OnEvent, ignore
 from pyswarm.backups.image_rules import pending_images
-from pyswarm.backups.progress import follow_group
 from pyswarm.backups.reference import LATEST
 from pyswarm.backups.series import same_writer
-from pyswarm.backups.setup import left_out_warnings
 from pyswarm.backups.volume_rules import (
     backup_settings,
     choose_backup,
@@ -25,6 +21,10 @@ from pyswarm.clock import Clock, SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.objects import ImageBackup, Volume
+from pyswarm.operations.backups import events
+from pyswarm.operations.backups.events import Notice, OnEvent, ignore
+from pyswarm.operations.backups.progress import follow_group
+from pyswarm.operations.backups.setup import left_out_warnings
 from pyswarm.remote import node_client
 from pyswarm.specs import ClusterSpec
 from pyswarm.status.codes import Code

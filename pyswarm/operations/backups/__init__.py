@@ -1,0 +1,1 @@
+"""Sets up backups, backs up on request and restores volumes."""
