@@ -11,10 +11,10 @@ from cli.machine.dns_withdrawal import wait_until_withdrawn
 from cli.machine.status_line import StatusLine
 from pyswarm.api import Withdrawal
 from pyswarm.concurrency import run_concurrently
+from pyswarm.diagnosis.dns import withdrawal
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState
-from pyswarm.status.dns import withdrawal
-from pyswarm.status.held_volumes import held_volumes, move_progress, move_remedy, refusal, tasks_to_drain
+from pyswarm.risks.held_volumes import held_volumes, move_progress, move_remedy, refusal, tasks_to_drain
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -11,9 +11,9 @@ from cli.app import warn
 from pyswarm.anonymous_volumes import ANONYMOUS
 from pyswarm.errors import Conflict
 from pyswarm.objects import Task
+from pyswarm.rules.stopping import stop_time
+from pyswarm.rules.tasks import lost
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.stopping import stop_time
-from pyswarm.status.tasks import lost
 from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:

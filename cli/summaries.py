@@ -6,15 +6,15 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from cli.app import current_app
+from pyswarm.diagnosis import stacks
+from pyswarm.diagnosis.addresses import Entrance
+from pyswarm.diagnosis.overview import summarize_stacks
 from pyswarm.remote.status import Gather, fetch_cluster, in_turn
-from pyswarm.status import stacks
-from pyswarm.status.addresses import Entrance
-from pyswarm.status.overview import summarize_stacks
 
 if TYPE_CHECKING:
     from pyswarm.api import InfoResponse
     from pyswarm.client import Client
-    from pyswarm.status.diagnosis import Cluster
+    from pyswarm.diagnosis.explanations import Cluster
 
 
 def entrance(info: InfoResponse) -> Entrance:

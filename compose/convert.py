@@ -21,6 +21,7 @@ from pyswarm import sops
 from pyswarm.anonymous_volumes import DISCARD_LABEL
 from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import Invalid
+from pyswarm.rules.node_paths import SHARED_LABEL
 from pyswarm.specs import (
     BIND_READ_ONLY,
     IMAGE_LABEL,
@@ -47,9 +48,7 @@ from pyswarm.specs import (
     overlapping_updates,
     with_container,
 )
-from pyswarm.status import docker_socket
-from pyswarm.status.node_paths import SHARED_LABEL
-from pyswarm.validation import lan_networks
+from pyswarm.validation import docker_socket, lan_networks
 from pyswarm.validation.log_drivers import problem
 from pyswarm.validation.mount_options import tmpfs
 from pyswarm.validation.validate import IMAGE, JOINING, MAX_CONFIG, MAX_SECRET

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator
 from typing import Literal, cast
 
 from compose import model
+from pyswarm.rules.route_ports import first_http
 from pyswarm.specs import Route, TlsMode
-from pyswarm.status.route_ports import first_http
 from pyswarm.validation.domains import redirect_url, split_address
 
 

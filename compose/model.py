@@ -62,7 +62,7 @@ from compose.shapes import (
     Text,
 )
 from compose.short_syntax import PROTOCOLS
-from pyswarm.validation.choices import AUTOSCALE_METRICS, KEEP
+from pyswarm.choices import AUTOSCALE_METRICS, KEEP
 
 SPAN = maybe(Duration())
 

@@ -15,7 +15,9 @@ from typing import TYPE_CHECKING, Literal
 
 from compose.convert import StackSpecs
 from pyswarm.api import DeployRequest, DeployResponse, PlannedRecords
+from pyswarm.diagnosis.dns import by_type
 from pyswarm.errors import Invalid
+from pyswarm.message import own_fields
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.printable import escaped
 from pyswarm.specs import (
@@ -32,8 +34,6 @@ from pyswarm.specs import (
     with_container,
     with_replicas,
 )
-from pyswarm.status.dns import by_type
-from pyswarm.transport.message import own_fields
 from pyswarm.validation.mount_options import without_passwords
 from pyswarm.workloads import ONE_OFF, workload_of
 

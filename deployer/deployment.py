@@ -27,8 +27,8 @@ from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import DeployStart
 from pyswarm.remote import releases
 from pyswarm.remote.volume_warnings import anonymous_volume_warnings, other_warnings, reporting_left_data
+from pyswarm.rules.revisions import in_progress
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.revisions import in_progress
 from pyswarm.workloads import ONE_OFF, workload_of
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:
     from pyswarm.api import DeployAction, PlannedRecords
-    from pyswarm.status.convergence.progress import Progress
+    from pyswarm.diagnosis.convergence.progress import Progress
 
 
 @dataclass(frozen=True, slots=True)

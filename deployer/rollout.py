@@ -15,22 +15,22 @@ from deployer.pre_deploy import follow_commands
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
+from pyswarm.diagnosis.convergence.causes import Cause, recorded_cause, reported_as, summary
+from pyswarm.diagnosis.convergence.progress import Progress, assess
+from pyswarm.diagnosis.failed_releases import advice_for, rollback_hint
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import StackRevision
 from pyswarm.remote import releases
-from pyswarm.specs import STACK_LABEL
-from pyswarm.status.convergence.causes import Cause, recorded_cause, reported_as, summary
-from pyswarm.status.convergence.progress import Progress, assess
-from pyswarm.status.convergence.wait import (
+from pyswarm.remote.wait import (
     NotConverged,
     Wait,
     converged,
     lagging_lines,
     report_progress,
 )
-from pyswarm.status.failed_releases import advice_for, rollback_hint
-from pyswarm.status.revisions import in_progress
-from pyswarm.status.up_to_date import Known
+from pyswarm.rules.revisions import in_progress
+from pyswarm.rules.up_to_date import Known
+from pyswarm.specs import STACK_LABEL
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from pyswarm.api import Domain
+from pyswarm.diagnosis.domains import is_unhealthy
 from pyswarm.status.codes import Code
-from pyswarm.status.domains import is_unhealthy
 
 
 def certificate_families(domains: Sequence[Domain]) -> Iterator[Metric]:

@@ -21,16 +21,16 @@ from engine_api.http.request import Backend, Call, Route
 from engine_api.structs import http_status
 from engine_api.traffic_metrics import traffic_families
 from pyswarm.api import Domain, InfoResponse
+from pyswarm.backups.volume_state import copied_at, failing, last_freeze, late, with_settings
 from pyswarm.container_ids import container_id, container_name
+from pyswarm.diagnosis import health
+from pyswarm.diagnosis.domains import has_domains
+from pyswarm.docker.container_state import is_lost, is_up
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, UsageCounters, Volume
+from pyswarm.rules.replica_counts import ServiceCounts, counts_of
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import health
-from pyswarm.status.container_state import is_lost, is_up
-from pyswarm.status.domains import has_domains
-from pyswarm.status.replica_counts import ServiceCounts, counts_of
-from pyswarm.status.up_to_date import Known
-from pyswarm.status.volume_state import copied_at, failing, last_freeze, late, with_settings
 
 _SWARM = "container_label_com_docker_swarm_"
 _COMPOSE = ("project", "service", "container-number", "oneoff")

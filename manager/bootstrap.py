@@ -35,9 +35,9 @@ from pyswarm.objects import (
     Volume,
     kind_of,
 )
+from pyswarm.risks.encryption import mode_of
 from pyswarm.specs import ClusterSpec, NodeSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.encryption import mode_of
 from pyswarm.status.reasons import reason, with_node_reason
 from pyswarm.transport import pki, wire
 

@@ -16,7 +16,7 @@ from pyswarm.api import PathsRequest, PathsResponse
 from pyswarm.clock import Clock
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Cluster, Node, PathReport
-from pyswarm.status.encryption import mode_of
+from pyswarm.risks.encryption import mode_of
 from pyswarm.transport.rpc import Peer
 
 STEP_PAUSE = 0.5

@@ -18,8 +18,8 @@ from pyswarm.api.node_commands import Answer, InspectImage, NodeRequest, Resolve
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, TaskState
+from pyswarm.risks.unresolved_images import unresolved_warning
 from pyswarm.specs import Platform, ServiceSpec, with_container
-from pyswarm.status.unresolved_images import unresolved_warning
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.constraints import has_platform, node_matches, platform_name
 

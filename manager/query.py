@@ -47,8 +47,8 @@ from pyswarm.objects import (
     unique_name,
     volume_name,
 )
+from pyswarm.rules.replica_counts import count_tasks
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.replica_counts import count_tasks
 
 Matcher = Callable[[Object, str, View], bool]
 

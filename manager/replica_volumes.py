@@ -19,9 +19,9 @@ from pyswarm.anonymous_volumes import (
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.objects import Service, Task, Volume, VolumeOwner, volume_name
 from pyswarm.project_volumes import project_volumes
+from pyswarm.rules.node_paths import pinned_node
+from pyswarm.rules.tasks import age_order, ended_at, holds_resources, live, lost, slot_key
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.node_paths import pinned_node
-from pyswarm.status.tasks import age_order, ended_at, holds_resources, live, lost, slot_key
 from pyswarm.volume_owners import answers_to, display_name, inherited_volume, with_owner
 from pyswarm.workloads import is_project_service, keeps_anonymous_volumes
 

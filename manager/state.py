@@ -32,8 +32,8 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
+from pyswarm.rules.tasks import slot_key
 from pyswarm.specs import VERSION_OF_LABEL, ClusterSpec, FileReference, TaskSpec, domain_secrets
-from pyswarm.status.tasks import slot_key
 from pyswarm.transport.wire import to_bytes
 from pyswarm.validation.domains import wildcard_for
 

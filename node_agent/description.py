@@ -18,7 +18,7 @@ from pyswarm.errors import Invalid
 from pyswarm.host.nodeconfig import RUN_DIR, NodeConfig
 from pyswarm.objects import NodeDescription
 from pyswarm.specs import GenericResource, Platform, Resources
-from pyswarm.status import docker_socket
+from pyswarm.validation import docker_socket
 from pyswarm.validation.log_drivers import FORWARDING
 
 _TEST_NETWORKS = ipaddress.ip_network("198.18.0.0/15")

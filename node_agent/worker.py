@@ -52,8 +52,8 @@ from pyswarm.objects import (
     Volume,
     terminal,
 )
+from pyswarm.rules.stopping import grace_period
 from pyswarm.specs import Hook
-from pyswarm.status.stopping import grace_period
 from pyswarm.workloads import CHANGES_IN_PLACE, KEEPS_WRITABLE_LAYER, RUN, workload_of
 
 _log = logging.getLogger(__name__)

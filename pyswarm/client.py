@@ -109,6 +109,7 @@ from pyswarm.objects import (
     User,
     Volume,
 )
+from pyswarm.rules.replica_counts import ServiceCounts, counts_of
 from pyswarm.specs import (
     STACK_LABEL,
     ClusterSpec,
@@ -121,7 +122,6 @@ from pyswarm.specs import (
     VolumeSpec,
     with_replicas,
 )
-from pyswarm.status.replica_counts import ServiceCounts, counts_of
 from pyswarm.volume_owners import as_reported
 
 if TYPE_CHECKING:

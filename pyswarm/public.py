@@ -22,7 +22,7 @@ NAMES: Mapping[str, str] = {
     "deployer.deployment.deploy": "Build and deploy that stack, and wait until it runs",
     "deployer.deployment.Options": "The options of a deploy",
     "deployer.deployment.Deployment.prepare": "Begin a deploy whose steps you call yourself",
-    "pyswarm.status.convergence.wait.NotConverged": "Raised when a rollout fails",
+    "pyswarm.remote.wait.NotConverged": "Raised when a rollout fails",
     "pyswarm.operations.backups.setup.set_up_backups": "Check a destination, and back everything up to it from now on",
     "pyswarm.operations.backups.setup.turn_off_backups": "Stop those backups",
     "pyswarm.operations.backups.on_request.back_up_cluster": "Back up the volumes, images and state now",

@@ -14,9 +14,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import field, replace
 from typing import Literal
 
-from pyswarm.transport.message import Message, dataclass
-from pyswarm.validation.choices import AUTOSCALE_METRICS as AUTOSCALE_METRICS
-from pyswarm.validation.choices import KEEP as KEEP
+from pyswarm.choices import AUTOSCALE_METRICS as AUTOSCALE_METRICS
+from pyswarm.choices import KEEP as KEEP
+from pyswarm.message import Message, dataclass
 
 StrMap = Mapping[str, str]
 

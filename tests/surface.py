@@ -91,9 +91,7 @@ def _modules() -> Iterator[ModuleType]:
 
 
 def parameters(value: Any) -> Sequence[str] | None:
-    if inspect.isclass(value) and issubclass(
-        value, importlib.import_module("pyswarm.transport.message").Message
-    ):
+    if inspect.isclass(value) and issubclass(value, importlib.import_module("pyswarm.message").Message):
         # A message class gets its real __init__ only when its first instance is created.
         return [
             each.name + ("!" if each.default is each.default_factory is dataclasses.MISSING else "")

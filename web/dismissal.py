@@ -11,12 +11,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from pyswarm.api import Domain
+from pyswarm.diagnosis.convergence.progress import Progress
+from pyswarm.diagnosis.health import Health
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState
+from pyswarm.rules.tasks import lost, running
+from pyswarm.rules.up_to_date import Known
 from pyswarm.status.codes import Code
-from pyswarm.status.convergence.progress import Progress
-from pyswarm.status.health import Health
-from pyswarm.status.tasks import lost, running
-from pyswarm.status.up_to_date import Known
 
 
 @dataclass(frozen=True, slots=True)

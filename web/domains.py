@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from aiohttp import web
 
 from pyswarm.api import Domain
-from pyswarm.status import dns
-from pyswarm.status import domains as described
+from pyswarm.diagnosis import dns
+from pyswarm.diagnosis import domains as described
 from pyswarm.validation.domains import UI_SERVICE_ID
 from web import dismissal
 from web.request import Call, Route, json_response

@@ -12,7 +12,9 @@ from typing import Any, Literal
 
 from pyswarm.abridged import abridged
 from pyswarm.api import EventMessage, ObjectBox
+from pyswarm.backups.volume_state import failing, move_outcome, on_its_way
 from pyswarm.client import unbox
+from pyswarm.message import own_fields
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -27,12 +29,10 @@ from pyswarm.objects import (
     UpdateStatus,
     Volume,
 )
+from pyswarm.rules.tasks import WENT_WRONG
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import update_state
-from pyswarm.status.tasks import WENT_WRONG
-from pyswarm.status.volume_state import failing, move_outcome, on_its_way
-from pyswarm.transport.message import own_fields
 
 Tone = Literal["good", "busy", "bad", "idle"]
 Description = tuple[str, Tone]

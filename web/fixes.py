@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from pyswarm.diagnosis.explanations import can_roll_back
+from pyswarm.diagnosis.health import Health
 from pyswarm.objects import Node, NodeState, Reason, Service, Volume
+from pyswarm.rules.revisions import recorded_stack
 from pyswarm.status.codes import Code
-from pyswarm.status.diagnosis import can_roll_back
-from pyswarm.status.health import Health
-from pyswarm.status.revisions import recorded_stack
 
 Fix = tuple[str, str]
 """One button: its action, and the name or id of the object that the action applies to ("" if it needs no object)."""

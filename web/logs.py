@@ -21,7 +21,7 @@ from pyswarm.concurrency import run_concurrently, together
 from pyswarm.errors import Invalid
 from pyswarm.logs.lines import Prefix, chosen, lines
 from pyswarm.objects import Task
-from pyswarm.status.convergence.wait import last_lines
+from pyswarm.remote.wait import last_lines
 from web.request import Call, Route, Socket, json_response
 
 if TYPE_CHECKING:

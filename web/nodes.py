@@ -9,12 +9,12 @@ from aiohttp import web
 
 from pyswarm.api import JoinTokensResponse, RotateRequest
 from pyswarm.api.node_commands import DescribeProgram, DiskUse
+from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
-from pyswarm.status.data_loss import removal_warnings
-from pyswarm.status.peer_paths import PathMap
+from pyswarm.risks.data_loss import removal_warnings
 from pyswarm.status.wording import advice
 from web.request import Call, Route, json_response
 

@@ -10,10 +10,10 @@ from aiohttp import web
 
 from deployer.events import Converged, Converging, Event
 from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.diagnosis.convergence.progress import Progress
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.remote import releases
-from pyswarm.status.convergence.progress import Progress
-from pyswarm.status.convergence.wait import MOST_REASONS, NotConverged, Wait, converged, notes, reason_of
+from pyswarm.remote.wait import MOST_REASONS, NotConverged, Wait, converged, notes, reason_of
 from web.releases import revision_number
 from web.request import Call, Route
 

@@ -12,7 +12,7 @@ from aiohttp import web
 from pyswarm.api import RevisionContent, SourceFile
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
-from pyswarm.status.revisions import (
+from pyswarm.rules.revisions import (
     author_of,
     current,
     description,

@@ -11,9 +11,9 @@ from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any
 
+from pyswarm.message import own_fields
 from pyswarm.objects import Cluster, Config, Node, NodeDescription, Object, Secret, Service, Task, TaskState
 from pyswarm.transport import wire
-from pyswarm.transport.message import own_fields
 
 # `Any` is used because, like the wire codec, this module is generic over all message classes and fields.
 

@@ -7,11 +7,11 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from pyswarm.api import Domain
+from pyswarm.diagnosis import stacks
+from pyswarm.diagnosis.addresses import Entrance
+from pyswarm.diagnosis.explanations import Cluster
 from pyswarm.objects import GitSource, Service, StackRevision, Task, Volume
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import stacks
-from pyswarm.status.addresses import Entrance
-from pyswarm.status.diagnosis import Cluster
 from web import summaries
 
 Tasks = Mapping[str, Mapping[str, Task]]

@@ -12,8 +12,8 @@ from aiohttp import web
 from pyswarm.api import EventMessage
 from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently
+from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.errors import PermissionDenied, Unavailable
-from pyswarm.status.addresses import Entrance
 from web.auth import Authenticator, SignedInUser
 from web.request import Call, Route
 from web.watch import SIGN_IN_TIMEOUT, Watch

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import asdict
 from typing import Any
 
-from pyswarm.status.diagnosis import Answer
-from pyswarm.status.stacks import ServiceSummary, StackSummary, State
+from pyswarm.diagnosis.explanations import Answer
+from pyswarm.diagnosis.stacks import ServiceSummary, StackSummary, State
 
 # `Any`: JSON.
 

@@ -16,9 +16,15 @@ from sys import intern
 from typing import Any, cast
 
 from pyswarm.api import EventMessage
+from pyswarm.backups.volume_state import with_settings
 from pyswarm.client import Client, unbox
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background, run_concurrently
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import health, stacks
+from pyswarm.diagnosis.addresses import Entrance
+from pyswarm.diagnosis.domains import has_domains
+from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import (
     KINDS,
@@ -32,12 +38,7 @@ from pyswarm.objects import (
     kind_of,
 )
 from pyswarm.remote.peer_paths import fetch_paths
-from pyswarm.status import diagnosis, health, stacks
-from pyswarm.status.addresses import Entrance
-from pyswarm.status.domains import has_domains
-from pyswarm.status.peer_paths import PathMap
-from pyswarm.status.up_to_date import Known
-from pyswarm.status.volume_state import with_settings
+from pyswarm.rules.up_to_date import Known
 from pyswarm.status.wording import MOVE_STEPS
 from web import dismissal, fixes, summaries
 from web.fixes import Fix

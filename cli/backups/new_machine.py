@@ -24,13 +24,13 @@ from pyswarm.backups.series import copy_of
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import both
+from pyswarm.diagnosis import explanations as diagnosis
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Cluster, Node, Service, Volume
 from pyswarm.operations.backups.events import Notice
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import diagnosis
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -29,8 +29,8 @@ from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.volume_restore import older_backup_remedy
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import arrived
+from pyswarm.risks.held_volumes import services_needing
 from pyswarm.specs import STACK_LABEL, ClusterSpec, SecretSpec
-from pyswarm.status.held_volumes import services_needing
 from pyswarm.volume_owners import display_name
 
 AT_ONCE = 4

@@ -11,10 +11,10 @@ import click
 from cli.app import current_app, show_warning, warn
 from cli.machine.status_line import StatusLine
 from pyswarm.concurrency import run_concurrently
+from pyswarm.diagnosis.domains import utc
 from pyswarm.docker import human
 from pyswarm.operations.backups import events
 from pyswarm.operations.backups.events import OnEvent
-from pyswarm.status.domains import utc
 from pyswarm.status.wording import MOVE_STEPS
 from pyswarm.volume_owners import display_name
 

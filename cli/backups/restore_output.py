@@ -14,14 +14,15 @@ from cli.backups.recovery import VolumeRecovery
 from cli.backups.restore_events import Event, Loading, LoadingEnded, ManagerReady, Step
 from cli.backups.survivors import Survey
 from cli.machine.status_line import StatusLine
+from pyswarm.backups import rehearsal
 from pyswarm.clock import Clock
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis.domains import utc
 from pyswarm.docker import human
 from pyswarm.objects import Node, NodeState
 from pyswarm.operations.backups.events import Notice
+from pyswarm.risks.held_volumes import services_needing
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import diagnosis, rehearsal
-from pyswarm.status.domains import utc
-from pyswarm.status.held_volumes import services_needing
 from pyswarm.volume_owners import display_name
 
 _STEPS = {

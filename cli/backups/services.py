@@ -7,18 +7,18 @@ import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from pyswarm.backups.image_rules import images_of
+from pyswarm.backups.unsaved_data import node_paths
 from pyswarm.client import Client
 from pyswarm.clock import Clock
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
+from pyswarm.diagnosis.convergence.progress import Progress, assess
 from pyswarm.objects import Node, Service
-from pyswarm.status import diagnosis
+from pyswarm.risks.data_loss import bound_paths, device_paths
+from pyswarm.rules.node_paths import only_node
+from pyswarm.rules.up_to_date import Known
 from pyswarm.status.codes import Code
-from pyswarm.status.convergence.deadline import BLOCKED_TIMEOUT
-from pyswarm.status.convergence.progress import Progress, assess
-from pyswarm.status.data_loss import bound_paths, device_paths
-from pyswarm.status.node_paths import only_node
 from pyswarm.status.reasons import task_error
-from pyswarm.status.unsaved_data import node_paths
-from pyswarm.status.up_to_date import Known
 from pyswarm.validation.constraints import NODE_LABEL, node_matches, parse
 
 POLL = 0.25

@@ -14,12 +14,12 @@ from cli.app import warn
 from cli.backups.images import chunks
 from cli.backups.rendering import rendering
 from pyswarm.api.node_commands import LoadVolume, SaveVolume
+from pyswarm.backups.unsaved_data import unsaved_data
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.operations.backups.on_request import back_up_volume
 from pyswarm.remote import node_client
-from pyswarm.status.unsaved_data import unsaved_data
 from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:

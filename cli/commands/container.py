@@ -23,12 +23,12 @@ from cli.output.live import frames
 from cli.output.table import formatted
 from cli.project import TASK, NameArgument, name_argument
 from pyswarm.api.node_commands import Changes, Kill, Pause, Top
+from pyswarm.docker.container_state import state
 from pyswarm.logs.lines import find
 from pyswarm.objects import Task, TaskState
 from pyswarm.printable import escaped
 from pyswarm.remote import node_client
 from pyswarm.remote.terminal_session import running_task
-from pyswarm.status.container_state import state
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -17,11 +17,10 @@ from cli.output.table import Layout, formatted, inspected, row
 from cli.parsing.parameters import DURATION
 from cli.parsing.values import pairs
 from pyswarm.clock import rfc3339
-from pyswarm.contexts import context_store
+from pyswarm.contexts import context_expiry, context_store
 from pyswarm.contexts.ssh import address as ssh_address
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid, PermissionDenied
-from pyswarm.status import context_expiry
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

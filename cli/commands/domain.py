@@ -14,9 +14,9 @@ from cli.output.domains import explain, wait_until_settled
 from cli.output.table import Layout, formatted, row
 from cli.parsing.parameters import DURATION
 from pyswarm.clock import rfc3339
+from pyswarm.diagnosis import dns
+from pyswarm.diagnosis import domains as described
 from pyswarm.objects import Secret
-from pyswarm.status import dns
-from pyswarm.status import domains as described
 from pyswarm.validation.domains import canonical_host
 
 if TYPE_CHECKING:

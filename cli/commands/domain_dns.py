@@ -15,14 +15,14 @@ from cli.output.table import Layout, formatted, row
 from cli.output.wrap import paragraph
 from cli.parsing.parameters import DURATION
 from pyswarm.api import DnsResponse, SetUpDnsRequest
+from pyswarm.backups.rehearsal import is_rehearsal
 from pyswarm.compatibility import Feature
+from pyswarm.diagnosis import dns as described
 from pyswarm.errors import Conflict
+from pyswarm.rules.dns_providers import new_risk
 from pyswarm.specs import DnsSettings
-from pyswarm.status import dns as described
 from pyswarm.status.codes import Code
-from pyswarm.status.dns_providers import new_risk
 from pyswarm.status.reasons import reason
-from pyswarm.status.rehearsal import is_rehearsal
 from pyswarm.status.wording import advice
 from pyswarm.validation.dns import MAX_SECRET_BYTES
 from pyswarm.validation.domains import canonical_host

@@ -33,8 +33,8 @@ from engine_api import structs
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, NodeState
 from pyswarm.remote.peer_paths import fetch_paths
-from pyswarm.status import data_loss
-from pyswarm.status.held_volumes import check_removal, held_volumes
+from pyswarm.risks import data_loss
+from pyswarm.risks.held_volumes import check_removal, held_volumes
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -77,7 +77,7 @@ async def converge(
     if options.get("detach"):
         return
     from cli.output.progress import wait
-    from pyswarm.status.convergence.wait import Wait
+    from pyswarm.remote.wait import Wait
 
     request = Wait(
         services=ids,
@@ -218,7 +218,7 @@ async def pause(client: Client, name: str) -> None:
 @connected
 async def resume(client: Client, name: str) -> None:
     """Resume a paused job from its next scheduled time."""
-    from pyswarm.status.schedule_summary import summarize_schedule
+    from pyswarm.diagnosis.schedule_summary import summarize_schedule
 
     job, now = await client.resume_schedule(await client.get(Service, name)), current_app().now()
     if schedule := summarize_schedule(job, now):

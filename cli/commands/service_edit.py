@@ -25,8 +25,8 @@ from pyswarm.remote.volume_warnings import (
     anonymous_volume_warnings,
     reporting_service_change,
 )
+from pyswarm.risks.database_ports import database_warnings
 from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
-from pyswarm.status.database_ports import database_warnings
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

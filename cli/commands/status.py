@@ -18,8 +18,8 @@ from cli.output.status import cluster_screen, stack_screen
 from cli.project import given_project, project_option, stack_argument
 from cli.summaries import entrance, fetch_snapshot, fetch_summary
 from pyswarm.backups.protection import protection
+from pyswarm.diagnosis.overview import summarize_cluster
 from pyswarm.errors import NoSuchObject
-from pyswarm.status.overview import summarize_cluster
 from pyswarm.validation.stacks import check_name
 
 if TYPE_CHECKING:
@@ -67,7 +67,7 @@ async def _show_cluster(client: Client, format: str) -> None:
 
 
 async def _show_stack(client: Client, name: str, format: str) -> None:
-    from pyswarm.status.convergence.wait import last_lines
+    from pyswarm.remote.wait import last_lines
 
     check_name(name)
     stack = await fetch_summary(client, name)

@@ -32,14 +32,14 @@ from pyswarm.api.node_commands import InspectImage, Sizes
 from pyswarm.clock import rfc3339
 from pyswarm.container_ids import container_name
 from pyswarm.docker import container_filters, human
+from pyswarm.docker.container_state import LIVE, described, state
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.docker.labels import of_container
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Node, Task
 from pyswarm.remote.node_client import ask, ready
+from pyswarm.rules.tasks import last_made
 from pyswarm.specs import ContainerSpec
-from pyswarm.status.container_state import LIVE, described, state
-from pyswarm.status.tasks import last_made
 from pyswarm.workloads import RUN, workload_of
 
 if TYPE_CHECKING:

@@ -22,10 +22,10 @@ from cli.output.table import Layout, formatted, row
 from cli.project import TASK, NameArgument
 from pyswarm import api
 from pyswarm.docker import human
+from pyswarm.docker.container_state import is_up
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task
-from pyswarm.status.container_state import is_up
-from pyswarm.status.replica_counts import counts_of
+from pyswarm.rules.replica_counts import counts_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

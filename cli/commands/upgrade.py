@@ -21,7 +21,7 @@ from pyswarm.client import Client
 from pyswarm.compatibility import Feature
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Unavailable
-from pyswarm.status.encryption import plain_text_warnings
+from pyswarm.risks.encryption import plain_text_warnings
 
 
 @click.command(cls=GoCommand)

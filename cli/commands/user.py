@@ -12,9 +12,9 @@ from cli.app import connected, current_app, format_option, quiet_option
 from cli.lazy import LazyGroup
 from cli.output.inspection import remove_each
 from cli.output.table import Layout, formatted, row
+from pyswarm.contexts import context_expiry
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
-from pyswarm.status import context_expiry
 from pyswarm.validation.roles import grants, written
 
 if TYPE_CHECKING:

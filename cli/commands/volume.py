@@ -46,8 +46,8 @@ from pyswarm.operations.backups.volume_restore import ListedBackup, list_backups
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
 from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of, replaced_data
+from pyswarm.risks.data_loss import second_writer_warning
 from pyswarm.specs import Driver, VolumeSpec
-from pyswarm.status.data_loss import second_writer_warning
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
 from pyswarm.volume_owners import answers_to, display_name
 

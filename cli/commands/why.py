@@ -16,15 +16,15 @@ from cli.output.wrap import paragraph
 from cli.project import Meaning, full_name, given_project, name_argument
 from cli.summaries import fetch_snapshot
 from pyswarm.api.history import MAX_FAILURES
+from pyswarm.backups.volume_state import with_settings
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis.explanations import Answer, Cluster
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Node, Service, Task, TaskState, Volume
+from pyswarm.remote.failures import by_cause, describe, describe_group, past_failure, past_failures
+from pyswarm.risks.encryption import plain_text_warnings
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import diagnosis
-from pyswarm.status.diagnosis import Answer, Cluster
-from pyswarm.status.encryption import plain_text_warnings
-from pyswarm.status.failures import by_cause, describe, describe_group, past_failure, past_failures
-from pyswarm.status.volume_state import with_settings
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -110,7 +110,7 @@ async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Ans
 
 
 async def _show(client: Client, answer: Answer) -> None:
-    from pyswarm.status.convergence.wait import last_lines
+    from pyswarm.remote.wait import last_lines
 
     first, *details = answer.said
     click.echo(paragraph(f"{answer.about}: {first}", rest="  "))

@@ -21,8 +21,8 @@ from pyswarm.api.node_commands import Pause, RemoveImages
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import Kind, TaskState
 from pyswarm.remote import node_client
+from pyswarm.risks.data_loss import kept_by_down
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.data_loss import kept_by_down
 
 
 @click.command(cls=ComposeCommand)

@@ -10,11 +10,11 @@ from cli.app import warn
 from cli.compose import stack_guard
 from cli.compose.session import Scope, report_step
 from cli.compose.state import Container, containers, is_one_off, short_name
+from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import TaskState
-from pyswarm.status.convergence.deadline import BLOCKED_TIMEOUT
-from pyswarm.status.tasks import fits_nowhere, never_fits_pinned_node
-from pyswarm.status.up_to_date import up_to_date
+from pyswarm.rules.tasks import fits_nowhere, never_fits_pinned_node
+from pyswarm.rules.up_to_date import up_to_date
 
 
 class Unschedulable(PyswarmError):

@@ -18,13 +18,12 @@ from cli.compose.stack_guard import allow_stack_option
 from cli.compose.state import Container, container_of, containers, exit_code, short_name
 from cli.output.table import Layout, formatted, row
 from pyswarm.clock import rfc3339, rfc3339_nanos
-from pyswarm.docker import human
+from pyswarm.docker import container_state, human
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Service, Task
 from pyswarm.specs import STACK_LABEL, PortConfig
-from pyswarm.status import container_state
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

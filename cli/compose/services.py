@@ -29,8 +29,8 @@ from pyswarm.api import DeployAction, DeployRequest
 from pyswarm.api.node_commands import Restart
 from pyswarm.objects import Service, alive
 from pyswarm.remote import node_client
+from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.up_to_date import up_to_date
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs

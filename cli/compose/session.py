@@ -146,7 +146,7 @@ class Scope:
         `index` is 0. Raises NotFound.
         """
         from cli.compose.state import containers
-        from pyswarm.status import container_state
+        from pyswarm.docker import container_state
 
         found = [container.task for container in containers(self.chosen([name]), self.tasks)]
         for container in found:

@@ -10,12 +10,11 @@ from dataclasses import dataclass
 from typing import Literal
 
 from cli.compose.local import ONEOFF_LABEL, SERVICE_LABEL
-from pyswarm.docker import human
+from pyswarm.docker import container_state, human
 from pyswarm.objects import Service, Task, TaskState, terminal
+from pyswarm.rules.restarts import followed
+from pyswarm.rules.tasks import by_slot, last_made
 from pyswarm.specs import STACK_LABEL, ServiceSpec
-from pyswarm.status import container_state
-from pyswarm.status.restarts import followed
-from pyswarm.status.tasks import by_slot, last_made
 
 Stage = Literal["waiting", "started", "healthy", "exited", "failed"]
 """A container's lifecycle stage. `failed` means that it never had a process, for example because of a missing

@@ -17,10 +17,9 @@ from cli.compose.session import ComposeCommand, Scope, in_project
 from cli.compose.state import Container, containers
 from cli.output.live import frames
 from cli.output.table import Layout, formatted, row
-from pyswarm.docker import human
+from pyswarm.docker import container_state, human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import ContainerStats
-from pyswarm.status import container_state
 
 LAYOUT = Layout(
     columns=("ID", "Name", "CPUPerc", "MemUsage", "MemPerc", "NetIO", "BlockIO", "PIDs"),

@@ -21,14 +21,14 @@ from cli.compose.state import (
 )
 from cli.removal import on_live_nodes
 from pyswarm.api.node_commands import Kill
+from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.remote import node_client
-from pyswarm.status.convergence.deadline import BLOCKED_TIMEOUT
-from pyswarm.status.pending_reasons import change_key, pending_reason
-from pyswarm.status.restarts import fails_each_time
-from pyswarm.status.tasks import age_order, fits_nowhere, slot_key
-from pyswarm.status.up_to_date import up_to_date
+from pyswarm.rules.pending_reasons import change_key, pending_reason
+from pyswarm.rules.restarts import fails_each_time
+from pyswarm.rules.tasks import age_order, fits_nowhere, slot_key
+from pyswarm.rules.up_to_date import up_to_date
 
 REPORT_DELAY = 5.0
 """Seconds after which the command prints which containers it is still waiting for."""

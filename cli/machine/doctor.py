@@ -19,6 +19,9 @@ from cli.output.peer_paths import overview
 from cli.output.wrap import paragraph
 from pyswarm import hostport, node_addresses
 from pyswarm.api.node_commands import Examine, Way
+from pyswarm.backups import rehearsal
+from pyswarm.diagnosis import dns, domains
+from pyswarm.diagnosis.domains import has_domains
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.host.tested_versions import UNTESTED
 from pyswarm.objects import Cluster, Finding, Node, NodeState
@@ -26,9 +29,7 @@ from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.remote.status import fetch_dns
-from pyswarm.status import dns, domains, rehearsal
-from pyswarm.status.domains import has_domains
-from pyswarm.status.encryption import plain_text_finding
+from pyswarm.risks.encryption import plain_text_finding
 from pyswarm.status.wording import advice
 
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.objects import Cluster, Node, NodeState, TaskState
 from pyswarm.remote.node_client import CHUNK, ask
-from pyswarm.status.encryption import encrypting_nodes, mode_of
+from pyswarm.risks.encryption import encrypting_nodes, mode_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -12,7 +12,7 @@ from cli.machine.status_line import StatusLine
 from pyswarm.api import HeldVolumesResponse
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.status.held_volumes import describe, move_progress, move_remedy, refusal
+from pyswarm.risks.held_volumes import describe, move_progress, move_remedy, refusal
 
 AskLeader = Callable[[], Awaitable[HeldVolumesResponse]]
 

@@ -17,7 +17,7 @@ from pyswarm.api.node_commands import BindState, CompareDockerBinds
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.remote import dockerd, node_client
 from pyswarm.remote.dockerd import Json
-from pyswarm.status import docker_socket
+from pyswarm.validation import docker_socket
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -27,14 +27,14 @@ from deployer.deployment import Deployment, Options
 from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api import node_commands as ask
 from pyswarm.clock import Clock
+from pyswarm.diagnosis.convergence.progress import Progress
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable, reworded
 from pyswarm.objects import Node, Volume, volume_name
 from pyswarm.remote import node_client
+from pyswarm.remote.wait import Wait, converged
+from pyswarm.rules.tasks import running
 from pyswarm.specs import STACK_LABEL, with_container
-from pyswarm.status.convergence.progress import Progress
-from pyswarm.status.convergence.wait import Wait, converged
-from pyswarm.status.tasks import running
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

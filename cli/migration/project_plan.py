@@ -36,7 +36,7 @@ from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.images.references import tagged
 from pyswarm.remote.dockerd import Json
 from pyswarm.specs import Mount, PortConfig, ServiceSpec, with_container
-from pyswarm.status import docker_socket
+from pyswarm.validation import docker_socket
 
 ENV_FILES_LABEL = "com.docker.compose.project.environment_file"
 NUMBER_LABEL = "com.docker.compose.container-number"

@@ -27,7 +27,7 @@ from cli.migration.plan import (
 from cli.migration.swarm_file import Entry, present
 from pyswarm.remote.dockerd import Json
 from pyswarm.specs import OWN_NETWORKS, STACK_LABEL
-from pyswarm.status import docker_socket
+from pyswarm.validation import docker_socket
 
 JOBS_PROFILE = "jobs"
 _ON_EVERY_MACHINE = ("/etc/localtime", "/etc/timezone", *docker_socket.PATHS)

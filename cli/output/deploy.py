@@ -16,14 +16,14 @@ from cli.output import activity, progress
 from cli.output.wrap import paragraph
 from deployer import events
 from pyswarm.concurrency import run_concurrently
-from pyswarm.status.convergence.wait import closing_lines, notes
-from pyswarm.status.dns import records_line
-from pyswarm.status.unresolved_images import unresolved_image
+from pyswarm.diagnosis.dns import records_line
+from pyswarm.remote.wait import closing_lines, notes
+from pyswarm.risks.unresolved_images import unresolved_image
 from pyswarm.validation.stacks import action_line
 
 if TYPE_CHECKING:
     from pyswarm.api import DeployAction
-    from pyswarm.status.convergence.progress import Progress
+    from pyswarm.diagnosis.convergence.progress import Progress
 
 _SLOW_BUILD = 10.0
 """Seconds after which a build's steps are no longer held back."""

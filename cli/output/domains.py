@@ -10,8 +10,8 @@ import click
 
 from cli.app import current_app, warn
 from cli.output.wrap import paragraph
-from pyswarm.status import dns
-from pyswarm.status import domains as described
+from pyswarm.diagnosis import dns
+from pyswarm.diagnosis import domains as described
 from pyswarm.status.codes import Code
 
 if TYPE_CHECKING:

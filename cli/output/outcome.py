@@ -19,7 +19,7 @@ from pyswarm.errors import PyswarmError
 if TYPE_CHECKING:
     from pyswarm.api import Domain
     from pyswarm.client import Client
-    from pyswarm.status.addresses import Address
+    from pyswarm.diagnosis.addresses import Address
 
 
 async def show_outcome(

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from pyswarm.diagnosis.schedule_summary import summarize_schedule
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import duration_text
 from pyswarm.objects import Config, Network, Node, Secret, Service
 from pyswarm.specs import Autoscale, ContainerSpec, Healthcheck, Resources, ServiceSpec, UpdateConfig
-from pyswarm.status.schedule_summary import summarize_schedule
 
 
 def _joined(lines: Sequence[str]) -> str:

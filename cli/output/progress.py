@@ -16,11 +16,9 @@ from typing import TYPE_CHECKING, TextIO
 from cli.output.terminal import control
 from cli.output.wrap import paragraph
 from pyswarm.clock import Clock
+from pyswarm.diagnosis.convergence.progress import Lagging, Progress
 from pyswarm.printable import plain
-from pyswarm.status import wording
-from pyswarm.status.codes import Code
-from pyswarm.status.convergence.progress import Lagging, Progress
-from pyswarm.status.convergence.wait import (
+from pyswarm.remote.wait import (
     MOST_REASONS,
     NotConverged,
     Wait,
@@ -28,6 +26,8 @@ from pyswarm.status.convergence.wait import (
     converged,
     reason_of,
 )
+from pyswarm.status import wording
+from pyswarm.status.codes import Code
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

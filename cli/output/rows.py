@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 
 from cli.output.table import Layout, label_method, row
 from pyswarm.docker import human
+from pyswarm.docker.container_state import is_lost
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import Node, Service, Task, TaskState
-from pyswarm.status.container_state import is_lost
-from pyswarm.status.pending_reasons import blocking_reason
-from pyswarm.status.replica_counts import ServiceCounts
+from pyswarm.rules.pending_reasons import blocking_reason
+from pyswarm.rules.replica_counts import ServiceCounts
 
 SERVICES = Layout(columns=("ID", "Name", "Mode", "Replicas", "Image", "Ports"))
 TASKS = Layout(columns=("ID", "Name", "Image", "Node", "DesiredState", "CurrentState", "Error", "Ports"))

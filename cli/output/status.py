@@ -9,10 +9,10 @@ from itertools import zip_longest
 import click
 
 from cli.output.wrap import paragraph
-from pyswarm.status.health import Level
-from pyswarm.status.overview import Overview
-from pyswarm.status.schedule_summary import ScheduleSummary
-from pyswarm.status.stacks import Problem, ServiceSummary, StackSummary
+from pyswarm.diagnosis.health import Level
+from pyswarm.diagnosis.overview import Overview
+from pyswarm.diagnosis.schedule_summary import ScheduleSummary
+from pyswarm.diagnosis.stacks import Problem, ServiceSummary, StackSummary
 
 _COLORS: Mapping[Level, str] = {
     "healthy": "green",

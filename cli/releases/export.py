@@ -15,7 +15,7 @@ from cli.project import stack_argument
 from cli.releases.history import REVISION, history_of
 from pyswarm.api import KEPT_SECRET, StackSources
 from pyswarm.errors import Invalid, PermissionDenied
-from pyswarm.status.revisions import current
+from pyswarm.rules.revisions import current
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

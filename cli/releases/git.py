@@ -30,13 +30,13 @@ from deployer.events import if_interrupted
 from deployer.rollout import Rollout, continues
 from pyswarm.api import ChangeGitRequest, ConnectGitRequest, PlanGitRequest, PlanReport, RunningBuild
 from pyswarm.concurrency import run_concurrently
+from pyswarm.diagnosis.repositories import CommitStatus, commit_status, state_of
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import GitSettings, GitSource
 from pyswarm.remote import releases
 from pyswarm.remote.volume_warnings import anonymous_volume_warnings, reporting_left_data
-from pyswarm.status.repositories import CommitStatus, commit_status, state_of
 from pyswarm.validation.git import check_settings
 from pyswarm.validation.stacks import check_name
 

@@ -23,7 +23,7 @@ from pyswarm.errors import Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
 from pyswarm.printable import escaped
 from pyswarm.remote.volume_warnings import other_warnings, reporting_left_data
-from pyswarm.status.revisions import (
+from pyswarm.rules.revisions import (
     author_of,
     current,
     description,

@@ -15,7 +15,7 @@ from cli.project import complete_stack_services, stack_argument
 from cli.releases.services import find_services
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, TaskState
-from pyswarm.status.tasks import age_order, by_slot, is_job
+from pyswarm.rules.tasks import age_order, by_slot, is_job
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

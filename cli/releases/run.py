@@ -22,17 +22,17 @@ from cli.releases.services import find_services
 from pyswarm.api import LogsRequest
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import run_concurrently
+from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
+from pyswarm.diagnosis.convergence.progress import Progress, assess
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Service, Task
 from pyswarm.one_off import one_off, without_logging
 from pyswarm.remote.resuming import log_lines
+from pyswarm.remote.wait import NotConverged, reason_of
+from pyswarm.rules.jobs import has_replicas
+from pyswarm.rules.tasks import of_service
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
-from pyswarm.status.convergence.deadline import ProgressDeadline
-from pyswarm.status.convergence.progress import Progress, assess
-from pyswarm.status.convergence.wait import NotConverged, reason_of
-from pyswarm.status.jobs import has_replicas
-from pyswarm.status.tasks import of_service
-from pyswarm.status.up_to_date import Known
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

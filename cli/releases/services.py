@@ -9,8 +9,8 @@ from cli.commands.stack import suggestion
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Service
+from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.revisions import recorded_stack
 from pyswarm.validation.stacks import check_name
 
 if TYPE_CHECKING:

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 from pyswarm import hostport
 from pyswarm.api import Domain
+from pyswarm.diagnosis import domains as described
 from pyswarm.specs import ClusterSpec
-from pyswarm.status import domains as described
 
 _FIX = "give the web UI a public domain with `pyswarm swarm update --ui-domain HOST`"
 _UNTRUSTED = "will refuse the certificate from the cluster's own CA"

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from pyswarm.objects import Node, NodeState
 from pyswarm.specs import ServiceSpec, VolumeSpec
-from pyswarm.status import docker_socket
+from pyswarm.validation import docker_socket
 from pyswarm.validation.constraints import meets_placement
 from pyswarm.validation.volume_groups import namespace_owners, needs_several_nodes, single_home_volumes
 

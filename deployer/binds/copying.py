@@ -25,8 +25,8 @@ from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import copies_of
+from pyswarm.rules.tasks import holds_resources, wanted
 from pyswarm.specs import STACK_LABEL, VolumeSpec
-from pyswarm.status.tasks import holds_resources, wanted
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

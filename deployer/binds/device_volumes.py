@@ -8,8 +8,8 @@ from dataclasses import replace
 from compose.convert import StackSpecs
 from compose.project import Project
 from deployer.binds.declared import project_path
+from pyswarm.rules.node_paths import bound_device
 from pyswarm.specs import Mount, ServiceSpec, VolumeSpec, with_container
-from pyswarm.status.node_paths import bound_device
 
 
 def as_binds(project: Project, specs: StackSpecs, running: Sequence[ServiceSpec]) -> StackSpecs:

@@ -15,10 +15,8 @@ from deployer.binds.colocation import allows, best_node, connected, is_spread
 from pyswarm.api.node_commands import PathStatus
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
-from pyswarm.specs import Mount, ServiceSpec, with_container
-from pyswarm.status import docker_socket
-from pyswarm.status.data_loss import is_system_path
-from pyswarm.status.node_paths import (
+from pyswarm.risks.data_loss import is_system_path
+from pyswarm.rules.node_paths import (
     NODES_LABEL,
     PINNED_LABEL,
     SHARED_LABEL,
@@ -27,6 +25,8 @@ from pyswarm.status.node_paths import (
     pinned_node,
     recorded_nodes,
 )
+from pyswarm.specs import Mount, ServiceSpec, with_container
+from pyswarm.validation import docker_socket
 from pyswarm.validation.mount_options import FILE_SUFFIXES
 from pyswarm.workloads import STAYS_WITH_NODE_PATHS, is_project_service
 

@@ -15,10 +15,10 @@ from pyswarm.errors import PyswarmError
 from pyswarm.objects import Task
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import AT_ONCE
+from pyswarm.rules.node_paths import file_binds
+from pyswarm.rules.tasks import running
+from pyswarm.rules.up_to_date import same_work
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.node_paths import file_binds
-from pyswarm.status.tasks import running
-from pyswarm.status.up_to_date import same_work
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -14,7 +14,7 @@ from deployer.builds.submit import needs_local_paths
 from deployer.events import Listener, Notice
 from pyswarm.compatibility import Feature
 from pyswarm.objects import Node, NodeState
-from pyswarm.status.revisions import current
+from pyswarm.rules.revisions import current
 from pyswarm.validation.constraints import normal_architecture
 
 if TYPE_CHECKING:

@@ -10,8 +10,8 @@ from compose.convert import StackSpecs
 from deployer.builds.node_choice import choose_build_node, requested_architecture
 from deployer.events import ignore
 from pyswarm.images.references import tagged
+from pyswarm.risks.skipped_workers import notes_on_platforms
 from pyswarm.specs import Platform, ServiceSpec
-from pyswarm.status.skipped_workers import notes_on_platforms
 from pyswarm.validation.constraints import WIDER_ARCHITECTURES, normal_architecture
 
 if TYPE_CHECKING:

@@ -22,12 +22,12 @@ from pyswarm.api.node_commands import CheckUser
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import Background, run_concurrently, until_first
+from pyswarm.docker.container_state import not_started
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Task
 from pyswarm.remote import node_client
 from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 from pyswarm.remote.terminal_session import Session
-from pyswarm.status.container_state import not_started
 
 MAX_EXECS = 1_000
 """Number of exec instances remembered, with their exit codes."""

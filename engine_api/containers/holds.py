@@ -8,11 +8,11 @@ from engine_api.containers.watch import started, wait_for_exit
 from pyswarm.api.node_commands import StopLike
 from pyswarm.client import Client
 from pyswarm.compatibility import Feature
+from pyswarm.docker.container_state import is_lost
 from pyswarm.errors import Conflict
 from pyswarm.objects import Task
 from pyswarm.remote import node_client
-from pyswarm.status.container_state import is_lost
-from pyswarm.status.tasks import last_made, live, slot_key
+from pyswarm.rules.tasks import last_made, live, slot_key
 from pyswarm.workloads import STAYS_STOPPED
 
 

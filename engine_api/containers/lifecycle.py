@@ -44,6 +44,7 @@ from pyswarm.api.node_commands import (
 )
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.docker.container_state import LIVE, began, is_lost
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.docker.pruning import chosen
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
@@ -51,7 +52,6 @@ from pyswarm.objects import Service, Task, TaskStatus
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import remove_anonymous
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.container_state import LIVE, began, is_lost
 
 MAX_EMPTY_BODY = 7
 """Maximum size in bytes of a body that dockerd treats as empty: `null` or `{}` plus some whitespace."""

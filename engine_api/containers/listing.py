@@ -23,10 +23,10 @@ from pyswarm.client import Client
 from pyswarm.concurrency import both
 from pyswarm.docker import container_filters
 from pyswarm.docker.container_filters import Between, Place
+from pyswarm.docker.container_state import LIVE
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Network, Service, Task
 from pyswarm.remote import node_client
-from pyswarm.status.container_state import LIVE
 from pyswarm.workloads import RUN, workload_of
 
 IMAGE_FILTERS = ("ancestor", "expose", "label")

@@ -26,13 +26,13 @@ from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.api.node_commands import Changes, InspectImage, Stats, Top
 from pyswarm.client import Client, whole_lines
 from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.docker.container_state import LIVE
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.images.references import parse, tagged
 from pyswarm.logs.position import Position
 from pyswarm.objects import ContainerStats, Node, Service, Task, UsageCounters
 from pyswarm.remote import node_client, resuming
-from pyswarm.status.container_state import LIVE
-from pyswarm.status.tasks import last_made
+from pyswarm.rules.tasks import last_made
 from pyswarm.workloads import RUN, workload_of
 
 SHORT_ID_LENGTH = 12

@@ -11,8 +11,8 @@ from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.docker.replica_names import FullNames, numbered_name
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service, Task, TaskState, alive
+from pyswarm.rules.tasks import age_order, by_slot, holds_resources, slot_key
 from pyswarm.specs import STACK_LABEL, ServiceSpec
-from pyswarm.status.tasks import age_order, by_slot, holds_resources, slot_key
 from pyswarm.workloads import ANSWERS_TO_EARLIER_IDS, HAS_COMPOSE_NAMES
 
 

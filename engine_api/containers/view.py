@@ -17,8 +17,9 @@ from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api.node_commands import ContainerReference
 from pyswarm.clock import rfc3339
 from pyswarm.container_ids import container_id, container_name
-from pyswarm.docker import human
+from pyswarm.docker import container_state, human
 from pyswarm.docker.container_filters import Traits, meshed
+from pyswarm.docker.container_state import State
 from pyswarm.docker.label_registry import inheritable
 from pyswarm.docker.labels import of_container
 from pyswarm.objects import (
@@ -32,13 +33,11 @@ from pyswarm.objects import (
     terminal,
 )
 from pyswarm.remote import node_client
+from pyswarm.rules.restarts import followed
+from pyswarm.rules.tasks import last_made
 from pyswarm.specs import OWN_NETWORKS, STACK_LABEL, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
-from pyswarm.status import container_state
 from pyswarm.status.codes import Code
-from pyswarm.status.container_state import State
 from pyswarm.status.reasons import task_error
-from pyswarm.status.restarts import followed
-from pyswarm.status.tasks import last_made
 from pyswarm.workloads import RUN, workload_of
 
 NO_TIME = "0001-01-01T00:00:00Z"

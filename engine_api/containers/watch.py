@@ -13,9 +13,9 @@ from pyswarm.api import EventMessage
 from pyswarm.client import Client
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, TaskStatus, terminal
+from pyswarm.rules.tasks import last_made, slot_key
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
-from pyswarm.status.tasks import last_made, slot_key
 
 STATUS_TIMEOUT = 10.0
 """Maximum number of seconds to wait for the managers to learn of a change on a node."""

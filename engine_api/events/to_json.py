@@ -11,13 +11,13 @@ from typing import Any
 
 from engine_api.containers.view import Container, labels
 from pyswarm.api import EventMessage
+from pyswarm.docker import container_state
 from pyswarm.docker.filters import Filters, by_key, met
 from pyswarm.docker.labels import carries
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState
+from pyswarm.rules.tasks import wanted
 from pyswarm.specs import Mount
-from pyswarm.status import container_state
-from pyswarm.status.tasks import wanted
 from pyswarm.validation.signals import signal_number
 from pyswarm.workloads import RUN, workload_of
 

@@ -18,8 +18,8 @@ from pyswarm.concurrency import both
 from pyswarm.docker.names import random_name
 from pyswarm.errors import NotFound
 from pyswarm.objects import Service
+from pyswarm.rules.replica_counts import ServiceCounts
 from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec
-from pyswarm.status.replica_counts import ServiceCounts
 from pyswarm.workloads import RUN, workload_of
 
 

@@ -12,7 +12,7 @@ from engine_api.http.request import Call, Route, json_response, start_stream
 from engine_api.routes import logs
 from engine_api.structs.fields import Json
 from pyswarm.objects import Service, Task
-from pyswarm.status.up_to_date import Known, Matcher
+from pyswarm.rules.up_to_date import Known, Matcher
 from pyswarm.workloads import RUN, workload_of
 
 UP_TO_DATE = "_up-to-date"

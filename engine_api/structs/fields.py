@@ -19,9 +19,9 @@ from typing import Any, TypeVar, cast
 from pyswarm.clock import rfc3339
 from pyswarm.docker.gotemplate import Duration, Struct, Time
 from pyswarm.errors import Invalid
+from pyswarm.message import own_fields
 from pyswarm.objects import Meta
 from pyswarm.specs import Driver
-from pyswarm.transport.message import own_fields
 
 # A JSON document: nothing narrower than Any describes what a client may send.
 Json = Mapping[str, Any]

@@ -19,6 +19,7 @@ from engine_api.structs.fields import (
 from engine_api.structs.services import port_json
 from engine_api.structs.tasks import amounts_json, generic_json, platform_json, task_spec
 from pyswarm.container_ids import container_id
+from pyswarm.docker import container_state
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import (
     Network,
@@ -29,7 +30,6 @@ from pyswarm.objects import (
 from pyswarm.specs import (
     NodeSpec,
 )
-from pyswarm.status import container_state
 
 
 def _task_status(task: Task) -> Struct:

@@ -40,6 +40,9 @@ from pyswarm.objects import (
     UpdateStatus,
     VirtualIP,
 )
+from pyswarm.rules.replica_counts import ServiceCounts as ServiceCounts
+from pyswarm.rules.replica_counts import count_tasks as count_tasks
+from pyswarm.rules.replica_counts import counts_of as counts_of
 from pyswarm.specs import (
     EndpointSpec,
     PortConfig,
@@ -50,9 +53,6 @@ from pyswarm.specs import (
     UpdateConfig,
     attached,
 )
-from pyswarm.status.replica_counts import ServiceCounts as ServiceCounts
-from pyswarm.status.replica_counts import count_tasks as count_tasks
-from pyswarm.status.replica_counts import counts_of as counts_of
 
 _UPDATE_EXTRA = (("progress_deadline", "ProgressDeadline"),)
 
@@ -358,7 +358,9 @@ def _update_status(status: UpdateStatus | None) -> Struct | None:
 
 
 def _schedule_status(job: Service, now: float) -> dict[str, object]:
-    from pyswarm.status.schedule_summary import summarize_schedule  # slow to import, and lists do not need it
+    from pyswarm.diagnosis.schedule_summary import (
+        summarize_schedule,  # slow to import, and lists do not need it
+    )
 
     if (schedule := summarize_schedule(job, now)) is None:
         return {}

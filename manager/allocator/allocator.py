@@ -46,10 +46,10 @@ from pyswarm.objects import (
     TaskState,
     VirtualIP,
 )
+from pyswarm.rules.tasks import live, lost
 from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, TaskSpec
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
-from pyswarm.status.tasks import live, lost
 from pyswarm.workloads import CHANGES_IN_PLACE
 
 PENDING_MESSAGE = "pending task scheduling"

@@ -11,6 +11,7 @@ from functools import partial
 from manager.state import Changed, View
 from pyswarm import api
 from pyswarm.errors import Invalid
+from pyswarm.message import Message
 from pyswarm.objects import SLOT_OF_LABEL, Config, Network, Object, Secret, Service, Volume, unique_name
 from pyswarm.specs import (
     STACK_LABEL,
@@ -21,7 +22,6 @@ from pyswarm.specs import (
     ServiceSpec,
     VolumeSpec,
 )
-from pyswarm.transport.message import Message
 from pyswarm.workloads import HAS_REVISIONS
 
 Spec = ServiceSpec | NetworkSpec | VolumeSpec | SecretSpec | ConfigSpec

@@ -18,9 +18,9 @@ from manager.planner import Transaction
 from manager.query import labels_of
 from manager.state import View
 from pyswarm.errors import Conflict, Fatal
+from pyswarm.message import Message, own_fields
 from pyswarm.objects import Cluster, GitSource, Secret
 from pyswarm.specs import STACK_LABEL, ClusterSpec, TaskSpec
-from pyswarm.transport.message import Message, own_fields
 
 Unseal = Callable[[bytes], bytes]
 _BACKUP, _DNS = "backup.secret", "dns.secret"

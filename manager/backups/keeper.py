@@ -21,6 +21,7 @@ from pyswarm.api import StateBackup
 from pyswarm.backups.image_rules import state_tags
 from pyswarm.backups.restic import Repository
 from pyswarm.backups.volume_rules import keeps_all
+from pyswarm.backups.volume_state import BACKUP_GRACE
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound, PyswarmError, Unavailable
@@ -29,7 +30,6 @@ from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.images.access import without_password
 from pyswarm.objects import Channel, Cluster, Kind, Secret, Service, StoredChunk, Verification
 from pyswarm.specs import BackupSpec
-from pyswarm.status.volume_state import BACKUP_GRACE
 from pyswarm.transport.wire import decode
 
 log = logging.getLogger(__name__)

@@ -20,9 +20,9 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from manager.certificates.schedule import DAY, HOUR, Issued
 from manager.planner import Transaction
+from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Invalid
 from pyswarm.objects import Issuer
-from pyswarm.status.domains import utc
 from pyswarm.transport import pki
 
 CLUSTER_CA = "cluster"

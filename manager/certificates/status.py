@@ -17,11 +17,11 @@ from manager.routing.reachability import Reach, Reachability
 from manager.state import View
 from pyswarm.api import Domain, DomainState
 from pyswarm.compatibility import Feature, supports
+from pyswarm.diagnosis.domains import utc
 from pyswarm.objects import Certificate, DnsName, ProxyReport, Reason, RouteTraffic, Service
+from pyswarm.rules import route_ports
 from pyswarm.specs import STACK_LABEL, ProxySettings, Route
-from pyswarm.status import route_ports
 from pyswarm.status.codes import Code
-from pyswarm.status.domains import utc
 from pyswarm.status.reasons import reason
 from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, UI_SERVICE_ID
 

@@ -26,11 +26,11 @@ from manager.routing.certificate_sources import LETS_ENCRYPT
 from manager.state import Changed, View
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
+from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Certificate, CertificateOrder, Cluster, Issuer, ProxyReport, Reason, Secret
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
-from pyswarm.status.domains import utc
 from pyswarm.status.reasons import reason
 from pyswarm.transport import pki
 

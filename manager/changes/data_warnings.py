@@ -12,9 +12,9 @@ from manager.scheduler import path_affinity
 from manager.scheduler.volume_group import tmpfs_obstacles
 from manager.state import View
 from pyswarm.objects import Reason, Service
-from pyswarm.status.data_loss import anonymous_volume_warning, bound_paths, device_paths
-from pyswarm.status.left_data import outside_volumes
-from pyswarm.status.revisions import recorded_stack
+from pyswarm.risks.data_loss import anonymous_volume_warning, bound_paths, device_paths
+from pyswarm.risks.left_data import outside_volumes
+from pyswarm.rules.revisions import recorded_stack
 from pyswarm.validation.constraints import meets_placement
 from pyswarm.volume_owners import display_name, inherited_at
 

@@ -33,6 +33,8 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.one_off import ONE_OFF_LABEL, without_logging
+from pyswarm.rules import canary
+from pyswarm.rules.tasks import JOB_KINDS, holds_resources, lost
 from pyswarm.specs import (
     STACK_LABEL,
     ClusterSpec,
@@ -41,10 +43,8 @@ from pyswarm.specs import (
     ServiceSpec,
     domain_secrets,
 )
-from pyswarm.status import canary
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
-from pyswarm.status.tasks import JOB_KINDS, holds_resources, lost
 from pyswarm.validation import validate
 from pyswarm.workloads import CAN_BE_RENAMED, ONE_OFF, workload_of
 

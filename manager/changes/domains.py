@@ -9,8 +9,8 @@ from manager.state import View
 from pyswarm.compatibility import Feature, manager_without
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service
+from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.revisions import recorded_stack
 from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
 
 

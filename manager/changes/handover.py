@@ -11,9 +11,9 @@ from dataclasses import replace
 from manager.changes import leftovers
 from manager.planner import Transaction
 from pyswarm.objects import Service
+from pyswarm.rules.revisions import recorded_stack
+from pyswarm.rules.route_ports import published_port
 from pyswarm.specs import Route, ServiceSpec
-from pyswarm.status.revisions import recorded_stack
-from pyswarm.status.route_ports import published_port
 
 
 def begin(tx: Transaction, requested: Sequence[Service], stack: str = "") -> list[str]:

@@ -10,7 +10,7 @@ from manager.orchestrator.slots import ServiceContext, Slot, fill, group
 from manager.planner import Transaction
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Service, Task
-from pyswarm.status.tasks import is_job, slot_key, updating
+from pyswarm.rules.tasks import is_job, slot_key, updating
 from pyswarm.workloads import STAYS_STOPPED
 
 

@@ -8,8 +8,8 @@ from dataclasses import replace
 from manager.planner import Transaction
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
+from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.revisions import recorded_stack
 
 
 def _written(spec: ServiceSpec, types: Collection[str]) -> set[str]:

@@ -17,8 +17,8 @@ from pyswarm.api import HeldVolumesResponse
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.node_addresses import MAX_EXTERNAL
 from pyswarm.objects import Node, NodeState, RemovedNode, TaskState
+from pyswarm.risks.held_volumes import check_removal, held_volumes
 from pyswarm.specs import NodeSpec
-from pyswarm.status.held_volumes import check_removal, held_volumes
 from pyswarm.validation import validate
 
 

@@ -26,8 +26,8 @@ from pyswarm.objects import (
     Task,
     Volume,
 )
+from pyswarm.risks.data_loss import node_to_remove
 from pyswarm.specs import NetworkSpec
-from pyswarm.status.data_loss import node_to_remove
 
 
 def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:

@@ -14,9 +14,9 @@ from manager.orchestrator.slots import ServiceContext, Slot, completed, create, 
 from manager.orchestrator.tasks import paused
 from manager.planner import Transaction
 from pyswarm.objects import Service, Task, TaskState, UpdateStatus
+from pyswarm.rules.tasks import WENT_WRONG, fits_nowhere, held_up, is_global, is_job, of_service, updating
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
-from pyswarm.status.tasks import WENT_WRONG, fits_nowhere, held_up, is_global, is_job, of_service, updating
 from pyswarm.validation.constraints import takes_new_tasks
 
 

@@ -9,9 +9,9 @@ from manager.planner import Transaction
 from manager.state import View
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
-from pyswarm.status.jobs import cannot_run
-from pyswarm.status.revisions import recorded_stack
-from pyswarm.status.up_to_date import Known
+from pyswarm.rules.jobs import cannot_run
+from pyswarm.rules.revisions import recorded_stack
+from pyswarm.rules.up_to_date import Known
 from pyswarm.status.wording import advice
 
 

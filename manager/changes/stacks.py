@@ -40,6 +40,10 @@ from pyswarm.objects import (
     StoredBundle,
     Volume,
 )
+from pyswarm.risks.database_ports import database_warnings
+from pyswarm.risks.encryption import plain_text_warnings
+from pyswarm.risks.ignored_limits import limit_warnings
+from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
 from pyswarm.specs import (
     STACK_LABEL,
     VERSION_OF_LABEL,
@@ -52,10 +56,6 @@ from pyswarm.specs import (
     domain_secrets,
     with_container,
 )
-from pyswarm.status.database_ports import database_warnings
-from pyswarm.status.encryption import plain_text_warnings
-from pyswarm.status.ignored_limits import limit_warnings
-from pyswarm.status.skipped_workers import notes_on_platforms, notes_on_sockets
 from pyswarm.validation import validate, volume_groups
 from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
 

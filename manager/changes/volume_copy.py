@@ -13,8 +13,8 @@ from manager.planner import Transaction
 from pyswarm.anonymous_volumes import clean_path, renewal_count, unwritten_paths
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Object, Volume, VolumeOwner
+from pyswarm.rules.tasks import age_order
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.tasks import age_order
 from pyswarm.volume_owners import display_name, inherited_volume
 from pyswarm.workloads import keeps_anonymous_volumes
 

@@ -31,15 +31,15 @@ from manager.state import View
 from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.series import is_copy
 from pyswarm.backups.volume_rules import OPTED_OUT, exclusion
+from pyswarm.backups.volume_state import SLOW_FREEZE, lacks_reflinks
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
+from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.specs import Mount, VolumeSpec
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
-from pyswarm.status.left_data import left_on, with_left_on
-from pyswarm.status.volume_state import SLOW_FREEZE, lacks_reflinks
 from pyswarm.status.wording import advice
 from pyswarm.volume_owners import display_name, inherited_at
 

@@ -22,6 +22,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import Empty, SetUpBackupsRequest, SetUpBackupsResponse
+from pyswarm.backups import rehearsal
 from pyswarm.backups.image_rules import final_outcomes
 from pyswarm.backups.restic import Repository
 from pyswarm.backups.secret_file import quote_warning
@@ -30,7 +31,6 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Cluster, Secret
 from pyswarm.specs import BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec
-from pyswarm.status import rehearsal
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
 

@@ -32,10 +32,10 @@ from pyswarm.api import (
     UnlockKeyResponse,
 )
 from pyswarm.backups.image_rules import service_images
+from pyswarm.contexts import context_expiry
+from pyswarm.docker.container_state import is_up
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
 from pyswarm.objects import Cluster, User
-from pyswarm.status import context_expiry
-from pyswarm.status.container_state import is_up
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
 

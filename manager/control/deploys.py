@@ -23,8 +23,8 @@ from manager.planner import Transaction
 from manager.releases import deploys, order
 from manager.releases.supervisor import RevisionSupervisor
 from pyswarm.api import AbandonDeployRequest, DeployRequest, DeployResponse, Empty, RemoveStackRequest
+from pyswarm.backups import rehearsal
 from pyswarm.clock import Clock
-from pyswarm.status import rehearsal
 from pyswarm.transport.rpc import Peer
 
 T = TypeVar("T")

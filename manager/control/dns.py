@@ -17,13 +17,14 @@ from manager.dns_records.provider import Account, Connect
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import DnsResponse, Empty, SetUpDnsRequest, TakeOverDnsNameRequest
+from pyswarm.backups import rehearsal
 from pyswarm.clock import Clock
 from pyswarm.compatibility import Feature, manager_without
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, InUse, NoSuchObject
 from pyswarm.objects import DnsAddress, DnsName, Secret
+from pyswarm.rules import dns_providers
 from pyswarm.specs import ClusterSpec, SecretSpec
-from pyswarm.status import dns_providers, rehearsal
 from pyswarm.status.wording import advice
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate

@@ -31,10 +31,10 @@ from pyswarm.api import (
     PlanGitRequest,
     PlanReport,
 )
+from pyswarm.backups import rehearsal
 from pyswarm.clock import Clock
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import GitSource
-from pyswarm.status import rehearsal
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from pyswarm.validation.git import check_settings

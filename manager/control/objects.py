@@ -44,8 +44,8 @@ from pyswarm.backups.reference import BackupReference
 from pyswarm.clock import Clock, encode_id
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Cluster, Config, Kind, Node, Object, Secret, Service, Volume
+from pyswarm.rules.tasks import last_made
 from pyswarm.specs import ClusterSpec
-from pyswarm.status.tasks import last_made
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation import validate
 from pyswarm.workloads import RUN, workload_of

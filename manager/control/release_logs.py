@@ -16,7 +16,7 @@ from pyswarm.api import DeployRequest, LogSection, ReleaseLog, ReleaseLogRequest
 from pyswarm.clock import Clock
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import GitSource, StackRevision
-from pyswarm.status.revisions import in_progress, with_broken_commits
+from pyswarm.rules.revisions import in_progress, with_broken_commits
 from pyswarm.transport.rpc import Peer
 
 

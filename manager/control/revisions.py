@@ -26,7 +26,7 @@ from pyswarm.api import (
     RollbackStackRequest,
 )
 from pyswarm.clock import Clock
-from pyswarm.status.revisions import in_progress
+from pyswarm.rules.revisions import in_progress
 from pyswarm.transport.rpc import Peer
 
 

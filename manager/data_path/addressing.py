@@ -15,7 +15,7 @@ from pyswarm.data_path import MAX_NODE_NUMBER, is_private_address, tunnel_addres
 from pyswarm.errors import Conflict
 from pyswarm.node_addresses import transfer_host
 from pyswarm.objects import Node, NodeAddresses, NodeState
-from pyswarm.status.encryption import tunnel_obstacle
+from pyswarm.risks.encryption import tunnel_obstacle
 
 MAX_LOCAL_ADDRESSES = 64
 

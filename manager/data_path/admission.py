@@ -13,7 +13,7 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.data_path import is_legacy_manager
 from pyswarm.errors import Conflict, NotAdmitted, Unavailable
 from pyswarm.objects import ENCRYPTED_SCHEMA, Node
-from pyswarm.status.encryption import encrypting_nodes, mode_of
+from pyswarm.risks.encryption import encrypting_nodes, mode_of
 
 
 def check_new_node(view: View, node: Node) -> None:

@@ -9,7 +9,7 @@ from manager.data_path.peers import registered_nodes
 from manager.state import View
 from pyswarm.data_path import needs_tunnel
 from pyswarm.objects import Node, NodeState, PathReport, PeerPath
-from pyswarm.status.encryption import tunnel_obstacle
+from pyswarm.risks.encryption import tunnel_obstacle
 
 
 def live_nodes(view: View) -> list[Node]:

@@ -24,9 +24,9 @@ from pyswarm.objects import (
     PathReport,
     Reason,
 )
+from pyswarm.risks.encryption import encrypting_nodes, mode_of, tunnel_obstacle
 from pyswarm.specs import ENCRYPTION_MODES, EncryptionMode
 from pyswarm.status.codes import Code
-from pyswarm.status.encryption import encrypting_nodes, mode_of, tunnel_obstacle
 from pyswarm.status.reasons import reason
 
 MAX_LISTED = 10

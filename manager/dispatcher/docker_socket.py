@@ -18,8 +18,8 @@ from pyswarm.api import SocketPiece
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.objects import Node, alive
-from pyswarm.status import docker_socket
 from pyswarm.transport.calling_task import socket_for
+from pyswarm.validation import docker_socket
 
 log = logging.getLogger(__name__)
 

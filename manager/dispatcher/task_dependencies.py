@@ -16,8 +16,8 @@ from pyswarm.objects import (
     TaskState,
     Volume,
 )
+from pyswarm.rules.tasks import holds_resources, live
 from pyswarm.specs import FileReference
-from pyswarm.status.tasks import holds_resources, live
 
 
 def is_dispatched(task: Task) -> bool:

@@ -13,7 +13,7 @@ from manager.dns_records.provider import Account, Connect, Provider, ProviderErr
 from manager.dns_records.zone import CHECK_PREFIX, Change, Record, Zone
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid
-from pyswarm.status.dns_providers import harm
+from pyswarm.rules.dns_providers import harm
 from pyswarm.status.wording import advice
 
 _LISTING_PAUSES = (1.0, 2.0, 4.0)

@@ -18,11 +18,11 @@ from manager.dns_records.zone import Change, Record
 from manager.routing.dns_names import is_public, zone_of
 from manager.state import View
 from pyswarm.concurrency import within
+from pyswarm.diagnosis.dns import record_type
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import DnsName, Reason
+from pyswarm.rules.dns_providers import stop_reason
 from pyswarm.status.codes import Code
-from pyswarm.status.dns import record_type
-from pyswarm.status.dns_providers import stop_reason
 from pyswarm.status.reasons import reason
 
 log = logging.getLogger(__name__)

@@ -8,13 +8,13 @@ from manager.orchestrator.dns_names import chosen
 from manager.routing import dns_names
 from manager.state import View
 from pyswarm.api import DomainState, PlannedRecords
+from pyswarm.backups.rehearsal import is_rehearsal
+from pyswarm.diagnosis.dns import name_problem
 from pyswarm.objects import DnsAddress, DnsName, Reason
+from pyswarm.rules.dns_providers import stop_reason
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.dns import name_problem
-from pyswarm.status.dns_providers import stop_reason
 from pyswarm.status.reasons import reason
-from pyswarm.status.rehearsal import is_rehearsal
 
 
 def finding(view: View, name: DnsName) -> tuple[DomainState, Reason] | None:

@@ -10,9 +10,9 @@ from dataclasses import dataclass, replace
 
 from manager.dns_records.zone import ADDRESS_TYPES, Change, Record, Zone
 from pyswarm.backups.series import descends_from
+from pyswarm.diagnosis.dns import record_type
 from pyswarm.objects import DnsName, Reason
 from pyswarm.status.codes import Code
-from pyswarm.status.dns import record_type
 from pyswarm.status.reasons import reason
 
 _ALIASES = ("CNAME", "ALIAS", "ANAME", "LUA")

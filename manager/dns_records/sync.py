@@ -12,9 +12,9 @@ from manager.dns_records.provider import NoAnswer, Provider, ProviderError
 from manager.dns_records.steps import Step, Writer, next_step
 from manager.dns_records.zone import Change, Record, Zone
 from pyswarm.concurrency import run_concurrently
+from pyswarm.diagnosis.dns import record_type
 from pyswarm.objects import DnsName
 from pyswarm.status.codes import Code
-from pyswarm.status.dns import record_type
 
 log = logging.getLogger(__name__)
 

@@ -7,9 +7,9 @@ from dataclasses import replace
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import Withdrawal
+from pyswarm.backups.rehearsal import is_rehearsal
+from pyswarm.diagnosis.dns import withdrawal
 from pyswarm.objects import DnsAddress, DnsName
-from pyswarm.status.dns import withdrawal
-from pyswarm.status.rehearsal import is_rehearsal
 
 LEASE = 120.0
 """Seconds after its last request at which a node that has not left returns to the records."""

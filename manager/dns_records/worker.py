@@ -19,13 +19,13 @@ from manager.dns_records.sync import Outcome, Sync
 from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.store import Deposed
+from pyswarm.backups.rehearsal import is_rehearsal
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Cluster, DnsAddress, DnsName, Reason, Secret
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import same
-from pyswarm.status.rehearsal import is_rehearsal
 
 log = logging.getLogger(__name__)
 

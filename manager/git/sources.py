@@ -14,10 +14,10 @@ from manager.planner import Transaction
 from manager.releases import deploys
 from manager.state import View
 from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, DeployResponse
+from pyswarm.backups.rehearsal import is_rehearsal
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
 from pyswarm.objects import GitSource, Grant, Secret
-from pyswarm.status.rehearsal import is_rehearsal
-from pyswarm.status.revisions import in_progress
+from pyswarm.rules.revisions import in_progress
 from pyswarm.transport.rpc import Peer
 
 MAX_NOTES, MAX_NOTE_LENGTH = 100, 500

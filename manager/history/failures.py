@@ -20,7 +20,7 @@ from pyswarm.abridged import abridged_task
 from pyswarm.api import FailuresRequest, LogMessage, LogsRequest, StoredFailure
 from pyswarm.logs.batches import unpacked
 from pyswarm.objects import Task, TaskState
-from pyswarm.status.tasks import WENT_WRONG, ended_at
+from pyswarm.rules.tasks import WENT_WRONG, ended_at
 from pyswarm.transport.wire import from_bytes, to_bytes
 
 log = logging.getLogger(__name__)

@@ -9,7 +9,7 @@ from manager.state import Changed
 from pyswarm.api import ReleaseLogRequest
 from pyswarm.clock import Clock
 from pyswarm.objects import GitSource, StackRevision
-from pyswarm.status.revisions import with_broken_commits
+from pyswarm.rules.revisions import with_broken_commits
 
 
 class ReleaseHistory:

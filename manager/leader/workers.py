@@ -1,7 +1,7 @@
 """Lists the leader's workers, which run beside the control loop.
 
 To add a worker, add it to `workers`. If the API needs it too, build it in `manager.leader.parts`. A worker that
-contacts outside services by itself must respect `pyswarm.status.rehearsal`."""
+contacts outside services by itself must respect `pyswarm.backups.rehearsal`."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from manager.releases.auto_update import ImageUpdater
 from manager.volumes.copy import Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.replicator import VolumeReplicator
-from pyswarm.status.rehearsal import is_rehearsal
+from pyswarm.backups.rehearsal import is_rehearsal
 
 Worker = Callable[[], Coroutine[None, None, None]]
 """Runs until it is cancelled at the end of the leader's term. If it raises Unavailable, the term ends; any

@@ -19,9 +19,9 @@ from manager.notifications import heartbeat
 from manager.planner import Transaction
 from manager.state import Changed
 from pyswarm.clock import Clock
+from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
 from pyswarm.objects import Channel, Notice
-from pyswarm.status.domains import utc
 
 log = logging.getLogger(__name__)
 

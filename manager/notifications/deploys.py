@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 from manager.notifications.quoting import body_of
 from manager.state import View
+from pyswarm.diagnosis.failed_releases import advice_for, output_origin, rollback_hint
 from pyswarm.docker import human
 from pyswarm.objects import GitSource, Notice, StackRevision
-from pyswarm.status.failed_releases import advice_for, output_origin, rollback_hint
-from pyswarm.status.jobs import has_replicas
-from pyswarm.status.revisions import author_of, description, in_progress, short_commit
+from pyswarm.rules.jobs import has_replicas
+from pyswarm.rules.revisions import author_of, description, in_progress, short_commit
 
 LOG_LINES = 5
 

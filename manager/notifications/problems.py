@@ -14,6 +14,12 @@ from manager.routing.reachability import UNREACHABLE
 from manager.state import View
 from pyswarm.api import Domain, StateBackup
 from pyswarm.backups.protection import Status, protection
+from pyswarm.backups.volume_state import failures, late, with_settings
+from pyswarm.contexts import context_expiry
+from pyswarm.diagnosis import dns, domains, health
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis.explanations import Answer, Cluster
+from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import (
     DnsName,
     GitSource,
@@ -29,15 +35,12 @@ from pyswarm.objects import (
     Topic,
 )
 from pyswarm.objects.nodes import CLONE_CHECK
-from pyswarm.specs import STACK_LABEL
-from pyswarm.status import context_expiry, diagnosis, dns, domains, health, jobs, left_data
-from pyswarm.status.codes import Code
-from pyswarm.status.diagnosis import Answer, Cluster
-from pyswarm.status.dns_providers import stop_reason
-from pyswarm.status.peer_paths import PathMap
-from pyswarm.status.restarts import STABLE
-from pyswarm.status.revisions import current, in_progress, recorded_stack
-from pyswarm.status.tasks import (
+from pyswarm.risks import left_data
+from pyswarm.rules import jobs
+from pyswarm.rules.dns_providers import stop_reason
+from pyswarm.rules.restarts import STABLE
+from pyswarm.rules.revisions import current, in_progress, recorded_stack
+from pyswarm.rules.tasks import (
     SELF_ENDED,
     WENT_WRONG,
     by_slot,
@@ -48,8 +51,9 @@ from pyswarm.status.tasks import (
     ran_for,
     running,
 )
-from pyswarm.status.up_to_date import Known
-from pyswarm.status.volume_state import failures, late, with_settings
+from pyswarm.rules.up_to_date import Known
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status.codes import Code
 from pyswarm.status.wording import advice
 from pyswarm.volume_owners import display_name
 from pyswarm.workloads import REPORTS_CRASHES

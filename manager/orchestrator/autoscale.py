@@ -16,8 +16,8 @@ from dataclasses import dataclass, field, replace
 
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import AutoscaleStatus, ContainerStats, Service, Task
+from pyswarm.rules.tasks import running, wanted
 from pyswarm.specs import AUTOSCALE_METRICS, Autoscale, ServiceSpec
-from pyswarm.status.tasks import running, wanted
 
 PERIOD = 15.0
 TOLERANCE = 0.1

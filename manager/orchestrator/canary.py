@@ -18,11 +18,11 @@ from manager.orchestrator.update import rolled_back
 from manager.routing.proxy_nodes import proxy_nodes, runs_proxy
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import ProxyReport, Reason, Service, Task
-from pyswarm.status import canary
+from pyswarm.rules import canary
+from pyswarm.rules.tasks import SELF_ENDED, ended_at, running_since
+from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_error
-from pyswarm.status.tasks import SELF_ENDED, ended_at, running_since
-from pyswarm.status.up_to_date import up_to_date
 
 CHECK_PERIOD = 2.0
 """Seconds between checks of the counters, which is how often agents report them."""

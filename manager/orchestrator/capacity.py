@@ -14,9 +14,9 @@ from manager.orchestrator.tasks import blank_task
 from manager.scheduler.filters import Request, reason_against, request_of
 from manager.scheduler.usage import Usage
 from pyswarm.objects import NetworkAttachment, Node, Reason, Task
+from pyswarm.rules.tasks import is_global, wanted
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import no_suitable_node, reason
-from pyswarm.status.tasks import is_global, wanted
 
 
 class CapacityCheck:

@@ -8,9 +8,9 @@ from dataclasses import replace
 
 from manager.routing import certificate_sources
 from manager.state import Changed, Key, Plan, View
+from pyswarm.backups.rehearsal import is_rehearsal
 from pyswarm.objects import Certificate, CertificateOrder, CertificateSource, Cluster, Secret, Service
 from pyswarm.specs import Route
-from pyswarm.status.rehearsal import is_rehearsal
 
 _KEY: Key = ("certificates", "")
 """This reconciler's only work key (the unit of work that the control loop queues). All hosts are reconciled together,

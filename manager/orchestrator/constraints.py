@@ -17,10 +17,7 @@ from manager.scheduler.filters import same_for_placement
 from manager.scheduler.volume_affinity import Homes
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, alive
-from pyswarm.specs import GenericResource
-from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason, with_error
-from pyswarm.status.tasks import (
+from pyswarm.rules.tasks import (
     ACTIVE_UPDATE,
     PAUSED_UPDATE,
     holds_resources,
@@ -29,7 +26,10 @@ from pyswarm.status.tasks import (
     live,
     wanted,
 )
-from pyswarm.status.up_to_date import same_work
+from pyswarm.rules.up_to_date import same_work
+from pyswarm.specs import GenericResource
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_error
 from pyswarm.validation.constraints import node_matches
 from pyswarm.workloads import FOLLOWS_AVAILABILITY
 

@@ -13,14 +13,11 @@ from dataclasses import replace
 
 from manager.orchestrator.jobs_state import only_retrying
 from manager.state import Changed, Key, Plan, View
+from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Invalid
 from pyswarm.objects import JobStatus, Node, Reason, Service, Task
-from pyswarm.specs import CronSchedule
-from pyswarm.status.codes import Code
-from pyswarm.status.domains import utc
-from pyswarm.status.jobs import is_active, may_still_work, schedule_start
-from pyswarm.status.reasons import reason, task_waiting
-from pyswarm.status.tasks import (
+from pyswarm.rules.jobs import is_active, may_still_work, schedule_start
+from pyswarm.rules.tasks import (
     age_order,
     by_slot,
     is_global,
@@ -31,6 +28,9 @@ from pyswarm.status.tasks import (
     lost,
     of_service,
 )
+from pyswarm.specs import CronSchedule
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, task_waiting
 from pyswarm.validation.constraints import takes_new_tasks
 from pyswarm.validation.schedules import parse
 

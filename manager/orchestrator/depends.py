@@ -24,11 +24,11 @@ from manager.orchestrator.jobs_state import job_complete, tasks_of_iteration
 from manager.orchestrator.tasks import node_lost, paused
 from manager.state import View
 from pyswarm.objects import Reason, Service, Task, TaskState
+from pyswarm.rules.tasks import age_order, holds_resources, is_job, iteration_of, running, slot_key, wanted
+from pyswarm.rules.up_to_date import Matcher
 from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.status.tasks import age_order, holds_resources, is_job, iteration_of, running, slot_key, wanted
-from pyswarm.status.up_to_date import Matcher
 
 _CONDITIONS = {
     "service_started": "started",

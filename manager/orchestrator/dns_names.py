@@ -11,10 +11,10 @@ from operator import attrgetter
 from manager.orchestrator import dns_addresses
 from manager.routing import dns_names
 from manager.state import Changed, Key, Plan, View
+from pyswarm.diagnosis.dns import record_type
 from pyswarm.objects import Cluster, DnsAddress, DnsName, Node, NodeState, ProxyReport, Service
 from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
-from pyswarm.status.dns import record_type
 from pyswarm.status.reasons import reason
 
 _KEY: Key = ("dns", "")

@@ -14,9 +14,9 @@ from dataclasses import replace
 from manager.orchestrator.slots import ServiceContext, Slot, create, group, release, update_settings
 from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Key, Plan, View
+from pyswarm.diagnosis.convergence.progress import DEADLINE
 from pyswarm.objects import Node, Service, Task, TaskState
-from pyswarm.status.convergence.progress import DEADLINE
-from pyswarm.status.tasks import SELF_ENDED, age_order, live, running, slot_key
+from pyswarm.rules.tasks import SELF_ENDED, age_order, live, running, slot_key
 
 START_TIMEOUT = 60.0
 """Seconds within which the task that replaces a drained node's task must reach RUNNING."""

@@ -5,9 +5,9 @@ never stops such a container, so Compose files rarely set a `start_period` that 
 
 from __future__ import annotations
 
+from pyswarm.diagnosis.convergence.progress import progress_deadline
 from pyswarm.objects import Service, Task
-from pyswarm.status.convergence.progress import progress_deadline
-from pyswarm.status.tasks import is_job, ran_for
+from pyswarm.rules.tasks import is_job, ran_for
 from pyswarm.workloads import HAS_FIRST_START_GRACE
 
 

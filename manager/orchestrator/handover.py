@@ -7,11 +7,11 @@ from dataclasses import replace
 
 from manager.routing.reachability import Reach, Reachability
 from manager.state import Changed, Key, Plan, View
+from pyswarm.diagnosis.convergence.progress import monitor
 from pyswarm.objects import ProxyReport, Service
+from pyswarm.rules.tasks import running_since, wanted
+from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import Route
-from pyswarm.status.convergence.progress import monitor
-from pyswarm.status.tasks import running_since, wanted
-from pyswarm.status.up_to_date import up_to_date
 
 _KEY: Key = ("handover", "")
 PERIOD = 1.0

@@ -24,10 +24,10 @@ from manager.orchestrator.slots import (
     shut_down_exited,
 )
 from pyswarm.objects import JobStatus, Node, Service, Task, TaskState
+from pyswarm.rules.jobs import with_outcome
+from pyswarm.rules.tasks import is_global, iteration_of
 from pyswarm.status.codes import Code
-from pyswarm.status.jobs import with_outcome
 from pyswarm.status.reasons import reason, started
-from pyswarm.status.tasks import is_global, iteration_of
 from pyswarm.validation.constraints import keeps_tasks, takes_new_tasks
 
 

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Sequence
 
 from manager.state import View
 from pyswarm.objects import Service, Task, TaskState
-from pyswarm.status.restarts import should_restart
-from pyswarm.status.tasks import age_order, by_slot, is_global, iteration_of, live, slot_key
+from pyswarm.rules.restarts import should_restart
+from pyswarm.rules.tasks import age_order, by_slot, is_global, iteration_of, live, slot_key
 from pyswarm.validation.constraints import takes_new_tasks
 
 

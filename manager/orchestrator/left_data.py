@@ -21,12 +21,12 @@ from manager.state import Changed, Key, Plan, View
 from pyswarm.anonymous_volumes import clean_path, is_anonymous, mounts_of, renewal_count
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.objects import Reason, Service, Task, TaskState, Volume, VolumeUse, volume_name
+from pyswarm.risks.left_data import MountTable
+from pyswarm.rules.revisions import recorded_stack
+from pyswarm.rules.tasks import live
 from pyswarm.specs import STACK_LABEL, Mount
 from pyswarm.status.codes import Code
-from pyswarm.status.left_data import MountTable
 from pyswarm.status.reasons import reason
-from pyswarm.status.revisions import recorded_stack
-from pyswarm.status.tasks import live
 from pyswarm.volume_owners import display_name
 from pyswarm.workloads import HAS_REVISIONS, keeps_anonymous_volumes
 

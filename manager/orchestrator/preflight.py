@@ -15,9 +15,9 @@ from dataclasses import replace
 from manager.orchestrator.slots import ServiceContext, Slot
 from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import Reason, Task, TaskState
+from pyswarm.rules.tasks import in_preflight
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error, with_waiting
-from pyswarm.status.tasks import in_preflight
 
 
 def passed(context: ServiceContext, slot: Slot, old: Task, successor: Task) -> bool:

@@ -20,7 +20,7 @@ from manager.orchestrator import stop_order
 from manager.orchestrator.tasks import node_lost
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
-from pyswarm.status.tasks import age_order, ended_at, lost, slot_key, wanted
+from pyswarm.rules.tasks import age_order, ended_at, lost, slot_key, wanted
 from pyswarm.workloads import KEEPS_WRITABLE_LAYER, ONE_OFF, workload_of
 
 LINGER = 10.0

@@ -24,8 +24,8 @@ from manager.scheduler.place import branches_of, removal_order
 from manager.scheduler.usage import Usage
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, Volume
-from pyswarm.status import startup
-from pyswarm.status.tasks import running, updating
+from pyswarm.rules import startup
+from pyswarm.rules.tasks import running, updating
 from pyswarm.validation.constraints import takes_new_tasks
 
 KEY: Key = ("cluster", "rebalance")

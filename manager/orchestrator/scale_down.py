@@ -8,7 +8,7 @@ from manager.orchestrator.slots import Slot
 from manager.scheduler.place import removal_order
 from manager.state import View
 from pyswarm.objects import Service, Task
-from pyswarm.status.tasks import running
+from pyswarm.rules.tasks import running
 from pyswarm.workloads import HAS_COMPOSE_NAMES
 
 

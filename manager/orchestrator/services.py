@@ -16,7 +16,7 @@ from manager.scheduler.filters import same_for_placement
 from manager.scheduler.usage import Usage
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, Service, Task, TaskState, Volume
-from pyswarm.status.tasks import (
+from pyswarm.rules.tasks import (
     fits_nowhere,
     held_up,
     holds_resources,
@@ -26,7 +26,7 @@ from pyswarm.status.tasks import (
     updating,
     wanted,
 )
-from pyswarm.status.up_to_date import up_to_date
+from pyswarm.rules.up_to_date import up_to_date
 
 
 class ServiceOrchestrator:

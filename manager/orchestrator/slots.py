@@ -19,11 +19,9 @@ from manager.scheduler.usage import Usage, volumes_of
 from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Key, Plan, View
 from pyswarm.objects import Reason, Service, Task, TaskState, Volume, alive
-from pyswarm.specs import Canary, UpdateConfig, update_config
-from pyswarm.status import canary, restarts
-from pyswarm.status.reasons import same, task_waiting, with_waiting
-from pyswarm.status.stopping import stop_time
-from pyswarm.status.tasks import (
+from pyswarm.rules import canary, restarts
+from pyswarm.rules.stopping import stop_time
+from pyswarm.rules.tasks import (
     SELF_ENDED,
     age_order,
     holds_resources,
@@ -37,7 +35,9 @@ from pyswarm.status.tasks import (
     updating,
     wanted,
 )
-from pyswarm.status.up_to_date import Matcher
+from pyswarm.rules.up_to_date import Matcher
+from pyswarm.specs import Canary, UpdateConfig, update_config
+from pyswarm.status.reasons import same, task_waiting, with_waiting
 
 STOP_TIMEOUT = 60.0
 """Seconds that a replacement task waits for the old task to stop, unless the old task's stop grace period is longer."""

@@ -8,8 +8,8 @@ from manager.orchestrator.slots import KILL_MARGIN
 from manager.orchestrator.tasks import node_lost
 from manager.state import View
 from pyswarm.objects import Service, Task, TaskState
-from pyswarm.status.stopping import stop_time
-from pyswarm.status.tasks import holds_resources
+from pyswarm.rules.stopping import stop_time
+from pyswarm.rules.tasks import holds_resources
 from pyswarm.workloads import STOPS_AFTER_DEPENDENTS
 
 

@@ -10,9 +10,9 @@ from manager import replica_volumes, shared_volumes
 from manager.state import View
 from pyswarm.container_ids import hexadecimal
 from pyswarm.objects import Meta, Node, Service, Task, TaskState, TaskStatus
+from pyswarm.rules import route_ports
+from pyswarm.rules.tasks import PAUSED_UPDATE, lost
 from pyswarm.specs import TaskSpec
-from pyswarm.status import route_ports
-from pyswarm.status.tasks import PAUSED_UPDATE, lost
 from pyswarm.workloads import HAS_DOCKER_ID, KEEPS_HOSTNAME, RUN, workload_of
 
 

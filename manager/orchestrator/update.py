@@ -52,20 +52,9 @@ from manager.orchestrator.slots import (
     rollout_config,
 )
 from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus
-from pyswarm.specs import Canary
-from pyswarm.status import canary, startup
-from pyswarm.status.codes import Code
-from pyswarm.status.reasons import (
-    reason,
-    same,
-    stop_first,
-    task_error,
-    task_waiting,
-    update_state,
-    with_update_reason,
-)
-from pyswarm.status.stopping import drain_allowance
-from pyswarm.status.tasks import (
+from pyswarm.rules import canary, startup
+from pyswarm.rules.stopping import drain_allowance
+from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
     SELF_ENDED,
     ended_at,
@@ -79,6 +68,17 @@ from pyswarm.status.tasks import (
     slot_key,
     updating,
     wanted,
+)
+from pyswarm.specs import Canary
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import (
+    reason,
+    same,
+    stop_first,
+    task_error,
+    task_waiting,
+    update_state,
+    with_update_reason,
 )
 from pyswarm.validation.constraints import takes_new_tasks
 from pyswarm.workloads import KEEPS_WRITABLE_LAYER

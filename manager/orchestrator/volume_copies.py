@@ -15,7 +15,7 @@ from pyswarm.api.node_commands import CloneVolume
 from pyswarm.backups.reference import BackupReference
 from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.objects import SLOT_OF_LABEL, Task, Volume, VolumeMove, volume_name
-from pyswarm.status.tasks import holds_resources
+from pyswarm.rules.tasks import holds_resources
 from pyswarm.volume_owners import display_name
 
 

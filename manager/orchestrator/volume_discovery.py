@@ -14,8 +14,8 @@ from dataclasses import replace
 from manager.scheduler.volume_affinity import Homes, is_unbound, writers
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, Service, Task, TaskState, Volume, volume_name
+from pyswarm.rules.tasks import age_order, ended_at, live, slot_key
 from pyswarm.specs import Mount
-from pyswarm.status.tasks import age_order, ended_at, live, slot_key
 
 
 class HomeFinder:

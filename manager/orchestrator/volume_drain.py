@@ -20,7 +20,7 @@ from manager.orchestrator.volume_migration import (
 )
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, Service, Task, Volume
-from pyswarm.status.tasks import holds_resources
+from pyswarm.rules.tasks import holds_resources
 
 _KEY: Key = ("idle-volumes", "")
 

@@ -47,10 +47,10 @@ from pyswarm.objects import (
     VolumeMove,
     volume_name,
 )
+from pyswarm.risks.left_data import left_on, with_left_on
+from pyswarm.rules.tasks import holds_resources, live
 from pyswarm.status.codes import Code
-from pyswarm.status.left_data import left_on, with_left_on
 from pyswarm.status.reasons import reason, with_move_failure
-from pyswarm.status.tasks import holds_resources, live
 from pyswarm.validation.volume_groups import connected
 from pyswarm.workloads import RUN, workload_of
 

@@ -33,10 +33,10 @@ from pyswarm.objects import (
     VolumeBackups,
     VolumeCopy,
 )
+from pyswarm.rules.tasks import holds_resources, lost
 from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason, same, with_copy_failure
-from pyswarm.status.tasks import holds_resources, lost
 from pyswarm.validation.volume_groups import (
     failover_obstacle,
     forms_groups,

@@ -11,8 +11,8 @@ from typing import Any
 
 from manager.raft.versions import Version
 from pyswarm.host.nodeconfig import write_private
+from pyswarm.message import own_fields
 from pyswarm.specs import RaftSettings
-from pyswarm.transport.message import own_fields
 
 _FILE = "log-settings.json"
 _CATCH_UP_SINCE = (3, 5, 14)

@@ -9,8 +9,8 @@ from pyswarm.api.node_commands import CollectImages
 from pyswarm.backups.image_rules import images_of
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Service, StackRevision, alive
+from pyswarm.rules.revisions import current, in_progress, last_good, recorded_stack, rollback_target
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.revisions import current, in_progress, last_good, recorded_stack, rollback_target
 
 COPIES = 2
 

@@ -25,8 +25,8 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import ImageWatch, Service, StackRevision
+from pyswarm.rules.revisions import in_progress, recorded_stack
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.revisions import in_progress, recorded_stack
 
 log = logging.getLogger(__name__)
 

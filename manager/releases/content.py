@@ -16,8 +16,8 @@ from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, RevisionContent, SourceFile, StackSources
 from pyswarm.errors import Invalid
 from pyswarm.objects import SLOT_OF_LABEL, Config, Meta, Network, Secret, Service, ServiceCount
+from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets, with_replicas
-from pyswarm.status.revisions import recorded_stack
 from pyswarm.transport.wire import canonical_bytes, from_bytes, to_bytes
 
 MAX_SOURCES = 1 << 20

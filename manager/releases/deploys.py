@@ -23,14 +23,14 @@ from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse, Release, Rev
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Config, Network, Secret, StackRevision, Volume
 from pyswarm.printable import plain
-from pyswarm.specs import STACK_LABEL, SecretSpec
-from pyswarm.status.revisions import (
+from pyswarm.rules.revisions import (
     current,
     in_progress,
     live_commit,
     recorded_stack,
     warnings,
 )
+from pyswarm.specs import STACK_LABEL, SecretSpec
 
 MAX_MESSAGE = 200
 """The maximum length of a revision's commit id and of its description."""

@@ -15,7 +15,7 @@ from pyswarm.objects import (
     Service,
     StackRevision,
 )
-from pyswarm.status.revisions import (
+from pyswarm.rules.revisions import (
     recorded_stack,
 )
 

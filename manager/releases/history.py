@@ -19,7 +19,7 @@ from manager.state import View
 from pyswarm.api import RevisionContent
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Service, ServiceCount, StackRevision
-from pyswarm.status.revisions import current, in_progress, last_good, live_commit
+from pyswarm.rules.revisions import current, in_progress, last_good, live_commit
 
 
 def find(view: View, stack: str, number: int) -> StackRevision:

@@ -8,17 +8,17 @@ from dataclasses import dataclass
 from manager.releases.scope import Health
 from manager.releases.views import RevisionProgress, RevisionScope, views
 from manager.state import View
+from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
+from pyswarm.diagnosis.convergence.progress import Progress, assess, monitor
 from pyswarm.objects import Reason, Service, StackRevision
+from pyswarm.rules import startup
+from pyswarm.rules.restarts import STABLE
+from pyswarm.rules.stopping import drain_allowance
+from pyswarm.rules.tasks import running, running_since
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import update_config
-from pyswarm.status import startup
 from pyswarm.status.codes import Code
-from pyswarm.status.convergence.deadline import ProgressDeadline
-from pyswarm.status.convergence.progress import Progress, assess, monitor
 from pyswarm.status.reasons import reason
-from pyswarm.status.restarts import STABLE
-from pyswarm.status.stopping import drain_allowance
-from pyswarm.status.tasks import running, running_since
-from pyswarm.status.up_to_date import Known
 
 PHASE_LIMIT = 3600.0
 """The default number of seconds for a revision's `pre_deploy` commands, and again for its rollout."""

@@ -13,8 +13,8 @@ from manager.releases.views import RevisionProgress, updated
 from manager.state import Changed
 from pyswarm.objects import Service, StackRevision
 from pyswarm.one_off import one_off
+from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import Dependency, ServiceSpec
-from pyswarm.status.revisions import recorded_stack
 
 
 def due(changes: Iterable[Changed], specs: Sequence[ServiceSpec]) -> tuple[str, ...]:

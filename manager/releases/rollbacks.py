@@ -20,10 +20,7 @@ from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RevisionContent
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.objects import GitSource, StackRevision, UpdateStatus, Volume
-from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets, with_replicas
-from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason, with_update_reason
-from pyswarm.status.revisions import (
+from pyswarm.rules.revisions import (
     current,
     failure_is_undone,
     good_services,
@@ -33,6 +30,9 @@ from pyswarm.status.revisions import (
     rollback_target,
     warnings,
 )
+from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets, with_replicas
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_update_reason
 
 
 def rollback(

@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from manager.releases.content import comparable_spec
 from manager.releases.views import RevisionScope, RevisionViews, updated, views
 from pyswarm.objects import InheritedChanges, Rescaling, StackRevision
+from pyswarm.rules.revisions import good_services
 from pyswarm.specs import ServiceSpec
-from pyswarm.status.revisions import good_services
 
 Specs = Mapping[str, ServiceSpec]
 """A stack's services by name."""

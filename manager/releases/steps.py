@@ -17,11 +17,11 @@ from manager.releases.views import RevisionOutcome, RevisionProgress, RevisionSc
 from pyswarm.api import DeployResponse
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Reason, Service, StackRevision
-from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason
-from pyswarm.status.revisions import (
+from pyswarm.rules.revisions import (
     in_progress,
 )
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 
 
 def cancel(

@@ -27,12 +27,12 @@ from manager.state import Changed, View
 from manager.store import Deposed
 from pyswarm.api import LogMessage, LogSection, LogsRequest
 from pyswarm.clock import Clock
+from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.errors import PyswarmError
 from pyswarm.logs.batches import unpacked
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import StackRevision, Task
-from pyswarm.status.convergence.deadline import ProgressDeadline
-from pyswarm.status.revisions import in_progress, recorded_stack
+from pyswarm.rules.revisions import in_progress, recorded_stack
 from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)

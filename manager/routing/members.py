@@ -26,9 +26,9 @@ from pyswarm.objects import (
     Task,
     TaskState,
 )
+from pyswarm.rules import startup
+from pyswarm.rules.tasks import holds_resources, running, wanted
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import startup
-from pyswarm.status.tasks import holds_resources, running, wanted
 from pyswarm.validation.constraints import node_matches
 from pyswarm.validation.templating import task_context
 from pyswarm.workloads import (

@@ -15,10 +15,10 @@ from pyswarm.objects import (
     Service,
     Task,
 )
+from pyswarm.rules import canary
+from pyswarm.rules.route_ports import image_port, of_task, published_port, tls_of_task
+from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import Route
-from pyswarm.status import canary
-from pyswarm.status.route_ports import image_port, of_task, published_port, tls_of_task
-from pyswarm.status.up_to_date import up_to_date
 
 
 def proxy_service(view: View, service: Service, network_id: str) -> ProxyService:

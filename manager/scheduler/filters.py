@@ -21,11 +21,11 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState
+from pyswarm.rules.tasks import holds_resources, wanted
 from pyswarm.specs import EncryptionMode, GenericResource, Placement, Platform
-from pyswarm.status import docker_socket
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.status.tasks import holds_resources, wanted
+from pyswarm.validation import docker_socket
 from pyswarm.validation.constraints import (
     Constraint,
     has_platform,

@@ -12,9 +12,9 @@ from dataclasses import replace
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Service, Task, TaskState, Volume
 from pyswarm.one_off import ONE_OFF_LABEL
+from pyswarm.risks.data_loss import tying_paths
+from pyswarm.rules.tasks import age_order, live, running
 from pyswarm.specs import TaskSpec
-from pyswarm.status.data_loss import tying_paths
-from pyswarm.status.tasks import age_order, live, running
 from pyswarm.validation.constraints import node_matches, parse_all
 from pyswarm.workloads import STAYS_WITH_NODE_PATHS
 

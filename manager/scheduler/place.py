@@ -23,10 +23,10 @@ from manager.scheduler.filters import Request, dynamic_reason
 from manager.scheduler.usage import MAX_FAILURES, Usage
 from manager.state import View
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState
+from pyswarm.rules.tasks import live
 from pyswarm.specs import Placement
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.status.tasks import live
 from pyswarm.validation.constraints import label_of
 
 Rank = tuple[float, ...]

@@ -30,10 +30,10 @@ from manager.scheduler.volume_affinity import Homes, waiting_for_volume
 from manager.scheduler.volume_group import VolumeGroups
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Reason, Service, Task, TaskState, Volume
+from pyswarm.rules.node_paths import only_node, recorded_nodes
+from pyswarm.rules.tasks import holds_resources, lost, running, wanted
 from pyswarm.status.codes import Code
-from pyswarm.status.node_paths import only_node, recorded_nodes
 from pyswarm.status.reasons import no_suitable_node, reason, same, task_error, with_error
-from pyswarm.status.tasks import holds_resources, lost, running, wanted
 
 ASSIGNED_MESSAGE = "scheduler assigned task to node"
 CONFIRMED_MESSAGE = "scheduler confirmed task can run on preassigned node"

@@ -17,8 +17,8 @@ from dataclasses import dataclass, field
 from manager.state import View
 from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.objects import Task, TaskState, alive, volume_name
+from pyswarm.rules.tasks import wanted
 from pyswarm.specs import GenericResource, PortConfig
-from pyswarm.status.tasks import wanted
 
 HostPort = tuple[int, str, str]
 """Identifies a host port as (port, protocol, the node's address or "" for all addresses)."""

@@ -27,11 +27,11 @@ from pyswarm.anonymous_volumes import is_inherited, mounts_of
 from pyswarm.changed_files import holds_changed_file
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Service, Task, Volume, volume_name
+from pyswarm.risks.left_data import left_on, with_left_on
+from pyswarm.rules.tasks import live
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.left_data import left_on, with_left_on
 from pyswarm.status.reasons import reason
-from pyswarm.status.tasks import live
 from pyswarm.validation.constraints import meets_placement
 
 

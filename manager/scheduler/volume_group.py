@@ -16,7 +16,7 @@ from manager.scheduler.volume_affinity import Homes, is_unbound, spread_out, wri
 from manager.state import View
 from pyswarm.anonymous_volumes import sharing_partners
 from pyswarm.objects import Node, Service, Task
-from pyswarm.status.tasks import live
+from pyswarm.rules.tasks import live
 from pyswarm.validation.constraints import meets_placement
 from pyswarm.validation.volume_groups import namespace_owners, needs_several_nodes
 from pyswarm.workloads import WAITS_FOR_SHARED_TMPFS

@@ -25,7 +25,7 @@ from pyswarm.clock import SystemClock, rfc3339
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Task
-from pyswarm.status.tasks import running
+from pyswarm.rules.tasks import running
 
 
 class VolumeCommands:

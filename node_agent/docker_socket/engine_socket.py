@@ -17,7 +17,7 @@ from node_agent.interfaces import Paths
 from node_agent.storage import confined, mounts
 from pyswarm.objects import Task, TaskState
 from pyswarm.specs import Mount
-from pyswarm.status import docker_socket
+from pyswarm.validation import docker_socket
 
 log = logging.getLogger(__name__)
 

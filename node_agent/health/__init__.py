@@ -10,8 +10,8 @@ from pyswarm import hostport
 from pyswarm.api.node_commands import Examine, Way
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.host.tested_versions import TESTED, untested
+from pyswarm.message import own_fields
 from pyswarm.objects import Finding
-from pyswarm.transport.message import own_fields
 
 
 def examine(config: NodeConfig | None, now: float, request: Examine) -> Sequence[Mapping[str, Any]]:

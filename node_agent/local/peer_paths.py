@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from pyswarm.api.local_agent import PathsDescription
 from pyswarm.data_path import encrypts
+from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import PathReport, PeerPath, PeerTable
-from pyswarm.status.peer_paths import PathMap
 
 PathReports = Callable[[], AsyncIterator[PathReport]]
 

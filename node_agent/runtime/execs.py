@@ -30,8 +30,8 @@ from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS
 from node_agent.runtime.processes import kill_and_reap, writable
 from pyswarm.api import FOLLOWED
 from pyswarm.concurrency import first_result, run_concurrently
+from pyswarm.docker.container_state import not_started
 from pyswarm.errors import Invalid
-from pyswarm.status.container_state import not_started
 
 _CHUNK = 1 << 16
 _MAX_DRAINED_READS = 256

@@ -20,8 +20,8 @@ from pyswarm.docker import human
 from pyswarm.errors import Cloned, Contested, NotAdmitted, PyswarmError, Removed
 from pyswarm.host import clones
 from pyswarm.host.nodeconfig import NodeConfig, RegistrationProblem, record_registration_problem
-from pyswarm.status import docker_socket
 from pyswarm.transport import pki
+from pyswarm.validation import docker_socket
 
 CLONE_STOP_GRACE = 10.0
 

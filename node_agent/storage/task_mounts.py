@@ -24,7 +24,7 @@ from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError, reworded
 from pyswarm.objects import Task, Volume
 from pyswarm.specs import Mount
-from pyswarm.status import docker_socket
+from pyswarm.validation import docker_socket
 from pyswarm.validation.mount_options import FILE_SUFFIXES
 
 _PROPAGATIONS = ("", "private", "rprivate", "shared", "rshared", "slave", "rslave")

@@ -28,7 +28,7 @@ from pyswarm.api import node_commands
 from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound
 from pyswarm.host.subprocesses import spawn
-from pyswarm.transport.message import Message, own_fields
+from pyswarm.message import Message, own_fields
 
 MODIFIED, ADDED, DELETED = 0, 1, 2
 """Docker's kinds of file system changes."""

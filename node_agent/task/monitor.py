@@ -15,7 +15,7 @@ from node_agent.task.lifecycle import Health, HealthPolicy
 from node_agent.task.task_container import TaskContainer
 from pyswarm.concurrency import first_result, run_concurrently, until_first
 from pyswarm.objects import Reason, TaskState
-from pyswarm.status import startup
+from pyswarm.rules import startup
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.workloads import DEPENDS_ON_HEALTH, FAILS_DEPLOY_WITHOUT_CHECK, STOPS_WITH_NETWORK_OWNER

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable
 
 from pyswarm.concurrency import within
 from pyswarm.objects import Task, TaskState
-from pyswarm.status import restarts
+from pyswarm.rules import restarts
 
 MIN_WAIT = 5.0
 """Minimum seconds to wait for the managers before restarting a container locally, even if the restart delay

@@ -7,8 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from node_agent.storage import confined
+from pyswarm.rules.node_paths import file_binds
 from pyswarm.specs import Mount
-from pyswarm.status.node_paths import file_binds
 
 
 def replaced_sources(root: Path, mounts: Iterable[Mount]) -> list[str]:

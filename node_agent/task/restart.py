@@ -20,7 +20,7 @@ from node_agent.task.task_container import TaskContainer
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import TaskState
-from pyswarm.status import restarts
+from pyswarm.rules import restarts
 
 _log = logging.getLogger(__name__)
 

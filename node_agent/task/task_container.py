@@ -17,10 +17,10 @@ from pyswarm.bundles import is_project_mount
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import TaskState
+from pyswarm.rules.stopping import grace_period
 from pyswarm.specs import ContainerSpec, PortConfig, ResourceRequirements
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.status.stopping import grace_period
 from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 _log = logging.getLogger(__name__)

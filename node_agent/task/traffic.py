@@ -10,8 +10,8 @@ from node_agent.tables import Tables
 from node_agent.task.context import NodeContext
 from pyswarm.concurrency import within
 from pyswarm.objects import Reason, Task
-from pyswarm.status import route_ports
-from pyswarm.status.stopping import grace_period
+from pyswarm.rules import route_ports
+from pyswarm.rules.stopping import grace_period
 
 _FIRST_PAUSE, _MAX_PAUSE = 0.01, 0.2
 

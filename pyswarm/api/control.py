@@ -8,6 +8,7 @@ from typing import Literal
 from pyswarm.api.dns import PlannedRecords
 from pyswarm.api.releases import Release, RevisionContent
 from pyswarm.errors import Unavailable
+from pyswarm.message import Message, dataclass
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -31,7 +32,6 @@ from pyswarm.specs import (
     ServiceSpec,
     VolumeSpec,
 )
-from pyswarm.transport.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -92,7 +92,7 @@ class ListRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TaskCounts(Message):
-    """A service's task counts, as computed by `pyswarm.status.replica_counts`."""
+    """A service's task counts, as computed by `pyswarm.rules.replica_counts`."""
 
     running: int = 0
     desired: int = 0

@@ -11,6 +11,7 @@ from pyswarm.api.streams import (
     NodeCommand,
     NodeReply,
 )
+from pyswarm.message import Message, dataclass
 from pyswarm.objects import (
     ContainerStats,
     Node,
@@ -19,7 +20,6 @@ from pyswarm.objects import (
     ProxyReport,
     TaskStatusUpdate,
 )
-from pyswarm.transport.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -189,7 +189,7 @@ class SocketPiece(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeldVolume(Message):
-    """A volume that a service needs, and whose newest data is on one node. See `pyswarm.status.held_volumes`."""
+    """A volume that a service needs, and whose newest data is on one node. See `pyswarm.risks.held_volumes`."""
 
     name: str
     title: str = ""

@@ -6,9 +6,9 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.api.releases import SourceFile
+from pyswarm.message import Message, dataclass
 from pyswarm.objects import GitSettings, GitSource
 from pyswarm.specs import StrMap
-from pyswarm.transport.message import Message, dataclass
 
 PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT = "plan", "privileged-plan"
 """The values of `Release.git_attempt` for the dry run of a repository that need not be connected."""

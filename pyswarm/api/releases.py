@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
+from pyswarm.message import Message, dataclass
 from pyswarm.objects import Config, DeployStart, RevisionTrigger, Secret, StackRevision
 from pyswarm.specs import NetworkSpec, ServiceSpec, StrMap, VolumeSpec
-from pyswarm.transport.message import Message, dataclass
 
 KEPT_SECRET = b"pyswarm-kept-secret:"
 """The prefix of the placeholder that stands for a secret's value in the files recorded with a stack revision. The

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal
 
 from pyswarm.errors import PyswarmError, arguments_of, class_name, kind_name, named
-from pyswarm.transport.message import Message, dataclass
+from pyswarm.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

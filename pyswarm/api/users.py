@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from pyswarm.message import Message, dataclass
 from pyswarm.objects import (
     Grant,
     User,
 )
-from pyswarm.transport.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,15 +11,15 @@ from typing import Literal
 
 from pyswarm.api import StateBackup
 from pyswarm.backups.image_rules import pending_images, verification_of
+from pyswarm.backups.unsaved_data import writable_binds
 from pyswarm.backups.volume_rules import Exclusion, as_used_by, data_settings, exclusion
+from pyswarm.backups.volume_state import failures, late, with_settings
 from pyswarm.docker.human import natural
 from pyswarm.images.access import without_password
 from pyswarm.objects import Cluster, Reason, Service, Volume
 from pyswarm.specs import BackupSpec, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.status.unsaved_data import writable_binds
-from pyswarm.status.volume_state import failures, late, with_settings
 from pyswarm.validation.volume_groups import users_by_volume
 from pyswarm.volume_owners import display_name
 

@@ -86,7 +86,7 @@ class Endpoint:
         """Raise Unavailable if the certificate has expired, because the managers would hang up without saying why."""
         if self._tls is None:
             return
-        from pyswarm.status import context_expiry
+        from pyswarm.contexts import context_expiry
 
         context, now = (
             context_expiry.of_certificate(self._certificate_of, self._tls.cert),

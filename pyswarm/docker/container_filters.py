@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from pyswarm.container_ids import container_id, container_name
+from pyswarm.docker import container_state
+from pyswarm.docker.container_state import STATES, State, health, state
 from pyswarm.docker.filters import by_key, met
 from pyswarm.docker.human import image
 from pyswarm.docker.labels import carries, of_container
@@ -19,8 +21,6 @@ from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.references import familiar, tagged
 from pyswarm.objects import Task
 from pyswarm.specs import PortConfig
-from pyswarm.status import container_state
-from pyswarm.status.container_state import STATES, State, health, state
 
 Ports = Sequence[tuple[int, str]]
 """A list of (port number, protocol)."""

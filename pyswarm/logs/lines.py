@@ -11,8 +11,8 @@ from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
 from pyswarm.objects import Service, Task
+from pyswarm.remote.failures import past_failure
 from pyswarm.specs import STACK_LABEL, TaskSpec
-from pyswarm.status.failures import past_failure
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from dataclasses import field
 from typing import Literal
 
+from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.peers import EncryptionState
 from pyswarm.objects.proxy import UiLink
 from pyswarm.objects.volumes import Verification
 from pyswarm.specs import ClusterSpec
-from pyswarm.transport.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,9 +6,9 @@ from collections.abc import Iterable
 from dataclasses import field
 from typing import Literal
 
+from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta
 from pyswarm.specs import NetworkSpec, PortConfig
-from pyswarm.transport.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,9 +6,9 @@ from dataclasses import field
 from enum import IntEnum
 from typing import Literal
 
+from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.specs import NodeSpec, Platform, Resources, StrMap
-from pyswarm.transport.message import Message, dataclass
 
 RECORDS_CHECK = "records"
 """The check of the finding that names the damaged records of the cluster's state."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import field, replace
 from typing import Literal
 
+from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Reason
 from pyswarm.specs import EncryptionMode
-from pyswarm.transport.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Literal
 
+from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Reason
 from pyswarm.objects.secrets import Secret
 from pyswarm.specs import ProxySettings, Route
-from pyswarm.transport.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,9 +7,9 @@ from enum import IntEnum
 from functools import cache
 from typing import Literal
 
+from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.specs import EndpointSpec, GenericResource, Mount, PortConfig, StrMap, TaskSpec
-from pyswarm.transport.message import Message, dataclass
 
 
 class TaskState(IntEnum):

@@ -6,10 +6,10 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.anonymous_volumes import ANONYMOUS, SLOT, is_inherited
+from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.tasks import Task
 from pyswarm.specs import Mount, VolumeSpec
-from pyswarm.transport.message import Message, dataclass
 
 MovePhase = Literal["copying", "copied", "stopping", "finishing", "finished"]
 

@@ -7,8 +7,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from pyswarm.compatibility import Feature
+from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import Node
-from pyswarm.status.peer_paths import PathMap
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -6,11 +6,11 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
+from pyswarm.diagnosis.failed_releases import output_origin
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import StackRevision
 from pyswarm.printable import plain_lines
-from pyswarm.status.failed_releases import output_origin
-from pyswarm.status.revisions import in_progress
+from pyswarm.rules.revisions import in_progress
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -6,14 +6,14 @@ from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from pyswarm.backups.rehearsal import is_rehearsal
+from pyswarm.backups.volume_state import with_settings
+from pyswarm.diagnosis.domains import has_domains
+from pyswarm.diagnosis.explanations import Cluster
 from pyswarm.errors import PyswarmError
 from pyswarm.remote.peer_paths import fetch_paths
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.diagnosis import Cluster
-from pyswarm.status.domains import has_domains
-from pyswarm.status.rehearsal import is_rehearsal
-from pyswarm.status.up_to_date import Known
-from pyswarm.status.volume_state import with_settings
 
 if TYPE_CHECKING:
     from pyswarm.api import DnsResponse, Domain, InfoResponse

@@ -11,10 +11,10 @@ from typing import Protocol
 from pyswarm.api import ExecInputMessage, ExecStart
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently
+from pyswarm.docker.container_state import state
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.remote.detach_keys import Keys
-from pyswarm.status.container_state import state
 
 
 class TerminalUser(Protocol):

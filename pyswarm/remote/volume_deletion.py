@@ -3,7 +3,7 @@
 The manager refuses to remove a volume that a service uses, and a node refuses to delete one that a container has
 mounted. This module adds the safeguards that need information from both the manager and the nodes: which node holds a
 volume's only copy, which volumes a service will mount again, and which data a command is about to delete. The rules for
-these safeguards are in `pyswarm.status.data_loss`.
+these safeguards are in `pyswarm.risks.data_loss`.
 
 Removals that no user asked for do not use this module. They move the data to the node's trash
 (`node_agent.volumes.uses.VolumeUses.discard`)."""
@@ -22,7 +22,7 @@ from pyswarm.errors import Conflict, NotFound, PermissionDenied, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import Copy, copy_from_row
-from pyswarm.status.data_loss import mounted_names
+from pyswarm.risks.data_loss import mounted_names
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

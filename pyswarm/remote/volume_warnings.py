@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Reason, Service
-from pyswarm.status import left_data
+from pyswarm.risks import left_data
+from pyswarm.risks.data_loss import anonymous_paths, anonymous_volume_warning
 from pyswarm.status.codes import Code
-from pyswarm.status.data_loss import anonymous_paths, anonymous_volume_warning
 
 if TYPE_CHECKING:
     from pyswarm.api import DeployResponse

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pyswarm.api.node_commands import VolumeCopies
+from pyswarm.backups.volume_state import move_outcome
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Conflict, PyswarmError
@@ -15,7 +16,6 @@ from pyswarm.moved import moved_names
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.status.reasons import move_failure
-from pyswarm.status.volume_state import move_outcome
 from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:

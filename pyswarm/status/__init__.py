@@ -1,1 +1,1 @@
-"""The status of tasks, services and volumes, computed the same way for every client and the managers."""
+"""Why an object is in its state: the reason codes, how they are stored, and their wording. Does no I/O."""

@@ -15,9 +15,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from pyswarm.backups import rehearsal
 from pyswarm.compatibility import Feature
 from pyswarm.objects import Reason
-from pyswarm.status import rehearsal
 from pyswarm.status.codes import Code
 
 
@@ -483,9 +483,7 @@ def _challenge_advice(fields: Fields) -> str:
     if fields["type"] == "caa":
         return "Allow this CA in the domain's CAA records."
     if fields["challenge"] == "dns-01":
-        return (
-            "Check that the TXT record gets published, or raise `pyswarm domain acme --dns-wait`."
-        )
+        return "Check that the TXT record gets published, or raise `pyswarm domain acme --dns-wait`."
     if fields["type"] == "dns":
         return "Check the domain's DNS records and name servers."
     return "Check that the CA can reach port 80 at every address of the domain."

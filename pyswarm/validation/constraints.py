@@ -17,7 +17,7 @@ from functools import lru_cache
 from pyswarm.errors import Invalid, invalid_field
 from pyswarm.objects import Node, NodeState, Service
 from pyswarm.specs import Placement, Platform
-from pyswarm.status import docker_socket
+from pyswarm.validation import docker_socket
 
 NODE_LABEL = "node.labels."
 ENGINE_LABEL = "engine.labels."

@@ -12,8 +12,8 @@ from contextlib import suppress
 from typing import get_args
 
 from pyswarm.errors import FieldPath, FieldProblem, Invalid
+from pyswarm.rules.tasks import JOB_KINDS
 from pyswarm.specs import ProxySettings, Route, ServiceSpec, TlsMode
-from pyswarm.status.tasks import JOB_KINDS
 
 Problems = Iterator[FieldProblem]
 

@@ -14,6 +14,7 @@ from pathlib import PurePosixPath
 from pyswarm.bundle_format import DIGEST
 from pyswarm.bundles import MAX_OWNERS
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields
+from pyswarm.rules.tasks import JOB_KINDS
 from pyswarm.specs import (
     AUTOSCALE_METRICS,
     ENCRYPTION_MODES,
@@ -38,7 +39,6 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
-from pyswarm.status.tasks import JOB_KINDS
 from pyswarm.validation import dns, domains, lan_networks, templating
 from pyswarm.validation.acme import acme_problems
 from pyswarm.validation.capabilities import canonical

@@ -25,6 +25,7 @@ from manager.scheduler.scheduler import Scheduler
 from manager.state import State, View
 from pyswarm.api import SessionRequest
 from pyswarm.clock import SeededIds
+from pyswarm.diagnosis.convergence.progress import Progress, assess
 from pyswarm.objects import (
     Cluster,
     Network,
@@ -43,6 +44,7 @@ from pyswarm.objects import (
     VolumeCopy,
     alive,
 )
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import (
     INGRESS,
     Autoscale,
@@ -70,9 +72,7 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 from pyswarm.status.codes import Code
-from pyswarm.status.convergence.progress import Progress, assess
 from pyswarm.status.reasons import reason
-from pyswarm.status.up_to_date import Known
 from pyswarm.transport.rpc import Peer
 from pyswarm.workloads import DEFAULTS_LABEL
 

@@ -13,12 +13,12 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
+from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.objects import NodeState, Service, Task, TaskState
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
-from pyswarm.status.convergence.deadline import ProgressDeadline
-from pyswarm.status.convergence.progress import assess
-from pyswarm.status.up_to_date import Known
 from tests.sim import faults
 from tests.sim.cluster import SimCluster
 from tests.sim.invariants import (

@@ -33,12 +33,12 @@ from manager.scheduler import filters, scheduler, volume_affinity
 from manager.state import Reconciler, State, View
 from manager.store import Fence, Store
 from pyswarm.clock import Clock
+from pyswarm.diagnosis.convergence import progress
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState, TaskStatus
-from pyswarm.status import restarts, up_to_date
+from pyswarm.rules import restarts, up_to_date
+from pyswarm.rules.tasks import running
 from pyswarm.status.codes import Code
-from pyswarm.status.convergence import progress
 from pyswarm.status.reasons import reason
-from pyswarm.status.tasks import running
 from pyswarm.validation.constraints import node_matches
 from tests.sim import cluster
 from tests.sim.history import Outcome, play

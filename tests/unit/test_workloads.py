@@ -12,7 +12,7 @@ from manager.orchestrator.tasks import blank_task
 from pyswarm.abridged import abridged
 from pyswarm.objects import Service
 from pyswarm.one_off import one_off
-from pyswarm.status import standalone
+from pyswarm.rules import standalone
 from pyswarm.workloads import COMPOSE, ONE_OFF, RUN, STACK, SWARM, workload_of
 from tests.golden.stage import Stage
 from tests.unit.stack_releases import project, swarm

@@ -13,8 +13,8 @@ from node_agent.runtime.oci_spec.devices import device_rules
 from node_agent.runtime.oci_spec.oom_scale import reservation_of
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
+from pyswarm.risks.ignored_limits import ignored_settings
 from pyswarm.specs import BlkioDevice
-from pyswarm.status.ignored_limits import ignored_settings
 
 CPU_PERIOD = 100_000
 

@@ -7,7 +7,7 @@ from dataclasses import field
 from typing import Literal, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
-from pyswarm.transport.message import dataclass
+from pyswarm.message import dataclass
 
 
 class BackedUp(TypedDict):

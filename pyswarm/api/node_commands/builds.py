@@ -7,7 +7,7 @@ from dataclasses import field
 from typing import NotRequired, TypedDict
 
 from pyswarm.api.node_commands.request import Identified, NodeRequest
-from pyswarm.transport.message import dataclass
+from pyswarm.message import dataclass
 
 
 class BuildSecret(TypedDict, total=False):

@@ -7,7 +7,7 @@ from dataclasses import field
 from typing import Any, NotRequired, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Struct
-from pyswarm.transport.message import dataclass
+from pyswarm.message import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -19,6 +19,7 @@ from pyswarm.backups.volume_rules import (
 )
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.concurrency import run_concurrently
+from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.objects import ImageBackup, Volume
 from pyswarm.operations.backups import events
@@ -28,7 +29,6 @@ from pyswarm.operations.backups.setup import left_out_warnings
 from pyswarm.remote import node_client
 from pyswarm.specs import ClusterSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.domains import utc
 from pyswarm.status.reasons import backup_failure
 from pyswarm.volume_owners import display_name
 

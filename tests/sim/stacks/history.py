@@ -29,7 +29,7 @@ STEPS_PER_HISTORY = 8
 TIMINGS = {
     "pyswarm.remote.releases.POLL": 3.0,
     "manager.releases.supervisor.PERIOD": 2.0,
-    "pyswarm.status.convergence.wait.TICK": 5.0,
+    "pyswarm.remote.wait.TICK": 5.0,
     "manager.notifications.watcher.PERIOD": 10.0,
     "web.watch.TEXT_REFRESH": 40.0,
     "web.watch.PATHS_REFRESH": 600.0,

@@ -14,10 +14,11 @@ from manager import replica_volumes
 from manager.changes import desired, scaling
 from manager.orchestrator import left_data, slots, stop_order, tasks, update, volume_replication
 from manager.scheduler.scheduler import Scheduler
+from pyswarm.diagnosis.convergence import progress
+from pyswarm.docker import container_state
 from pyswarm.objects import Node
 from pyswarm.remote.volumes import arrived
-from pyswarm.status import container_state, jobs, restarts, startup
-from pyswarm.status.convergence import progress
+from pyswarm.rules import jobs, restarts, startup
 from tests.sim.stacks.actions import (
     change_load,
     cut_power,

@@ -11,6 +11,7 @@ from dataclasses import replace
 from manager.changes.desired import create_service, rollback_service, update_service
 from manager.planner import Transaction
 from pyswarm.objects import Service
+from pyswarm.rules.restarts import IMPLICIT_LABEL
 from pyswarm.specs import (
     STACK_LABEL,
     ContainerSpec,
@@ -22,7 +23,6 @@ from pyswarm.specs import (
     UpdateConfig,
     with_container,
 )
-from pyswarm.status.restarts import IMPLICIT_LABEL
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.sim import faults
 from tests.sim.history import STEPS_PER_HISTORY, converge, take_steps

@@ -16,7 +16,7 @@ from pyswarm import api
 from pyswarm.api import methods
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unreachable
-from pyswarm.transport.message import own_fields
+from pyswarm.message import own_fields
 from tests.unit.access.cluster import NODE, REGISTRATION, until
 
 OK, REFUSED, NOT_FOUND, ERROR = "ok", "refused", "not found", "error"

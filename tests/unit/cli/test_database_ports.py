@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from pyswarm.objects import Cluster, NodeAddresses
+from pyswarm.risks.database_ports import database_warnings
 from pyswarm.specs import PortConfig
-from pyswarm.status.database_ports import database_warnings
 from tests.unit.cli_manager import CliManager
 from tests.unit.rounds import network, node, service
 

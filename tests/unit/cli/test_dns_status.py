@@ -12,10 +12,10 @@ from manager.dns_records.zone import Record
 from manager.notifications import watcher
 from pyswarm.api import PLAN_ATTEMPT, DeployRequest, Domain, Release
 from pyswarm.clock import SystemClock
+from pyswarm.diagnosis.domains import remedy
 from pyswarm.objects import Channel, Cluster, DnsAddress, DnsName
 from pyswarm.specs import ClusterSpec, DnsSettings, Route
 from pyswarm.status.codes import Code
-from pyswarm.status.domains import remedy
 from pyswarm.status.reasons import reason
 from tests.unit import dns_cluster
 from tests.unit.cli_manager import CliManager

@@ -21,6 +21,7 @@ from manager.store.backup import Backup
 from manager.volumes.copy import list_request
 from pyswarm.backups.restic import Repository
 from pyswarm.client import Client
+from pyswarm.diagnosis import explanations as diagnosis
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig
@@ -38,6 +39,7 @@ from pyswarm.objects import (
     Volume,
     VolumeCopy,
 )
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import (
     BackupSpec,
     ClusterSpec,
@@ -48,10 +50,8 @@ from pyswarm.specs import (
     VolumeSpec,
     with_container,
 )
-from pyswarm.status import diagnosis
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.status.up_to_date import Known
 from pyswarm.status.wording import advice
 from pyswarm.transport import pki
 from tests.golden.stage import Stage

@@ -10,12 +10,12 @@ import pytest
 
 from node_agent.task.lifecycle import Health, HealthPolicy, pull_error, waiting_message
 from pyswarm.api import LogMessage
+from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.errors import Invalid
 from pyswarm.objects import TaskState, TaskStatus
+from pyswarm.rules.up_to_date import Known
 from pyswarm.status.codes import Code
-from pyswarm.status.convergence.progress import assess
 from pyswarm.status.reasons import reason, with_error
-from pyswarm.status.up_to_date import Known
 from tests.unit import stack_releases
 from tests.unit.deployer.screens import SCREENS, assert_golden, deploy_on_terminal
 from tests.unit.stack_releases import NODES, service, write

@@ -11,6 +11,7 @@ from compose.convert import StackSpecs
 from deployer.binds.placement import Cluster, PathPlacement
 from pyswarm.api.node_commands import PathStatus
 from pyswarm.errors import Invalid
+from pyswarm.rules.node_paths import SHARED_LABEL
 from pyswarm.specs import (
     ContainerSpec,
     Driver,
@@ -22,7 +23,6 @@ from pyswarm.specs import (
     VolumeSpec,
     with_container,
 )
-from pyswarm.status.node_paths import SHARED_LABEL
 from pyswarm.validation.constraints import node_matches
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.unit.rounds import node

@@ -15,14 +15,14 @@ from manager import query
 from node_agent.volumes import LocalVolume, VolumeStore
 from pyswarm.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL, mounts_of
 from pyswarm.api.node_commands import PathStatus, ProbePaths
+from pyswarm.backups.unsaved_data import unsaved_data
 from pyswarm.client import Client
 from pyswarm.objects import Cluster, Service, Volume, volume_name
 from pyswarm.project_volumes import project_volumes
+from pyswarm.rules.tasks import fits_nowhere, live
+from pyswarm.rules.tasks import running as is_running
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.status.tasks import fits_nowhere, live
-from pyswarm.status.tasks import running as is_running
-from pyswarm.status.unsaved_data import unsaved_data
 from pyswarm.status.wording import advice
 from tests.unit.docker_engine import NODE1
 from tests.unit.stack_releases import NODES, project, running, service, write

@@ -12,8 +12,8 @@ from pyswarm.api import LogMessage
 from pyswarm.client import Client
 from pyswarm.objects import StackRevision
 from pyswarm.one_off import ONE_OFF_LABEL, one_off
+from pyswarm.rules.revisions import rollback_target
 from pyswarm.specs import with_container
-from pyswarm.status.revisions import rollback_target
 from tests.unit.manager.releases.test_stack_history import with_files
 from tests.unit.stack_releases import (
     history,

@@ -10,8 +10,8 @@ from lexicon._private import discovery
 from manager.dns_records.process import adapters, catalog
 from manager.dns_records.process.errors import Refused, describe
 from pyswarm.errors import Invalid
+from pyswarm.rules.dns_providers import TESTED, harm
 from pyswarm.specs import DnsSettings
-from pyswarm.status.dns_providers import TESTED, harm
 from pyswarm.validation.dns import provider_options
 
 TOKEN = "Abc-123_def#456/ghi+789=="

@@ -15,8 +15,8 @@ from manager.orchestrator.handover import HandoverReconciler
 from manager.state import Plan
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import Cluster, Grant, ProbeResult, ProxyReport, RouteTraffic, TaskState
+from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import UpdateConfig
-from pyswarm.status.up_to_date import up_to_date
 from tests.unit import rounds, stack_releases
 from tests.unit.manager.auth import test_rbac as rbac
 from tests.unit.manager.dispatcher.test_assignments import TrackedCluster

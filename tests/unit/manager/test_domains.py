@@ -31,9 +31,9 @@ from pyswarm.objects import (
     TaskState,
     TaskStatus,
 )
+from pyswarm.rules import route_ports
+from pyswarm.rules.up_to_date import same_work
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig, ProxySettings, Route, SecretSpec, ServiceSpec
-from pyswarm.status import route_ports
-from pyswarm.status.up_to_date import same_work
 from tests.unit import rounds
 from tests.unit.engine_api.test_rest_metrics import samples, value
 from tests.unit.manager.auth.test_rbac import ROOT, SHOP, cluster, of, service

@@ -12,9 +12,9 @@ from manager.notifications.delivery import Delivery
 from manager.notifications.watcher import Watcher
 from manager.releases.auto_update import ImageUpdater
 from pyswarm.concurrency import run_concurrently
+from pyswarm.diagnosis import domains
 from pyswarm.objects import Cluster
 from pyswarm.specs import AcmeSettings, Route
-from pyswarm.status import domains
 from pyswarm.status.codes import Code
 from tests.unit.certificate_leader import certifying, cluster, site
 from tests.unit.cli_manager import CliManager

@@ -7,10 +7,10 @@ from cli.machine.tunnels import own_paths
 from cli.output.peer_paths import overview
 from manager.notifications import problems
 from node_agent.local.control import LocalControl
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import EncryptionPolicy, NodeState, PathReport, PeerEntry, PeerPath, PeerTable
-from pyswarm.status import diagnosis
-from pyswarm.status.peer_paths import PathMap
-from pyswarm.status.up_to_date import Known
+from pyswarm.rules.up_to_date import Known
 from tests.unit.rounds import NOW, Rounds, node
 
 NODES = [node(name, hostname=name) for name in ("home", "m1", "w1")]

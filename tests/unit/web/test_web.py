@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from pyswarm.diagnosis import health
 from pyswarm.objects import (
     Config,
     Meta,
@@ -22,6 +23,7 @@ from pyswarm.objects import (
     TaskStatus,
     Volume,
 )
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import (
     ConfigSpec,
     ContainerSpec,
@@ -32,8 +34,6 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
-from pyswarm.status import health
-from pyswarm.status.up_to_date import Known
 from tests.unit.pyswarm.status.test_cli_convergence import assess
 from tests.unit.pyswarm.status.test_cli_convergence import service as slot_service
 from tests.unit.pyswarm.status.test_cli_convergence import task as slot_task

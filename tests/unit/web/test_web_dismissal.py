@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
+from pyswarm.diagnosis import health
 from pyswarm.objects import Node, NodeState, NodeStatus, Service, Task, TaskState, TaskStatus
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import ContainerSpec, CronSchedule, ServiceMode, ServiceSpec, TaskSpec
-from pyswarm.status import health
-from pyswarm.status.up_to_date import Known
 from web import dismissal
 
 SPEC = TaskSpec(container=ContainerSpec(image="app:2"))

@@ -15,8 +15,8 @@ from manager.changes.removal import remove
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Unavailable, UnknownRequest
 from pyswarm.objects import Node, Volume, VolumeMove, VolumeOwner
+from pyswarm.risks.data_loss import drain_notices
 from pyswarm.specs import VolumeSpec
-from pyswarm.status.data_loss import drain_notices
 from tests.unit.cli_manager import CliManager
 from tests.unit.manager.orchestrator.test_volume_nodes import DATABASE, REPLICATED, home, staged
 

@@ -9,7 +9,7 @@ import pytest
 
 from engine_api.containers import host_config, view
 from engine_api.containers.view import Container, containers
-from pyswarm.docker import container_filters
+from pyswarm.docker import container_filters, container_state
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
     AllocatedPool,
@@ -34,7 +34,6 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
 )
-from pyswarm.status import container_state
 
 NOW = 1_000_000.0
 NET = Network(

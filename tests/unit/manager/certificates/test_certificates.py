@@ -20,11 +20,11 @@ from manager.orchestrator.certificates import CertificateReconciler, due_at
 from manager.routing import certificate_sources
 from manager.store import backup
 from pyswarm.api import Domain
+from pyswarm.diagnosis.domains import problem
 from pyswarm.errors import Invalid
 from pyswarm.objects import Certificate, Issuer, NodeDescription, ProxyReport, Reason, RouteTraffic, Service
 from pyswarm.specs import AcmeSettings, ProxySettings, Route
 from pyswarm.status.codes import Code
-from pyswarm.status.domains import problem
 from pyswarm.status.reasons import reason
 from pyswarm.transport import pki
 from tests.memory_store import MemoryStore

@@ -10,12 +10,12 @@ from manager.notifications import problems
 from manager.orchestrator.reaper import TaskReaper
 from manager.orchestrator.services import ServiceOrchestrator
 from manager.planner import Transaction
+from pyswarm.diagnosis import explanations as diagnosis
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import TaskState
+from pyswarm.rules.tasks import live
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import ServiceMode
-from pyswarm.status import diagnosis
-from pyswarm.status.tasks import live
-from pyswarm.status.up_to_date import Known
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.unit.rounds import Rounds, node, service, tasks_of
 

@@ -8,8 +8,8 @@ from manager.changes import desired
 from manager.orchestrator.services import ServiceOrchestrator
 from manager.planner import Transaction
 from pyswarm.objects import TaskState
+from pyswarm.rules.tasks import live
 from pyswarm.specs import EndpointSpec, PortConfig
-from pyswarm.status.tasks import live
 from tests.unit.rounds import Rounds, node, service, tasks_of
 
 

@@ -46,9 +46,9 @@ from pyswarm.objects import (
     PathReport,
     PeerPath,
 )
+from pyswarm.risks.encryption import plain_text_warnings
 from pyswarm.specs import ENCRYPTION_MODES, NetworkSpec, NodeSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.encryption import plain_text_warnings
 from pyswarm.transport import wire
 from pyswarm.transport.rpc import Peer, source_address
 from tests.unit.cli_manager import CliManager

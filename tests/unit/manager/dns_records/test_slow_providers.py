@@ -12,9 +12,9 @@ from manager.dns_records.challenges import ChallengeRecords, NotPublished
 from manager.dns_records.provider import ProviderError
 from manager.dns_records.sync import Sync
 from manager.dns_records.zone import Record, Zone
+from pyswarm.diagnosis import dns
 from pyswarm.objects import DnsName
 from pyswarm.specs import AcmeSettings, ClusterSpec, DnsSettings
-from pyswarm.status import dns
 from tests.sim.clock import run
 from tests.unit.dns_cluster import MemoryProvider
 

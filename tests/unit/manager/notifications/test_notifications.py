@@ -27,8 +27,8 @@ from pyswarm.objects import (
     TaskState,
     Volume,
 )
+from pyswarm.rules.tasks import running
 from pyswarm.specs import BackupSpec, VolumeSpec
-from pyswarm.status.tasks import running
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from tests import inbox

@@ -11,13 +11,14 @@ from compose.errors import ComposeErrors
 from compose.load import load_project
 from manager.routing.targets import proxy_service
 from node_agent.proxy import layout
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
+from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.errors import Invalid
 from pyswarm.objects import ProxyReport, TaskTraffic
+from pyswarm.rules import canary
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import Canary
-from pyswarm.status import canary, diagnosis
-from pyswarm.status.convergence.deadline import ProgressDeadline
-from pyswarm.status.convergence.progress import assess
-from pyswarm.status.up_to_date import Known
 from tests.golden.stage import Stage
 
 

@@ -20,11 +20,11 @@ from pyswarm.api import DeployRequest
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict
 from pyswarm.objects import TaskStatusUpdate, VolumeMove, volume_name
+from pyswarm.risks import left_data
+from pyswarm.risks.data_loss import removal_warnings
+from pyswarm.rules.tasks import running
 from pyswarm.specs import STACK_LABEL, Mount, ServiceSpec, UpdateConfig, VolumeSpec, with_container
-from pyswarm.status import left_data
 from pyswarm.status.codes import Code
-from pyswarm.status.data_loss import removal_warnings
-from pyswarm.status.tasks import running
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden.stage import Stage
 

@@ -7,9 +7,9 @@ from manager.auth.redaction import box
 from manager.notifications import problems
 from pyswarm.anonymous_volumes import generated_name
 from pyswarm.api import EventMessage
+from pyswarm.diagnosis import explanations as diagnosis
 from pyswarm.objects import Volume
-from pyswarm.status import diagnosis
-from pyswarm.status.up_to_date import Known
+from pyswarm.rules.up_to_date import Known
 from tests.unit.manager.orchestrator import test_replicas
 from tests.unit.manager.orchestrator.test_replicas import mounted, play, running, write
 

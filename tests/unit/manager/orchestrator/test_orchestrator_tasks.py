@@ -10,6 +10,8 @@ from manager.orchestrator.config_gc import VersionCollector
 from manager.state import State
 from pyswarm.clock import SeededIds
 from pyswarm.objects import Config, Meta, Node, Object, Service, Task, TaskState, TaskStatus, kind_of
+from pyswarm.rules.tasks import ended_at, ran_for, running_since
+from pyswarm.rules.up_to_date import Matcher
 from pyswarm.specs import (
     STACK_LABEL,
     ConfigSpec,
@@ -26,8 +28,6 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
 )
-from pyswarm.status.tasks import ended_at, ran_for, running_since
-from pyswarm.status.up_to_date import Matcher
 
 BASE = ServiceSpec(
     name="web",

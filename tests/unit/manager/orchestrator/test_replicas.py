@@ -24,12 +24,12 @@ from pyswarm.anonymous_volumes import (
     generated_name,
 )
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
+from pyswarm.diagnosis import explanations as diagnosis
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, TaskStatus, TaskStatusUpdate, Volume
+from pyswarm.risks.data_loss import drain_notices
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import STACK_LABEL, VolumeSpec, with_container
-from pyswarm.status import diagnosis
-from pyswarm.status.data_loss import drain_notices
-from pyswarm.status.up_to_date import Known
 from pyswarm.validation.templating import expand_container
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden import stage as stages

@@ -19,9 +19,9 @@ from pyswarm.anonymous_volumes import RENEWED_LABEL, mounts_of
 from pyswarm.api import DeployRequest
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Grant, TaskState, TaskStatusUpdate, volume_name
+from pyswarm.risks import left_data
+from pyswarm.rules.tasks import running
 from pyswarm.specs import STACK_LABEL, Mount, ServiceSpec, VolumeSource, VolumeSpec, with_container
-from pyswarm.status import left_data
-from pyswarm.status.tasks import running
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden.stage import Stage
 

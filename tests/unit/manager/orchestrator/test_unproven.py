@@ -10,10 +10,10 @@ from deployer import defaults
 from deployer.loading import load
 from manager.changes.desired import create_service
 from pyswarm.objects import TaskState
+from pyswarm.rules.restarts import IMPLICIT_LABEL
+from pyswarm.rules.tasks import live
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.status.restarts import IMPLICIT_LABEL
-from pyswarm.status.tasks import live
 from tests.golden.stage import Stage
 
 

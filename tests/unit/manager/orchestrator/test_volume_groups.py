@@ -13,11 +13,11 @@ from manager.orchestrator.volume_discovery import HomeFinder
 from manager.orchestrator.volume_replication import backups_due, consistency_group, due, replica_shortfall
 from manager.planner import Transaction
 from pyswarm.backups.volume_rules import choose_group
+from pyswarm.backups.volume_state import failures, late
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Node, Volume, VolumeBackups, VolumeCopy
 from pyswarm.specs import BackupSpec, VolumeSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.volume_state import failures, late
 from tests.golden.stage import Stage
 
 BACKUP = BackupSpec(to="/backups", secret="key")

@@ -10,7 +10,7 @@ from manager import query
 from manager.changes.removal import remove
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, TaskState, Volume, VolumeMove
-from pyswarm.status.data_loss import drain_notices, removal_warnings, second_writer_warning
+from pyswarm.risks.data_loss import drain_notices, removal_warnings, second_writer_warning
 from pyswarm.status.reasons import task_error
 from pyswarm.status.wording import advice
 from tests.golden.stage import Stage

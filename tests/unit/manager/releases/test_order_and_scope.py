@@ -15,8 +15,8 @@ from pyswarm.api import Release
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import TaskState
+from pyswarm.rules.revisions import in_progress, live_commit
 from pyswarm.status.codes import Code
-from pyswarm.status.revisions import in_progress, live_commit
 from tests.unit import stack_releases
 from tests.unit.deployer.test_stack_rollback import hooked
 from tests.unit.manager.releases.test_stack_history import with_files

@@ -9,13 +9,13 @@ import pytest
 from manager.release_images import keeper
 from pyswarm.api import CancelReleaseRequest
 from pyswarm.api.node_commands import CollectImages, EnsureImage
+from pyswarm.diagnosis import explanations as diagnosis
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Finding, NodeState, TaskState
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import ContainerSpec
-from pyswarm.status import diagnosis
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
-from pyswarm.status.up_to_date import Known
 from pyswarm.transport.rpc import Peer
 from tests.unit import rounds
 from tests.unit.leader_parts import call, eventually, part

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from manager.releases.views import IDENTITY, RevisionOutcome, RevisionProgress, RevisionRequest, RevisionScope
+from pyswarm.message import own_fields
 from pyswarm.objects import StackRevision
-from pyswarm.transport.message import own_fields
 
 VIEWS = (RevisionRequest, RevisionScope, RevisionProgress, RevisionOutcome)
 NAMES = [field.name for field in own_fields(StackRevision)]

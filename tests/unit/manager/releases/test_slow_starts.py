@@ -10,11 +10,11 @@ from manager.releases import steps
 from manager.releases.outcome import Outcome, decide
 from manager.routing.members import member_of
 from node_agent.network.plan.service_names import lookup, zone
+from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.objects import NetworkTable, ServiceEntry, StackRevision, TaskState
+from pyswarm.rules.tasks import live
 from pyswarm.status.codes import Code
-from pyswarm.status.convergence.deadline import ProgressDeadline
 from pyswarm.status.reasons import reason, with_error
-from pyswarm.status.tasks import live
 from tests.golden.stage import START, Stage
 
 MIGRATING = "create db image=a volume=data defaults=compose update.failure_action={}; update db image=hang"

@@ -18,8 +18,8 @@ from pyswarm.client import Client
 from pyswarm.errors import Invalid
 from pyswarm.objects import StackRevision
 from pyswarm.remote import releases
+from pyswarm.remote.wait import NotConverged
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.convergence.wait import NotConverged
 from tests.unit.stack_releases import (
     history,
     pinned,

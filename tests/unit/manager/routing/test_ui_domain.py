@@ -12,10 +12,10 @@ from manager.dispatcher.proxy_table import ProxyTracker
 from manager.orchestrator.certificates import CertificateReconciler
 from manager.routing import ui_domain
 from pyswarm.api import Domain, Empty, RotateCARequest, SpecBox, UpdateRequest
+from pyswarm.diagnosis.domains import problem
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import Cluster, Grant, ManagerStatus, NodeDescription, ProbeResult, ProxyReport, UiLink
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig
-from pyswarm.status.domains import problem
 from tests.unit.certificate_leader import NODE
 from tests.unit.manager.auth.test_rbac import ROOT, cluster, service
 from tests.unit.manager.test_domains import routed

@@ -7,9 +7,9 @@ import pytest
 from manager.changes.desired import create_service
 from pyswarm.objects import Volume
 from pyswarm.one_off import one_off
+from pyswarm.rules.node_paths import SHARED_LABEL
 from pyswarm.specs import STACK_LABEL, Driver, Mount, with_container
 from pyswarm.status import wording
-from pyswarm.status.node_paths import SHARED_LABEL
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden import stage as stages
 from tests.unit.manager.orchestrator.test_replicas import play, running

@@ -10,9 +10,9 @@ import pytest
 from manager.changes.data_warnings import data_warnings
 from manager.scheduler.scheduler import Scheduler
 from pyswarm.objects import Service
+from pyswarm.rules.node_paths import NODES_LABEL
 from pyswarm.specs import Dependency, Driver, Mount, Placement, ServiceMode, with_container
 from pyswarm.status import wording
-from pyswarm.status.node_paths import NODES_LABEL
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden.stage import Stage
 from tests.unit.rounds import GIB, Rounds, node, service, tasks_of

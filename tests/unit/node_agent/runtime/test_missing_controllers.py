@@ -9,6 +9,7 @@ from node_agent.runtime import cgroups
 from node_agent.runtime.oci_spec.context import DeviceNode
 from node_agent.runtime.oci_spec.resources import limits
 from pyswarm.objects import Node, NodeDescription, Service
+from pyswarm.risks.ignored_limits import limit_warnings
 from pyswarm.specs import (
     BlkioDevice,
     ContainerSpec,
@@ -19,7 +20,6 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
 )
-from pyswarm.status.ignored_limits import limit_warnings
 from tests.unit.node_agent.runtime.test_oci_spec import build, launch_of
 
 WANTED = ResourceRequirements(

@@ -44,6 +44,7 @@ from pyswarm.objects import (
     TaskStatusUpdate,
     terminal,
 )
+from pyswarm.rules.restarts import IMPLICIT_LABEL
 from pyswarm.specs import (
     ContainerSpec,
     Driver,
@@ -61,7 +62,6 @@ from pyswarm.specs import (
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.status.restarts import IMPLICIT_LABEL
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.agent_fakes import (
     FakeImages,

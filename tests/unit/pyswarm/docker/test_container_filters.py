@@ -10,11 +10,11 @@ import pytest
 
 from engine_api.containers.view import exit_code
 from pyswarm.docker import container_filters
+from pyswarm.docker.container_state import described, state
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import NetworkAttachment, Task, TaskState, TaskStatus
 from pyswarm.specs import ContainerSpec, EndpointSpec, Mount, PortConfig, TaskSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.container_state import described, state
 from pyswarm.status.reasons import reason
 
 DIGEST = "sha256:" + "0" * 64

@@ -13,6 +13,8 @@ import pytest
 from cli.output.progress import _Lines, bar, block
 from pyswarm.api import EventMessage, ObjectBox
 from pyswarm.clock import SystemClock
+from pyswarm.diagnosis.convergence.progress import Progress, monitor
+from pyswarm.diagnosis.convergence.progress import assess as assess_service
 from pyswarm.errors import Unavailable
 from pyswarm.objects import (
     JobStatus,
@@ -26,6 +28,8 @@ from pyswarm.objects import (
     TaskStatus,
     UpdateStatus,
 )
+from pyswarm.remote.wait import NotConverged, Wait, converged
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import (
     ContainerSpec,
     CronSchedule,
@@ -38,10 +42,6 @@ from pyswarm.specs import (
     TaskSpec,
     UpdateConfig,
 )
-from pyswarm.status.convergence.progress import Progress, monitor
-from pyswarm.status.convergence.progress import assess as assess_service
-from pyswarm.status.convergence.wait import NotConverged, Wait, converged
-from pyswarm.status.up_to_date import Known
 
 READY = NodeStatus(state=NodeState.READY)
 NODES = {id: Node(id=id, description=NodeDescription(hostname=id), status=READY) for id in ("n1", "n2")}

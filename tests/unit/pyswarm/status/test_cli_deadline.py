@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from pyswarm.objects import Service
-from pyswarm.specs import ServiceSpec, UpdateConfig
-from pyswarm.status.convergence.deadline import (
+from pyswarm.diagnosis.convergence.deadline import (
     BLOCKED_TIMEOUT,
     FAILS,
     FITS_NOWHERE,
     NOT_THERE,
     ProgressDeadline,
 )
-from pyswarm.status.convergence.progress import Lagging, Progress
+from pyswarm.diagnosis.convergence.progress import Lagging, Progress
+from pyswarm.objects import Service
+from pyswarm.specs import ServiceSpec, UpdateConfig
 
 WEB = Service(id="s", spec=ServiceSpec(name="web", update=UpdateConfig(progress_deadline=100.0, monitor=0.0)))
 

@@ -7,6 +7,9 @@ from dataclasses import replace
 
 import pytest
 
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis.explanations import Answer, Cluster
+from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import (
     Finding,
     NodeState,
@@ -21,6 +24,9 @@ from pyswarm.objects import (
     VolumeBackups,
     VolumeCopy,
 )
+from pyswarm.remote.failures import by_cause, describe_group
+from pyswarm.rules.pending_reasons import advice
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import (
     STACK_LABEL,
     BackupSpec,
@@ -31,12 +37,6 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
-from pyswarm.status import diagnosis
-from pyswarm.status.diagnosis import Answer, Cluster
-from pyswarm.status.failures import by_cause, describe_group
-from pyswarm.status.peer_paths import PathMap
-from pyswarm.status.pending_reasons import advice
-from pyswarm.status.up_to_date import Known
 from tests.unit.pyswarm.status.test_cli_convergence import COMPLETE, FAILED, NODES, RUNNING, service, task
 
 ONE = service(ServiceMode(replicas=1))

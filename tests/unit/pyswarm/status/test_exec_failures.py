@@ -2,9 +2,9 @@
 
 import pytest
 
+from pyswarm.diagnosis.convergence.causes import Cause
 from pyswarm.objects import Reason
 from pyswarm.status.codes import Code
-from pyswarm.status.convergence.causes import Cause
 
 
 @pytest.mark.parametrize(

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import pytest
 
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis.convergence.deadline import FAILS, ProgressDeadline
+from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.objects import Service
-from pyswarm.status import diagnosis
-from pyswarm.status.convergence.deadline import FAILS, ProgressDeadline
-from pyswarm.status.convergence.progress import assess
-from pyswarm.status.tasks import live, running
+from pyswarm.rules.tasks import live, running
 from tests.unit.pyswarm.status.test_reasons import played, snapshot
 
 DISRUPTIONS = ["availability n1 drain", "down n1", "shutdown n1", "forget-node n1"]

@@ -5,10 +5,11 @@ from __future__ import annotations
 import pytest
 
 from manager.notifications import problems
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import health, stacks
 from pyswarm.objects import Service
-from pyswarm.status import diagnosis, health, stacks
-from pyswarm.status.tasks import iteration_of
-from pyswarm.status.up_to_date import Known
+from pyswarm.rules.tasks import iteration_of
+from pyswarm.rules.up_to_date import Known
 from tests.golden.stage import Stage
 
 ONCE = "create dump image=a mode=job restart.condition=none"

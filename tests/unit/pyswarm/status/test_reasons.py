@@ -14,13 +14,16 @@ from manager.scheduler import filters
 from node_agent.interfaces import BindSourceMissing
 from node_agent.task.lifecycle import Health, pull_error, start_error, unhealthy_error
 from pyswarm.api import InfoResponse
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis.convergence.progress import assess
+from pyswarm.diagnosis.explanations import Answer, Cluster
 from pyswarm.errors import Invalid, reworded
 from pyswarm.objects import Reason, Service, Task, TaskState, TaskStatus, UpdateStatus, Volume
-from pyswarm.status import diagnosis, external, released, wording
+from pyswarm.rules.pending_reasons import change_key, pending_reason
+from pyswarm.rules.tasks import held_up
+from pyswarm.rules.up_to_date import Known
+from pyswarm.status import external, released, wording
 from pyswarm.status.codes import Code
-from pyswarm.status.convergence.progress import assess
-from pyswarm.status.diagnosis import Answer, Cluster
-from pyswarm.status.pending_reasons import change_key, pending_reason
 from pyswarm.status.reasons import (
     copy_failure,
     reason,
@@ -30,8 +33,6 @@ from pyswarm.status.reasons import (
     update_state,
     with_error,
 )
-from pyswarm.status.tasks import held_up
-from pyswarm.status.up_to_date import Known
 from pyswarm.transport import wire
 from tests.golden.stage import Stage
 from tests.golden.test_scenarios import blocks

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
+from pyswarm.diagnosis.addresses import Entrance
+from pyswarm.diagnosis.explanations import Cluster
+from pyswarm.diagnosis.stacks import summarize
 from pyswarm.objects import NodeState, NodeStatus, TaskState, UpdateStatus, Volume, VolumeBackups, VolumeOwner
+from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import STACK_LABEL, BackupSpec, EndpointSpec, PortConfig, ServiceMode, VolumeSpec
-from pyswarm.status.addresses import Entrance
-from pyswarm.status.diagnosis import Cluster
-from pyswarm.status.stacks import summarize
-from pyswarm.status.up_to_date import Known
 from pyswarm.volume_owners import inherited_volume
 from tests.unit.pyswarm.status.test_cli_convergence import FAILED, NODES, RUNNING, service, task
 

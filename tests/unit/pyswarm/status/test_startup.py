@@ -6,9 +6,9 @@ import pytest
 
 from node_agent.task.lifecycle import HealthPolicy, health_start, missing_program_error, observe
 from pyswarm.objects import Task, TaskStatus
+from pyswarm.rules.startup import has_unlimited_start
 from pyswarm.specs import ContainerSpec, Mount, TaskSpec
 from pyswarm.status.external import missing_program
-from pyswarm.status.startup import has_unlimited_start
 from pyswarm.workloads import DEFAULTS_LABEL
 
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from pyswarm.objects import Task, TaskState, TaskStatus
-from pyswarm.status.restarts import is_given_up
+from pyswarm.rules.restarts import is_given_up
 
 
 @pytest.mark.parametrize(("exit_code", "given_up"), [(1, True), (137, False), (None, False)])

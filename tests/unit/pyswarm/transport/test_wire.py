@@ -20,6 +20,7 @@ from hypothesis import strategies as st
 
 from proto import generate
 from pyswarm import api, objects, specs
+from pyswarm.message import Message, own_fields
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -35,7 +36,6 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport import wire
-from pyswarm.transport.message import Message, own_fields
 from pyswarm.v1 import api_pb2, objects_pb2
 
 ROOT = Path(__file__).parents[4]

@@ -1,0 +1,64 @@
+"""Names the data that services use and that no backup holds, because it is in none of the cluster's volumes."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from pathlib import PurePosixPath
+
+from pyswarm.anonymous_volumes import clean_path
+from pyswarm.objects import Volume
+from pyswarm.project_volumes import project_volumes
+from pyswarm.rules.node_paths import bound_device
+from pyswarm.specs import ServiceSpec
+
+_NO_DATA = (
+    *("/dev", "/proc", "/sys", "/run", "/var/run", "/var/log", "/var/lib/docker", "/lib/modules"),
+    *("/etc/localtime", "/etc/timezone", "/etc/machine-id"),
+)
+"""Paths that every machine provides itself."""
+
+
+def unsaved_data(services: Sequence[ServiceSpec], volumes: Collection[Volume]) -> list[str]:
+    """Return a warning for the services' bind mounts, and one for the unrecorded anonymous volumes of projects."""
+    services = sorted(services, key=lambda service: service.name)
+    recorded = {volume.spec.name for volume in volumes}
+    binds = [f"{path} ({service.name})" for service in services for path in node_paths(service, volumes)]
+    anonymous = [
+        f"{volume.owner.path} ({service.name})"
+        for service in services
+        for slot in range(1, service.mode.replicas + 1)
+        for volume in project_volumes(service, slot)
+        if volume.owner and volume.spec.name not in recorded
+    ]
+    warnings: list[str] = []
+    if binds:
+        warnings.append(
+            f"backups leave out these bind mounts, which are paths on the nodes: {', '.join(binds)}. Save them "
+            "yourself, or move their data into volumes"
+        )
+    if anonymous:
+        warnings.append(
+            f"backups leave out these anonymous volumes of Compose projects: {', '.join(dict.fromkeys(anonymous))}. "
+            "They are included once the project is deployed with `pyswarm stack deploy`"
+        )
+    return warnings
+
+
+def node_paths(service: ServiceSpec, volumes: Collection[Volume]) -> list[str]:
+    """Return the sources of the service's bind mounts that a new machine lacks, including volumes with `o: bind`."""
+    drivers = {volume.spec.name: volume.spec.driver for volume in volumes}
+    paths = {
+        clean_path(m.source if m.type == "bind" else bound_device(drivers.get(m.source, m.volume_driver)))
+        for m in service.task.container.mounts
+    }
+    return sorted(filter(_may_hold_data, paths))
+
+
+def writable_binds(service: ServiceSpec) -> set[str]:
+    """Return the sources of the bind mounts in which the service may keep data."""
+    binds = (mount for mount in service.task.container.mounts if mount.type == "bind" and not mount.read_only)
+    return set(filter(_may_hold_data, (clean_path(mount.source) for mount in binds)))
+
+
+def _may_hold_data(path: str) -> bool:
+    return path != "/" and not any(map(PurePosixPath(path).is_relative_to, _NO_DATA))

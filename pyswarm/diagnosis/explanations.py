@@ -1,0 +1,654 @@
+"""Explain the health of a service, task, node, volume or stack in a few sentences, for troubleshooting with
+`pyswarm why` and the web UI.
+
+`pyswarm.diagnosis.health` decides whether an object is healthy. A diagnosis (`Answer`) adds how long the problem has
+lasted, what the cluster has tried, what the user can do, and which task's log has the details."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from pyswarm.anonymous_volumes import mounts_of
+from pyswarm.api import DnsResponse, Domain
+from pyswarm.backups.volume_state import (
+    SLOW_FREEZE,
+    copied_at,
+    failures,
+    lacks_reflinks,
+    last_freeze,
+    late,
+    on_its_way,
+)
+from pyswarm.diagnosis import dns, domains, health
+from pyswarm.diagnosis.convergence.causes import obstacles
+from pyswarm.diagnosis.convergence.progress import Progress
+from pyswarm.diagnosis.failed_releases import advice_for, rollback_command
+from pyswarm.diagnosis.health import Health
+from pyswarm.diagnosis.peer_paths import PathMap
+from pyswarm.diagnosis.schedule_summary import summarize_schedule
+from pyswarm.docker import human
+from pyswarm.objects import (
+    GitSource,
+    Node,
+    NodeState,
+    Reason,
+    Service,
+    StackRevision,
+    Task,
+    TaskState,
+    Volume,
+    alive,
+    terminal,
+    volume_name,
+)
+from pyswarm.risks import left_data
+from pyswarm.risks.data_loss import removal_warnings, unused_inherited_volume
+from pyswarm.risks.ignored_limits import limit_warnings
+from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
+from pyswarm.rules.pending_reasons import end_reason
+from pyswarm.rules.restarts import STABLE
+from pyswarm.rules.tasks import PAUSED_UPDATE, WENT_WRONG, is_job, lost, running, running_since, wanted
+from pyswarm.rules.up_to_date import Known
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import task_error
+from pyswarm.status.wording import advice
+from pyswarm.volume_owners import display_name
+
+RECENT = 3600.0
+"""Seconds for which past failures of a healthy service are still mentioned."""
+_HEALTHY = Health("healthy")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Answer:
+    """The diagnosis of one object."""
+
+    about: str
+    well: bool
+    """Whether the object is healthy."""
+    said: tuple[str, ...]
+    """The sentences of the diagnosis, the most important first."""
+    todo: tuple[str, ...] = ()
+    """What the user can do about the problem."""
+    log_of: str = ""
+    """The id of the task whose last log lines have the details; "" for none."""
+    of_data: tuple[str, ...] = ()
+    """The sentences of the diagnosis (the field `said`) that describe a volume failover."""
+    health: Health = _HEALTHY
+    restarting: bool = False
+    """Whether a service that is `well` runs only since its latest of several crashes."""
+
+    @property
+    def summary(self) -> str:
+        """Return a short form: the first two sentences, and any about a volume failover."""
+        return " ".join(text for index, text in enumerate(self.said) if index < 2 or text in self.of_data)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cluster:
+    """A snapshot of the cluster."""
+
+    known: Known
+    tasks: Sequence[Task]
+    now: float
+    volumes: Collection[Volume] = ()
+    domains: Sequence[Domain] = ()
+    repositories: Sequence[GitSource] = ()
+    revisions: Sequence[StackRevision] = ()
+    """The newest revision of each stack."""
+    paths: PathMap = field(default_factory=lambda: PathMap({}, {}))
+    dns: DnsResponse | None = None
+    """The state of the DNS records; None if the cluster keeps none, or they were not fetched."""
+
+    def host(self, node_id: str) -> str:
+        node = self.known.node(node_id)
+        return node.description.hostname if node is not None else "a removed node"
+
+    def ago(self, moment: float) -> str:
+        return human.ago(moment, self.now).lower()
+
+
+def _duration(seconds: float) -> str:
+    return human.duration(seconds).lower()
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}{'' if number == 1 else 's'}"
+
+
+def _sentence(text: object) -> str:
+    text = str(text).rstrip(".")
+    return f"{text[:1].upper()}{text[1:]}."
+
+
+# ---------------------------------------------------------------------------------------------- services
+
+
+def service(found: Service, cluster: Cluster) -> Answer:
+    tasks = [task for task in cluster.tasks if task.service_id == found.id]
+    answer = judged(found, tasks, health.progress_of(found, tasks, cluster.now, cluster.known), cluster)
+    return _with_crash_loop(with_cut_off_tasks(answer, tasks, cluster), found, tasks, cluster.now)
+
+
+def recent_crashes(tasks: Sequence[Task], now: float) -> int:
+    """Return the crashes in a row before a task that has not yet run for long enough to end the loop; 0 for no loop."""
+    for task in filter(wanted, tasks):
+        proven = running(task) and (task.status.health == "healthy" or now - running_since(task) >= STABLE)
+        if task.backoff >= 2 and alive(task.status.state) and not proven:
+            return task.backoff
+    return 0
+
+
+def last_failed(tasks: Sequence[Task]) -> Task | None:
+    failed = (t for t in tasks if t.status.state in WENT_WRONG and t.desired_state < TaskState.REMOVE)
+    return max(failed, key=lambda task: task.status.timestamp, default=None)
+
+
+def _with_crash_loop(answer: Answer, found: Service, tasks: Sequence[Task], now: float) -> Answer:
+    crashes, last = recent_crashes(tasks, now), last_failed(tasks)
+    if not answer.well or is_job(found) or not crashes or last is None:
+        return answer
+    return replace(
+        answer,
+        restarting=True,
+        said=(f"Restarting: it runs now, after {crashes} failures in a row.", *answer.said[1:]),
+        todo=tuple(filter(None, (advice(end_reason(last), name=answer.about),))),
+        log_of=last.id if last.status.container_id else "",
+    )
+
+
+def with_cut_off_tasks(answer: Answer, tasks: Sequence[Task], cluster: Cluster) -> Answer:
+    """Add to a service's diagnosis that some of its tasks have no path to most other nodes, if so."""
+    node_ids = {task.node_id for task in tasks if not terminal(task.status.state)}
+    cut_off = sorted(filter(cluster.paths.is_cut_off, node_ids))
+    if not cut_off:
+        return answer
+    text = f"Its tasks on {cluster.paths.listed(cut_off)} are cut off from other nodes."
+    return replace(
+        answer,
+        well=False,
+        said=(text, *answer.said[1:]) if answer.well else (*answer.said, text),
+        todo=(*answer.todo, f"Run `pyswarm why {cluster.host(cut_off[0])}`."),
+    )
+
+
+def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: Cluster) -> Answer:
+    """Return the diagnosis of a service, given its tasks and its progress (from `health.progress_of`). A caller that
+    does not have those yet uses this module's function `service` instead."""
+    name, state = found.spec.name, health.of_service(found, tasks, progress, cluster.known)
+    if state.notice is None and (unused := unused_inherited_volume(found, tasks, cluster.volumes)):
+        state = replace(state, notice=unused)
+    failed = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)
+    last = failed[0] if failed else None
+    volumes = _volumes_of(found, tasks, cluster)
+    data = tuple(text for each in volumes for text in _failover(each, cluster))
+    notice = (_notice(state.notice),) if state.notice else ()
+    left = [text for each in volumes for text in left_data.notices(each, cluster.known.nodes)]
+    if left := left + left_data.in_volumes(cluster.volumes, service=name):
+        notice, state = (*notice, *map(_sentence, left)), replace(state, notice=state.notice or left[0])
+    if progress.restart_loop is not None:
+        notice = (*notice, _sentence(progress.restart_loop))
+    hosts = {task.node_id for task in tasks if not terminal(task.status.state)}
+    nodes = [node for node in cluster.known.nodes.values() if node.id in hosts]
+    notice = (*notice, *map(_sentence, limit_warnings(nodes, [found])))
+    if schedule := summarize_schedule(found, cluster.now):
+        notice = (*notice, *(f"{label}: {text}" for label, text in schedule.facts(cluster.now).items()))
+    if state.healthy:
+        nodes = cluster.known.nodes.values()
+        skipped = map(
+            _sentence, (*notes_on_sockets(nodes, [found]), *notes_on_platforms(nodes, [found.spec]))
+        )
+        sentences = (
+            _healthy(found, progress, cluster),
+            *notice,
+            *skipped,
+            *_recent_failures(failed, cluster),
+            *data,
+        )
+        return Answer(about=name, well=True, said=sentences, of_data=data, health=state)
+    shortfall = tuple(_shortfall(found, progress, state, cluster))
+    sentences = (
+        *shortfall,
+        *data,
+        *_attempts(failed, tasks, cluster, " ".join(shortfall)),
+        *_update(found, progress),
+        *notice,
+    )
+    waits_for_volume = any(each.find(Code.WAITING_FOR_VOLUME_NODE) for each in state.reasons)
+    unrestored = any(why.find(Code.WAITING_FOR_CLUSTER_RESTORE) for why in state.reasons)
+    image_lost = last is not None and _lacks_built_image(last, found)
+    held_back = (each for task in tasks for each in obstacles(task, cluster.now))
+    reasons = (*state.reasons, _canary(found), task_error(last.status) if last else None)
+    if found.spec.cron is not None and progress.running:  # do not advise a run beside the active one
+        unfinished = (Code.RUN_LOST, Code.RUN_UNREACHABLE, Code.RUN_DRAINED, Code.RUN_INTERRUPTED)
+        reasons = [why for why in reasons if why and not any(map(why.find, unfinished))]
+    todo = (
+        _REBUILD if image_lost else advice(*reasons, name=name) or advice(*held_back, name=name),
+        _dependency_advice(state),
+        *(_restore_advice(each, cluster) for each in volumes if not unrestored),
+        "" if waits_for_volume or unrestored or image_lost else _rollback_advice(found),
+    )
+    return Answer(
+        about=name,
+        well=False,
+        said=sentences,
+        todo=tuple(filter(None, todo)) or (f"Follow its progress with `pyswarm service ps {name}`.",),
+        log_of=last.id if last is not None and last.status.container_id else "",
+        of_data=data,
+        health=state,
+    )
+
+
+def _notice(notice: Reason) -> str:
+    undone = notice.code == Code.UPDATE_ROLLED_BACK
+    return f"Its last update failed and was undone: {notice}." if undone else _sentence(notice)
+
+
+def _healthy(found: Service, progress: Progress, cluster: Cluster) -> str:
+    if found.schedule_paused:
+        active = " A run is still active." if progress.running else ""
+        return f"Paused until `pyswarm service resume {found.spec.name}`.{active}"
+    if found.spec.cron is not None and found.spec.stopped:
+        return "Stopped: no run is scheduled until it is started again."
+    if progress.desired == 0:
+        idle = (
+            "waiting for its next scheduled run" if found.spec.cron is not None else "no tasks are requested"
+        )
+        return f"Healthy: {idle}."
+    since = f", the newest for {_duration(cluster.now - progress.since)}" if progress.since else ""
+    return f"Healthy: {progress.running} of {progress.desired} {progress.verb}{since}."
+
+
+def _recent_failures(failed: Sequence[Task], cluster: Cluster) -> Iterable[str]:
+    if recent := [task for task in failed if cluster.now - task.status.timestamp < RECENT]:
+        yield f"{_count(len(recent), 'task')} failed in the last hour, most recently {_failure(recent[0], cluster)}"
+
+
+def _failure(task: Task, cluster: Cluster, said: str = "") -> str:
+    """Return when and where a task failed, and why, unless `said` already has the cause."""
+    when, why = cluster.ago(task.status.timestamp), end_reason(task).text.rstrip(".")
+    return f"{when} on {cluster.host(task.node_id)}{'' if why in said else f': {why}'}."
+
+
+def _shortfall(found: Service, progress: Progress, state: Health, cluster: Cluster) -> Iterable[str]:
+    """Yield sentences that say how many of the service's tasks are missing and for how long, followed by one sentence
+    per reason, however many tasks share it."""
+    duration = f", for {_duration(cluster.now - state.since)}" if state.since else ""
+    if found.spec.cron is not None:
+        yield f"The scheduled job is {'failing' if state.level == 'unhealthy' else 'waiting'}{duration}."
+        yield from map(_sentence, state.reasons)
+        return
+    done = f"{progress.running} of {progress.desired}"
+    if progress.outdated and progress.verb == "running":
+        yield f"{done} updated{duration}; {progress.outdated} still running an earlier version."
+    else:
+        yield f"{done} {progress.verb}{duration}."
+    by_reason: dict[str, list[str]] = {}
+    for each in progress.lagging:
+        if each.reason:
+            by_reason.setdefault(each.reason, []).append(each.name)
+    if state.reasons and state.reasons[0].code in (Code.LAST_RUN_FAILED, Code.JOB_WITHOUT_NODE):
+        yield _sentence(state.reasons[0])
+    elif progress.why and not by_reason:
+        yield f"{progress.why}."
+    for text, names in by_reason.items():
+        more = f" and {len(names) - 3} more" if len(names) > 3 else ""
+        yield f"{', '.join(names[:3])}{more}: {text}."
+
+
+def _attempts(failed: Sequence[Task], tasks: Sequence[Task], cluster: Cluster, said: str) -> Iterable[str]:
+    if failed:
+        count = max(len(failed), *(task.backoff for task in tasks))  # the history keeps only the latest tasks
+        times = "once" if count == 1 else f"{count} times"
+        yield f"It failed {times}, most recently {_failure(failed[0], cluster, said)}"
+
+
+def _update(found: Service, progress: Progress) -> Iterable[str]:
+    status = found.update_status
+    if status is not None and found.in_canary:
+        yield _sentence(status.message)
+    reported = bool(progress.why) and not any(each.reason for each in progress.lagging)
+    if status is not None and status.state in (*PAUSED_UPDATE, "rollback_started") and not reported:
+        yield _sentence(status.message or status.state.replace("_", " "))
+
+
+def _canary(found: Service) -> Reason | None:
+    return found.update_status.reason if found.update_status is not None and found.in_canary else None
+
+
+def _dependency_advice(state: Health) -> str:
+    unmet = next(filter(None, (each.find(Code.DEPENDENCY_UNMET) for each in state.reasons)), None)
+    if unmet is None:
+        return ""
+    return f"Check {unmet.argument('service')} first: `pyswarm why {unmet.argument('service')}`."
+
+
+def can_roll_back(found: Service) -> bool:
+    """Return whether the service was updated, and could go back to its previous version."""
+    status = found.update_status
+    return found.previous_spec is not None and status is not None and not status.state.startswith("rollback")
+
+
+_REBUILD = "Its image was built in the cluster. Bring back a node that has it, or deploy again to rebuild it."
+
+
+def _lacks_built_image(failed: Task, service: Service) -> bool:
+    error, template = task_error(failed.status), service.spec.task
+    built = template.pull_policy == "build" and failed.spec.container.image == template.container.image
+    return built and error is not None and bool(error.find(Code.IMAGE_UNAVAILABLE))
+
+
+def _rollback_advice(found: Service) -> str:
+    if not can_roll_back(found):
+        return ""
+    return f"To return to the previous version, run `{rollback_command(found)}`."
+
+
+# ---------------------------------------------------------------------------------------------- tasks
+
+
+def task(found: Task, cluster: Cluster) -> Answer:
+    name, status = f"{found.service_name}.{found.slot or cluster.host(found.node_id)}", found.status
+    host, state = cluster.host(found.node_id), health.of_task(found, cluster.known.node(found.node_id))
+    why = state.reasons[0] if state.reasons else None
+    if why is not None and why.code == Code.NODE_DOWN:
+        text = f"Its node {host} has been down for {_duration(cluster.now - state.since)}."
+        return Answer(
+            about=name, well=False, said=(text,), todo=(f"Run `pyswarm why {host}`.",), health=state
+        )
+    text = f"{status.state.name.capitalize()}{f' on {host}' if found.node_id else ''}"
+    text += f", for {_duration(cluster.now - (state.since or status.timestamp))}"
+    return Answer(
+        about=name,
+        well=state.healthy,
+        said=(f"{text}: {why}." if why else f"{text}.",),
+        todo=tuple(filter(None, (advice(why, name=found.service_name),))),
+        log_of=found.id if not state.healthy and status.container_id else "",
+        health=state,
+    )
+
+
+# ---------------------------------------------------------------------------------------------- nodes
+
+
+def node(found: Node, cluster: Cluster) -> Answer:
+    name, status, state = found.description.hostname, found.status, health.of_node(found)
+    tasks = [t for t in cluster.tasks if t.node_id == found.id and not terminal(t.status.state)]
+    same_name = sum(each.description.hostname == name for each in cluster.known.nodes.values())
+    ref = found.id if same_name > 1 else name
+    sentences: list[str] = []
+    todo: list[str] = []
+    if status.state != NodeState.READY:
+        why = f": {status.message}" if status.message else ""
+        sentences.append(
+            f"{status.state.name.capitalize()} for {_duration(cluster.now - status.since)}{why}."
+        )
+        restored = status.reason is not None and status.reason.code == Code.NOT_REJOINED
+        remedy = (
+            f"If the original cluster is lost, run `pyswarm rejoin MANAGER` on {name}; a former manager must leave "
+            "and join again instead"
+            if restored
+            else f"Run `pyswarm start` and `pyswarm doctor` on {name}"
+        )
+        todo.append(f"{remedy}. If it is gone permanently, run `pyswarm node rm --force {ref}`.")
+        known = cluster.known
+        volume_warnings = removal_warnings(
+            found, list(known.nodes.values()), cluster.volumes, list(known.services.values())
+        )
+        sentences += [f"{each}." for each in volume_warnings]
+    sentences += [_sentence(each) for each in state.reasons if each.code == Code.MANAGER_UNREACHABLE]
+    prefix = "" if status.state == NodeState.READY else "Earlier, it reported: "
+    for finding in found.description.findings:
+        sentences.append(_sentence(("" if finding in found.leader_findings else prefix) + finding.text))
+        todo.append(finding.remedy)
+    if found.spec.availability != "active":
+        sentences.append(f"It takes no new tasks: its availability is {found.spec.availability}.")
+        todo.append(f"To use it again, run `pyswarm node update --availability active {ref}`.")
+    outages = cluster.paths.outages_of(found.id)
+    unreachable = [each for each in dns.unreachable_addresses(cluster.dns) if each.node_id == found.id]
+    well = state.healthy and not outages and not unreachable
+    position = 0 if unreachable else len(sentences) + 1
+    sentences.append(f"{'Healthy: it' if well else 'It'} has {_count(len(tasks), 'task')}.")
+    sentences[position:position] = _dns_addresses(found, cluster.dns)
+    todo.append(advice(*(each.reason for each in unreachable)))
+    if cluster.paths.tunnels:
+        sentences += map(_sentence, (*cluster.paths.lines(found.id), *cluster.paths.speed_notes(found.id)))
+    if outages:
+        sentences.insert(0, f"Its containers cannot reach those on {_count(len(outages), 'other node')}.")
+        todo += dict.fromkeys(outage.remedy for outage in outages)
+    return Answer(about=name, well=well, said=tuple(sentences), todo=tuple(filter(None, todo)), health=state)
+
+
+def _dns_addresses(found: Node, state: DnsResponse | None) -> list[str]:
+    if state is None or not state.names:
+        return []
+    own = (address for address in state.addresses if address.node_id == found.id)
+    return [f"DNS address {address.id}: {dns.address_state(address, state)}." for address in own]
+
+
+# ---------------------------------------------------------------------------------------------- stacks
+
+
+def stack(name: str, cluster: Cluster) -> list[Answer]:
+    """Return the diagnoses of the stack's services and volumes that need attention. Services that only wait for other
+    services come last."""
+    services = [each for each in cluster.known.services.values() if each.spec.labels.get(STACK_LABEL) == name]
+    answers = [service(each, cluster) for each in services]
+    answers += [listed_volume(v, cluster) for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == name]
+    answers += [domain(each, cluster) for each in cluster.domains if each.stack == name]
+    answers += [repository(each) for each in cluster.repositories if each.id == name]
+    if all(service.pending_delete for service in services):
+        answers += [_never_started(r) for r in cluster.revisions if r.stack == name and r.state == "failed"]
+    answers.sort(key=lambda answer: (waits_for_others(answer), answer.about))
+    return _noteworthy(answers, Answer(about=name, well=True, said=("All services are healthy.",)))
+
+
+def _never_started(revision: StackRevision) -> Answer:
+    text = f"The stack has no services, because revision {revision.number} failed: {revision.reason}"
+    return Answer(about=revision.stack, well=False, said=(_sentence(text),), todo=(advice_for(revision),))
+
+
+def repository(found: GitSource) -> Answer:
+    """Diagnose a stack's git repository. It counts as unhealthy if the stack deploys new commits automatically, and the
+    newest commit cannot be fetched or deployed."""
+    name, url = found.id, found.settings.url
+    if not found.settings.follow or found.paused or not (found.trouble or found.failure):
+        return Answer(about=name, well=True, said=(f"The stack is deployed from {url}.",))
+    if found.trouble:
+        text, todo = (
+            f"The stack cannot follow its repository: {found.trouble}",
+            "The managers try again at their next check of the repository.",
+        )
+    else:
+        text = f"Commit {found.commit[:7]} of {url} cannot be deployed: {found.failure.splitlines()[0]}"
+        todo = f"Push a fix, or try again with `pyswarm stack git deploy {name}`."
+    return Answer(about=name, well=False, said=(_sentence(text),), todo=(todo,))
+
+
+def waits_for_others(answer: Answer) -> bool:
+    return any(each.find(Code.WAITING_FOR_DEPENDENCIES) for each in answer.health.reasons)
+
+
+def everything(cluster: Cluster) -> list[Answer]:
+    """Return all objects that need attention, nodes first."""
+    answers = [node(each, cluster) for each in cluster.known.nodes.values()]
+    answers += [service(each, cluster) for each in cluster.known.services.values()]
+    answers += [listed_volume(each, cluster) for each in cluster.volumes]
+    answers += dns_provider(cluster)
+    answers += [domain(each, cluster) for each in cluster.domains]
+    answers += map(repository, cluster.repositories)
+    return _noteworthy(
+        answers, Answer(about="cluster", well=True, said=("All nodes and services are healthy.",))
+    )
+
+
+def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
+    """Return the diagnoses that are worth showing to the user.
+
+    Those of unhealthy objects come first, then those of healthy objects with a notice for the user. If there are
+    neither, `all_healthy` takes their place.
+    """
+    notices = [each for each in answers if each.well and (each.restarting or each.health.notice is not None)]
+    return [*(each for each in answers if not each.well), *notices] or [all_healthy]
+
+
+# ---------------------------------------------------------------------------------------------- domains
+
+
+def dns_provider(cluster: Cluster) -> Iterable[Answer]:
+    """Yield an answer if the cluster has stopped writing to its DNS provider."""
+    if cluster.dns is not None and cluster.dns.settings is not None and (stop := cluster.dns.stopped):
+        zones = ", ".join(cluster.dns.settings.zones)
+        yield Answer(about=zones, well=False, said=(f"{stop}.",), todo=(advice(stop),))
+
+
+def domain(found: Domain, cluster: Cluster) -> Answer:
+    """Diagnose a domain. It counts as healthy even if its service has no task, because the service's own diagnosis says
+    whether that is a problem."""
+    sentences = [f"{found.state.capitalize()}: {domains.problem(found)}."] if found.reasons else []
+    sentences = sentences or [
+        f"Healthy: {found.url} goes to {_count(found.tasks, 'task')} of {found.service}."
+    ]
+    if found.not_after > cluster.now:
+        sentences.append(
+            f"Its certificate ({domains.certificate(found)}) expires {domains.expiry(found, cluster.now)}."
+        )
+    if found.dns_addresses:
+        sentences.append(f"Its DNS records point at {', '.join(found.dns_addresses)}.")
+    todo = tuple(filter(None, (domains.remedy(found, cluster.now),)))
+    return Answer(
+        about=found.address, well=not domains.needs_attention(found), said=tuple(sentences), todo=todo
+    )
+
+
+# ---------------------------------------------------------------------------------------------- volumes
+
+
+_FAILURE_INTRO: Mapping[str, str] = dict.fromkeys(
+    (
+        Code.FAILOVER_BLOCKED,
+        Code.VOLUME_UNPROTECTED,
+        Code.PRUNE_FAILED,
+        Code.BACKUP_UNREADABLE,
+        Code.BACKUP_UNVERIFIED,
+    ),
+    "The volume needs attention",
+)
+
+
+def volume(found: Volume, cluster: Cluster) -> Answer:
+    name, failed, state = found.spec.name, failures(found), health.of_volume(found, cluster.now)
+    home_lost = lost(cluster.known.node(found.node_id))
+    sentences = [
+        f"{_FAILURE_INTRO.get(why.code, f'Its last {kind} failed')}: {why}." for kind, why in failed.items()
+    ]
+    sentences += [f"Its {kind} is overdue." for kind in late(found, cluster.now) if kind not in failed]
+    if found.removed_home is not None and found.removed_home.id == found.node_id:
+        sentences.append(f"Its data is on {found.removed_home.hostname}, which was removed from the cluster.")
+    elif found.node_id:
+        sentences.append(
+            f"Its data is on {cluster.host(found.node_id)}{', which is unreachable' if home_lost else ''}."
+        )
+    if found.move is not None:
+        elapsed = _duration(cluster.now - found.move.since)
+        sentences.append(
+            f"It has been {on_its_way(found)} to {cluster.host(found.move.to)} for {elapsed}: {found.move.phase}."
+        )
+    for kind, when in (("copy", copied_at(found)), ("backup", found.backups.at)):
+        if when and not (kind == "copy" and home_lost):
+            sentences.append(f"Its newest {kind} is from {cluster.ago(when)}.")
+    if found.verification.at and "verification" not in failed:
+        sentences.append(f"A backup was last verified {cluster.ago(found.verification.at)}.")
+    data = tuple(_failover(found, cluster))
+    sentences += [*_freeze_cost(found, cluster), *data, *map(_sentence, left_data.in_volumes([found]))]
+    retry = {
+        "backup": f"To try again, run `pyswarm volume backup {name}`.",
+        "verification": f"Fix the cause, then run `pyswarm volume backup {name}` and `pyswarm volume verify {name}`.",
+        "copy": "The copy is retried automatically. Check the nodes with `pyswarm doctor --all`.",
+    }
+    retried = [
+        kind
+        for kind, why in failed.items()
+        if why.code not in (Code.FAILOVER_BLOCKED, Code.VOLUME_UNPROTECTED)
+    ]
+    return Answer(
+        about=display_name(found),
+        well=state.healthy,
+        said=tuple(sentences)
+        or (
+            "The volume has no home node: either each node has its own volume, or no task has written to it.",
+        ),
+        todo=tuple(filter(None, (*(retry[kind] for kind in retried), _restore_advice(found, cluster)))),
+        of_data=data,
+        health=state,
+    )
+
+
+def listed_volume(found: Volume, cluster: Cluster) -> Answer:
+    """Diagnose a volume for a list of diagnoses, in which it must not be taken for a service of the same name."""
+    answer = volume(found, cluster)
+    has_namesake = any(each.spec.name == answer.about for each in cluster.known.services.values())
+    return replace(answer, about=f"volume {answer.about}") if has_namesake else answer
+
+
+def _freeze_cost(found: Volume, cluster: Cluster) -> Iterable[str]:
+    if found.spec.copies <= 1 and found.spec.backup is None:
+        return
+    if seconds := last_freeze(found):
+        yield f"The last snapshot froze its services for {seconds:.2f} s."
+    home = cluster.known.node(found.node_id)
+    if home is not None and lacks_reflinks(home):
+        yield f"On {home.description.volume_filesystem}, each snapshot freezes the volume's services {SLOW_FREEZE}."
+
+
+def _volumes_of(found: Service, tasks: Sequence[Task], cluster: Cluster) -> list[Volume]:
+    names = {
+        volume_name(task, mount)
+        for task in tasks
+        for mount in (*found.spec.task.container.mounts, *mounts_of(task))
+    }
+    return [each for each in cluster.volumes if each.spec.name in names]
+
+
+def _failover(found: Volume, cluster: Cluster) -> Iterable[str]:
+    """Yield sentences that tell the user how old a volume's replica is, after the volume's node was lost.
+
+    If the failover to that replica is still to come, they say when it starts, or that automatic failover is off. If it
+    has happened, they say that writes made after the replica was taken are missing.
+    """
+    name, home = found.spec.name, cluster.known.node(found.node_id)
+    if found.copies and lost(home):
+        when = "Automatic failover is off"
+        if home is not None and found.spec.failover is not None:
+            left = home.status.since + found.spec.failover - cluster.now
+            when = (
+                f"Failover starts in {_duration(left)}"
+                if left > 0
+                else "Failover waits for a node with a copy"
+            )
+        yield f"The volume {name} has a copy from {cluster.ago(copied_at(found))}. {when}."
+    elif found.started_from:
+        yield lost_writes(found, cluster)
+
+
+def lost_writes(volume: Volume, cluster: Cluster) -> str:
+    """Say what a volume's failover has cost, and where that data is."""
+    moment = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(volume.started_from))
+    text = (
+        f"The volume {volume.spec.name} failed over to a copy from {moment}. Writes made on its previous node after "
+        "that time are missing."
+    )
+    previous = cluster.known.node(volume.failed_over_from)
+    return (
+        f"{text} That data stays on {previous.hostname_or_id}: see `pyswarm volume ls`." if previous else text
+    )
+
+
+def _restore_advice(found: Volume, cluster: Cluster) -> str:
+    if not (found.node_id and found.backups.at and lost(cluster.known.node(found.node_id))):
+        return ""
+    age = cluster.ago(found.backups.at)
+    return f"`pyswarm volume restore --node NODE {found.spec.name}` restores its backup from {age}."

@@ -1,0 +1,52 @@
+"""What commands and notifications say about a failed revision. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from pyswarm.objects import Service, StackRevision
+from pyswarm.rules.revisions import current, recorded_stack, rollback_target
+from pyswarm.status.codes import Code
+from pyswarm.status.wording import advice
+
+
+def advice_for(revision: StackRevision) -> str:
+    """Return what the user can do about the failure, apart from rolling back."""
+    failure = revision.reason
+    if failure is None:
+        return ""
+    service = failure.argument("service")
+    if revision.applied_at:
+        return advice(failure, name=service)
+    text = f"`pyswarm stack deploy-log {revision.stack} {revision.number}` shows the whole output."
+    if revision.not_started and failure.find(Code.EXITED):
+        text += (
+            f" These new services were not started before the command: {', '.join(revision.not_started)}. If it "
+            f"needs one, add that to the `depends_on` of {service}."
+        )
+    return text
+
+
+def rollback_command(service: Service) -> str:
+    """Return the command that undoes a service's last update. A stack's service is rolled back with its stack."""
+    stack = recorded_stack(service.spec)
+    return f"pyswarm stack rollback {stack}" if stack else f"pyswarm service rollback {service.spec.name}"
+
+
+def rollback_hint(revision: StackRevision, history: Sequence[StackRevision]) -> str:
+    """Return how to undo the revision, if it is still in place and a rollback can help."""
+    running, target = current(history), rollback_target(history)
+    if running is None or running.number != revision.number or target is None:
+        return ""
+    undid_itself = (
+        revision.reason and revision.reason.find(Code.UPDATE_ROLLED_BACK) and len(revision.changed) == 1
+    )
+    if undid_itself or revision.rollback_refusal or target.number == revision.restores:
+        return ""
+    return f"`pyswarm stack rollback {revision.stack}` returns the whole stack to revision {target.number}."
+
+
+def output_origin(revision: StackRevision) -> str:
+    """Return what printed the failed revision's `output`."""
+    by_service = revision.applied_at or (revision.reason and revision.reason.find(Code.SERVICE_FAILED))
+    return "the failed task" if by_service else "the pre_deploy command"

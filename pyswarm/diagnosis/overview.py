@@ -1,0 +1,82 @@
+"""Summarizes the whole cluster for `pyswarm status`: its stacks, and whatever else needs attention. Does no I/O."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+
+from pyswarm.backups.protection import Protection
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import stacks
+from pyswarm.diagnosis.addresses import Entrance
+from pyswarm.diagnosis.explanations import Cluster
+from pyswarm.diagnosis.health import Level
+from pyswarm.diagnosis.stacks import Problem, ServiceSummary, StackSummary, problem_of
+from pyswarm.docker import human
+from pyswarm.objects import Task
+from pyswarm.specs import STACK_LABEL
+from pyswarm.workloads import ONE_OFF, RUN, workload_of
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Overview:
+    level: Level
+    stacks: tuple[StackSummary, ...]
+    services: tuple[ServiceSummary, ...]
+    """The services outside stacks. A standalone container is listed only if it has a problem."""
+    problems: tuple[Problem, ...]
+    """The problems that belong to no stack or service above: nodes first, then backups, volumes and domains."""
+
+
+def summarize_stacks(names: Iterable[str], cluster: Cluster, entrance: Entrance) -> list[StackSummary]:
+    """Summarize several stacks in one pass over the cluster's tasks."""
+    tasks: dict[str, list[Task]] = defaultdict(list)
+    for task in cluster.tasks:
+        if service := cluster.known.services.get(task.service_id):
+            tasks[service.spec.labels.get(STACK_LABEL, "")].append(task)
+    return [stacks.summarize(name, replace(cluster, tasks=tasks[name]), entrance) for name in names]
+
+
+def summarize_cluster(cluster: Cluster, backups: Iterable[Protection], entrance: Entrance) -> Overview:
+    summaries = summarize_stacks(stacks.names(cluster), cluster, entrance)
+    services = tuple(_services_outside_stacks(cluster, entrance))
+    stack_volumes = {volume.name for stack in summaries for volume in stack.volumes}
+    nodes = sorted(cluster.known.nodes.values(), key=lambda node: human.natural(node.hostname_or_id))
+    node_answers = (diagnosis.node(node, cluster) for node in nodes)
+    problems = (
+        *(problem_of(answer, "node") for answer in node_answers if not answer.well),
+        # A volume's diagnosis already covers its backups.
+        *(_backup_problem(backup) for backup in backups if backup.is_problem and backup.kind != "volume"),
+        *(problem_of(answer, "domain") for answer in diagnosis.dns_provider(cluster)),
+        *stacks.attachment_problems(
+            [volume for volume in cluster.volumes if volume.spec.name not in stack_volumes],
+            [domain for domain in cluster.domains if not domain.stack],
+            cluster,
+        ),
+    )
+    return Overview(
+        level=stacks.worst(part.level for part in (*summaries, *services, *problems)),
+        stacks=tuple(summaries),
+        services=services,
+        problems=problems,
+    )
+
+
+def _services_outside_stacks(cluster: Cluster, entrance: Entrance) -> Iterator[ServiceSummary]:
+    for service in sorted(cluster.known.services.values(), key=lambda each: human.natural(each.spec.name)):
+        workload = workload_of(service.spec)
+        if not service.spec.labels.get(STACK_LABEL) and workload is not ONE_OFF:
+            summary = stacks.summarize_service(service, cluster, entrance)
+            if workload is not RUN or summary.problem:
+                yield summary
+
+
+def _backup_problem(backup: Protection) -> Problem:
+    return Problem(
+        kind="backup",
+        about="the cluster's state" if backup.kind == "state" else f"{backup.kind} {backup.name}",
+        level="warning",
+        cause=backup.detail or backup.status,
+        remedy=backup.remedy and f"{backup.remedy[0].upper()}{backup.remedy[1:]}.",
+    )

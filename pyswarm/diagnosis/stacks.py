@@ -1,0 +1,450 @@
+"""Summarizes stacks and services for `pyswarm status`, the end of a deploy and the web UI. Does no I/O.
+
+`pyswarm.diagnosis.health` and `diagnosis` judge each object. A summary reduces their verdicts to a short state, and to one
+cause and one remedy for each problem. `pyswarm.remote.status` fetches the input."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Literal
+
+from pyswarm.api import Domain
+from pyswarm.backups.volume_state import copied_at
+from pyswarm.diagnosis import addresses, health
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis.addresses import Address, Entrance
+from pyswarm.diagnosis.convergence.causes import Cause, obstacles, root_cause
+from pyswarm.diagnosis.convergence.progress import Progress
+from pyswarm.diagnosis.explanations import Answer, Cluster
+from pyswarm.diagnosis.failed_releases import advice_for
+from pyswarm.diagnosis.health import Level
+from pyswarm.diagnosis.schedule_summary import ScheduleSummary, summarize_schedule
+from pyswarm.docker import human
+from pyswarm.objects import Reason, Service, StackRevision, Task, Volume
+from pyswarm.rules import revisions
+from pyswarm.rules.pending_reasons import end_reason
+from pyswarm.rules.replica_counts import count_tasks
+from pyswarm.rules.tasks import is_job, lost, running, updating, wanted
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status.codes import Code
+from pyswarm.status.wording import advice
+from pyswarm.volume_owners import display_name
+from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
+
+_SEVERITY: Sequence[Level] = ("healthy", "converging", "warning", "unhealthy")
+_NO_ENTRANCE = Entrance()
+
+Kind = Literal["service", "stack", "volume", "domain", "node", "backup"]
+
+
+class State(StrEnum):
+    """The state of a service or stack. The values are shown to users, and are part of `status --format json`."""
+
+    HEALTHY = "healthy"
+    SCHEDULED = "scheduled"
+    PAUSED = "paused"
+    RUNNING = "running"
+    COMPLETED = "completed"
+    STOPPED = "stopped"
+    SCALED_TO_0 = "scaled to 0"
+    DEPLOYING = "deploying"
+    STARTING = "starting"
+    UPDATING = "updating"
+    WAITING = "waiting"
+    STOPPING = "stopping"
+    REMOVING = "removing"
+    RESTARTING = "restarting"
+    NOT_READY = "not ready"
+    UPDATE_FAILED = "update failed"
+    DEPLOY_FAILED = "deploy failed"
+    ROLLED_BACK = "rolled back"
+    CHECK_DATA = "check data"
+    MAY_OVERLAP = "may overlap"
+    NEEDS_ATTENTION = "needs attention"
+    DEGRADED = "degraded"
+    DOWN = "down"
+    CUT_OFF = "cut off"
+    UNHEALTHY = "unhealthy"
+    FAILED = "failed"
+    JOB_FAILED = "job failed"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Problem:
+    kind: Kind = "service"
+    about: str
+    """The full name of the object. A volume may have the same name as a service."""
+    level: Level
+    """`warning` or `unhealthy`."""
+    cause: str
+    remedy: str = ""
+    log_of: str = ""
+    """The id of the task whose last log lines have the details; "" for none."""
+    indirect: bool = False
+    """Whether the service only waits for another service."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServiceSummary:
+    id: str
+    name: str
+    short_name: str
+    """The name within its stack."""
+    level: Level
+    """`warning` if an update has failed, but all replicas still run an earlier version."""
+    state: State
+    running: int
+    """The replicas that run, in any version. It is never above `desired`."""
+    desired: int
+    """0 for a job, whose tasks are not meant to keep running."""
+    image: str
+    nodes: tuple[str, ...]
+    """The host names of the nodes that run its tasks."""
+    addresses: tuple[Address, ...]
+    problem: Problem | None
+    schedule: ScheduleSummary | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VolumeSummary:
+    name: str
+    display_name: str
+    """The name; for an anonymous volume, its replica and path, such as `db.1:/data`."""
+    level: Level
+    node: str
+    """The host name of the node that has the data; "" if no single node has it."""
+    backed_up_at: float
+    copied_at: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RevisionSummary:
+    number: int
+    state: str
+    """See `RevisionState`."""
+    at: float
+    """When the deploy began."""
+    description: str
+    author: str
+    commit: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StackSummary:
+    name: str
+    level: Level
+    state: State
+    running: int
+    desired: int
+    is_compose_project: bool
+    revision: RevisionSummary | None
+    """The newest revision, which may have failed. None for a Compose project."""
+    addresses: tuple[Address, ...]
+    """Domains first, then other links. Services that are stopped or scaled to 0 are left out."""
+    problems: tuple[Problem, ...]
+    """The worst first."""
+    services: tuple[ServiceSummary, ...]
+    volumes: tuple[VolumeSummary, ...]
+
+
+def worst(levels: Iterable[Level]) -> Level:
+    return _SEVERITY[max(map(_SEVERITY.index, levels), default=0)]
+
+
+def names(cluster: Cluster) -> list[str]:
+    """Return the names of all stacks, including those whose first deploy has not created a service."""
+    stacks = {service.spec.labels.get(STACK_LABEL, "") for service in cluster.known.services.values()}
+    stacks |= {revision.stack for revision in cluster.revisions if not revision.applied_at}
+    stacks |= {source.id for source in cluster.repositories if not diagnosis.repository(source).well}
+    return sorted(stacks - {""}, key=human.natural)
+
+
+def summarize(name: str, cluster: Cluster, entrance: Entrance = _NO_ENTRANCE) -> StackSummary:
+    """Summarize a stack. Of the cluster's tasks, volumes, domains and revisions, only the stack's own are needed."""
+    members = [
+        service
+        for service in sorted(cluster.known.services.values(), key=lambda each: human.natural(each.spec.name))
+        if service.spec.labels.get(STACK_LABEL) == name and workload_of(service.spec) is not ONE_OFF
+    ]
+    services = [summarize_service(service, cluster, entrance) for service in members]
+    own_revisions = (revision for revision in cluster.revisions if revision.stack == name)
+    revision = max(own_revisions, key=lambda revision: revision.number, default=None)
+    volumes = _volumes(name, members, cluster)
+    problems = [service.problem for service in services if service.problem]
+    release_problem = None if problems or revision is None else _release_problem(revision)
+    problems += filter(None, (release_problem, *_other_problems(name, volumes, cluster)))
+    deploying = revision is not None and revisions.in_progress(revision)
+    level = worst(
+        [*(each.level for each in (*services, *problems)), "converging" if deploying else "healthy"]
+    )
+    wanted_services = (
+        service for service in services if service.state not in (State.SCALED_TO_0, State.STOPPED)
+    )
+    all_addresses = dict.fromkeys(address for service in wanted_services for address in service.addresses)
+    return StackSummary(
+        name=name,
+        level=level,
+        state=_stack_state(services, level, deploying, release_problem is not None),
+        running=sum(service.running for service in services),
+        desired=sum(service.desired for service in services),
+        is_compose_project=any(is_project_service(service.spec) for service in members),
+        revision=_revision_summary(revision) if revision else None,
+        addresses=tuple(sorted(all_addresses, key=lambda each: (each.kind != "domain", not each.link))),
+        problems=tuple(
+            sorted(problems, key=lambda problem: (problem.level != "unhealthy", problem.indirect))
+        ),
+        services=tuple(services),
+        volumes=tuple(_volume_summary(volume, cluster) for volume in volumes),
+    )
+
+
+def _stack_state(
+    services: Sequence[ServiceSummary], level: Level, deploying: bool, deploy_failed: bool
+) -> State:
+    states = {service.state for service in services}
+    if states == {State.REMOVING}:
+        return State.REMOVING
+    if failing := [service for service in services if service.level == "unhealthy"]:
+        if not any(service.desired for service in failing):
+            return State.JOB_FAILED
+        return State.DEGRADED if any(service.running for service in services) else State.DOWN
+    if deploying:
+        return State.DEPLOYING
+    for state in (State.UPDATE_FAILED, State.ROLLED_BACK, State.RESTARTING, State.NOT_READY):
+        if state in states:
+            return state
+    if deploy_failed:
+        return State.DEPLOY_FAILED
+    if level == "converging":
+        return next(
+            (
+                state
+                for state in (State.UPDATING, State.STARTING, State.WAITING, State.RUNNING)
+                if state in states
+            ),
+            State.UPDATING,
+        )
+    if level != "healthy":
+        return State.NEEDS_ATTENTION
+    idle = (State.SCHEDULED, State.PAUSED, State.STOPPED, State.SCALED_TO_0, State.COMPLETED)
+    return next(state for state in idle if state in states) if states and states <= {*idle} else State.HEALTHY
+
+
+# ---------------------------------------------------------------------------------------------- services
+
+
+def summarize_service(
+    service: Service, cluster: Cluster, entrance: Entrance = _NO_ENTRANCE
+) -> ServiceSummary:
+    spec, nodes = service.spec, cluster.known.nodes
+    tasks = [task for task in cluster.tasks if task.service_id == service.id]
+    progress = health.progress_of(service, tasks, cluster.now, cluster.known)
+    answer = diagnosis.with_cut_off_tasks(diagnosis.judged(service, tasks, progress, cluster), tasks, cluster)
+    serving = [task for task in tasks if running(task) and wanted(task) and not lost(nodes.get(task.node_id))]
+    idle = is_job(service) or spec.stopped or service.pending_delete
+    desired = 0 if idle else max(0, progress.desired - count_tasks(service, tasks).completed)
+    up = min(desired, len({task.slot or task.node_id for task in serving}))
+    level, state = _service_state(service, progress, answer, up, desired)
+    problem = _service_problem(answer, level, tasks) if level in ("warning", "unhealthy") else None
+    if problem is None and desired and (problem := _crash_loop(spec.name, tasks, cluster.now)):
+        level, state = problem.level, State.RESTARTING
+    if problem is None and desired and (problem := _obstacle(spec.name, tasks, cluster.now)):
+        level, state = problem.level, State.NOT_READY
+    return ServiceSummary(
+        id=service.id,
+        name=spec.name,
+        short_name=spec.name.removeprefix(f"{spec.labels.get(STACK_LABEL, '')}_"),
+        level=level,
+        state=state,
+        running=up,
+        desired=desired,
+        image=human.image(spec.task.container.image),
+        nodes=tuple(sorted({cluster.host(task.node_id) for task in serving}, key=human.natural)),
+        addresses=() if service.pending_delete else addresses.of_service(service, tasks, nodes, entrance),
+        problem=problem,
+        schedule=summarize_schedule(service, cluster.now),
+    )
+
+
+def _service_state(
+    service: Service, progress: Progress, answer: Answer, up: int, desired: int
+) -> tuple[Level, State]:
+    level, notice = answer.health.level, answer.health.notice
+    if service.pending_delete:
+        return "converging", State.REMOVING
+    if level == "unhealthy":
+        if not desired:
+            return level, State.FAILED
+        if up < desired:
+            return level, State.DEGRADED if up else State.DOWN
+        return ("warning", State.UPDATE_FAILED) if progress.outdated else (level, State.UNHEALTHY)
+    if level == "converging":
+        if service.spec.cron is not None:
+            return level, State.WAITING
+        if not desired:
+            return level, State.RUNNING if is_job(service) else State.STOPPING
+        return level, State.UPDATING if updating(service) or progress.outdated else State.STARTING
+    if not answer.well:
+        return "unhealthy", State.CUT_OFF
+    if notice is not None:
+        if notice.code == Code.UPDATE_ROLLED_BACK:
+            return "warning", State.ROLLED_BACK
+        if notice.code == Code.RUN_MAY_OVERLAP:
+            return "warning", State.MAY_OVERLAP
+        if notice.code != Code.RUNS_SKIPPED:
+            return "warning", State.CHECK_DATA
+    if service.spec.stopped:
+        return level, State.STOPPED
+    if service.spec.cron is not None:
+        idle = State.PAUSED if service.schedule_paused else State.SCHEDULED
+        return level, State.RUNNING if progress.running else idle
+    if desired:
+        return level, State.HEALTHY
+    return level, State.COMPLETED if progress.desired else State.SCALED_TO_0
+
+
+def _service_problem(answer: Answer, level: Level, tasks: Sequence[Task]) -> Problem:
+    state, remedy = answer.health, next(iter(answer.todo), "")
+    if not state.healthy:
+        cause = _service_cause(state.reasons, tasks) or answer.said[0]
+    elif not answer.well or state.notice is None:
+        cause = answer.said[0]
+    elif state.notice.code == Code.UPDATE_ROLLED_BACK:
+        cause = f"its update was rolled back: {cause_text(state.notice)}"
+        remedy = f"Fix the cause and deploy again. `pyswarm why {answer.about}` lists the failed tasks."
+    else:
+        cause, remedy = str(state.notice), remedy or advice(state.notice, name=answer.about)
+    return Problem(
+        about=answer.about,
+        level=level,
+        cause=cause,
+        remedy=remedy,
+        log_of=answer.log_of,
+        indirect=diagnosis.waits_for_others(answer),
+    )
+
+
+def _crash_loop(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
+    crashes, last = diagnosis.recent_crashes(tasks, now), diagnosis.last_failed(tasks)
+    if not crashes or last is None:
+        return None
+    return Problem(
+        about=name,
+        level="warning",
+        cause=f"restarted after {crashes} failures in a row: {cause_text(end_reason(last))}",
+        remedy=advice(end_reason(last), name=name),
+        log_of=last.id if last.status.container_id else "",
+    )
+
+
+def _obstacle(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
+    """Return what holds back a task that has not failed, such as its health check, as a waiting deploy reports it."""
+    for task in filter(wanted, tasks):
+        for root in filter(None, map(root_cause, obstacles(task, now))):
+            cause = Cause(name, root)
+            return Problem(
+                about=name,
+                level="warning",
+                cause=": ".join(filter(None, (cause.headline.removeprefix(f"{name} "), cause.detail))),
+                remedy=cause.remedy,
+                log_of=task.id if task.status.container_id else "",
+            )
+    return None
+
+
+def _service_cause(reasons: Sequence[Reason], tasks: Sequence[Task]) -> str:
+    """Return the first reason that is more than a step of starting, or else why the latest failed task ended."""
+    steps = (Code.IN_PROGRESS, Code.STOPPING, Code.WAITING_FOR_PREVIOUS_TASK, Code.PREFLIGHT)
+    causes = [reason for reason in reasons if (root := _root(reason)) and root.code not in steps]
+    if not causes and (last := diagnosis.last_failed(tasks)):
+        causes = [end_reason(last)]
+    return next(map(cause_text, (*causes, *reasons)), "")
+
+
+def _root(reason: Reason) -> Reason | None:
+    is_run = reason.code == Code.LAST_RUN_FAILED and reason.causes
+    return root_cause(reason.causes[0] if is_run else reason)
+
+
+def cause_text(reason: Reason) -> str:
+    """Return the cause behind a reason, without task ids and without the cluster's reaction to it."""
+    root = _root(reason) or reason
+    if root.code == Code.EXITED:
+        return f"exited with code {root.argument('exit_code')}"
+    return str(root).removeprefix("task: ")
+
+
+# ---------------------------------------------------------------------------------------------- other objects
+
+
+def problem_of(answer: Answer, kind: Kind) -> Problem:
+    """Return the problem of a node, volume, domain or repository whose diagnosis is not well. Only a node's can be
+    worse than a warning: whether a stack is down depends on its services alone."""
+    level: Level = "unhealthy" if kind == "node" and answer.health.level != "warning" else "warning"
+    remedy = next(iter(answer.todo), "")
+    return Problem(kind=kind, about=answer.about, level=level, cause=answer.said[0], remedy=remedy)
+
+
+def attachment_problems(
+    volumes: Iterable[Volume], domains: Iterable[Domain], cluster: Cluster
+) -> Iterator[Problem]:
+    """Yield the problems of these volumes and domains."""
+    for volume in volumes:
+        if not (answer := diagnosis.volume(volume, cluster)).well:
+            yield problem_of(answer, "volume")
+    for domain in domains:
+        if not (answer := diagnosis.domain(domain, cluster)).well:
+            yield problem_of(answer, "domain")
+
+
+def _other_problems(stack: str, volumes: Sequence[Volume], cluster: Cluster) -> Iterator[Problem]:
+    yield from attachment_problems(
+        volumes, (each for each in cluster.domains if each.stack == stack), cluster
+    )
+    answers = (diagnosis.repository(source) for source in cluster.repositories if source.id == stack)
+    yield from (problem_of(answer, "stack") for answer in answers if not answer.well)
+
+
+def _release_problem(revision: StackRevision) -> Problem | None:
+    """Return a problem if the stack does not run what was last deployed, although its services are healthy."""
+    if revision.automatic:
+        cause = f"the last deploy did not finish, and the stack returned to revision {revision.restores}"
+        remedy = f"`pyswarm stack history {revision.stack}` shows why."
+    elif revision.state == "failed" and not revision.applied_at:
+        cause, remedy = f"revision {revision.number} failed: {revision.reason}", advice_for(revision)
+    else:
+        return None
+    return Problem(kind="stack", about=revision.stack, level="warning", cause=cause, remedy=remedy)
+
+
+def _revision_summary(revision: StackRevision) -> RevisionSummary:
+    return RevisionSummary(
+        number=revision.number,
+        state=revision.state,
+        at=revision.started_at,
+        description=revisions.description(revision),
+        author=revisions.author_of(revision),
+        commit=revisions.short_commit(revision),
+    )
+
+
+def _volumes(stack: str, services: Sequence[Service], cluster: Cluster) -> list[Volume]:
+    """Return the volumes that the stack owns or mounts."""
+    mounted = {mount.source for service in services for mount in service.spec.task.container.mounts}
+    volumes = (
+        v for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == stack or v.spec.name in mounted
+    )
+    return sorted(volumes, key=lambda volume: human.natural(volume.spec.name))
+
+
+def _volume_summary(volume: Volume, cluster: Cluster) -> VolumeSummary:
+    return VolumeSummary(
+        name=volume.spec.name,
+        display_name=display_name(volume),
+        level=health.of_volume(volume, cluster.now).level,
+        node=cluster.host(volume.node_id) if volume.node_id else "",
+        backed_up_at=volume.backups.at,
+        copied_at=copied_at(volume),
+    )

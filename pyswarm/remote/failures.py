@@ -1,0 +1,71 @@
+"""Finds and describes the failed tasks in the cluster's history."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from pyswarm.errors import PyswarmError
+from pyswarm.objects import Task
+from pyswarm.rules.tasks import ended_at
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+async def past_failures(client: Client, *, service: str = "", task: str = "") -> Sequence[Task]:
+    """Return failed tasks, newest first; none if the history cannot be read, as on managers before 0.4.0."""
+    try:
+        return await client.failures(service=service, task=task)
+    except PyswarmError:
+        return ()
+
+
+async def past_failure(client: Client, name: str) -> Task | None:
+    """Return the only failed task with this id, id prefix or full name."""
+    id = name.rpartition(".")[2]
+    tasks = await past_failures(client, task=id) if id else ()
+    tasks = [
+        task for task in tasks if name in (id, f"{task.service_name}.{task.slot or task.node_id}.{task.id}")
+    ]
+    return tasks[0] if len(tasks) == 1 else None
+
+
+def by_cause(tasks: Iterable[Task]) -> list[list[Task]]:
+    """Group failed tasks by their cause, keeping their order."""
+    groups: dict[str, list[Task]] = {}
+    for task in tasks:
+        groups.setdefault(_cause(task), []).append(task)
+    return list(groups.values())
+
+
+def describe(task: Task, host: str) -> str:
+    """Return when, where and why a task failed."""
+    return f"{_time(task)} on {host}: {_cause(task)}"
+
+
+def describe_group(tasks: Sequence[Task], host: Callable[[str], str], said: str = "") -> str:
+    """Describe failures with one cause, given newest first. `host` returns the name for a node's id. A cause that
+    `said` already has is not repeated."""
+    latest = tasks[0]
+    cause, error = _cause(latest), latest.status.err.rstrip(".")
+    if error and error in said:
+        cause = cause.replace(error, "the cause above")
+    if len(tasks) == 1:
+        return f"{_time(latest)} on {host(latest.node_id)}: {cause}"
+    hosts = list(dict.fromkeys(host(task.node_id) for task in tasks))
+    where = ", ".join(hosts) if len(hosts) <= 3 else f"{len(hosts)} nodes"
+    return f"{len(tasks)} times from {_time(tasks[-1])} to {_time(latest)} on {where}: {cause}"
+
+
+def _time(task: Task) -> str:
+    return f"{datetime.fromtimestamp(ended_at(task), UTC):%Y-%m-%dT%H:%M:%SZ}"
+
+
+def _cause(task: Task) -> str:
+    status = task.status
+    cause = status.err or status.state.name.lower()
+    if status.exit_code and f"({status.exit_code})" not in cause:
+        cause += f" (exit code {status.exit_code})"
+    return cause

@@ -1,0 +1,85 @@
+"""Finds the tasks that their health check must not interrupt, and those whose check cannot run. Does no I/O.
+
+A start may import or migrate data for any length of time, and many images do not resume such work: the next task finds
+a data directory, skips the import and serves what is there."""
+
+from __future__ import annotations
+
+import re
+
+from pyswarm.anonymous_volumes import uncovered_paths
+from pyswarm.objects import Reason, Task, TaskState
+from pyswarm.risks.data_loss import is_system_path
+from pyswarm.rules.restarts import is_last_attempt, is_step, may_be_step
+from pyswarm.rules.tasks import running, wanted
+from pyswarm.specs import Mount
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, task_error
+from pyswarm.workloads import DEPENDS_ON_HEALTH, FINISHES_START_WITH_DATA, OUTLIVES_FAILED_CHECKS
+
+_FAILED_CHECK = re.compile(
+    r"starting container, (?:\d+/\d+ failed checks|health check fails[^:]*)(?:: (.*))?"
+)
+"""The status message in which agents of every release report a failed check after the start period."""
+
+
+def starting(task: Task) -> bool:
+    """Return whether the task's container runs and is meant to, but is not ready yet."""
+    return wanted(task) and task.status.state == TaskState.STARTING and bool(task.status.started_at)
+
+
+def has_unlimited_start(task: Task) -> bool:
+    """Return whether the task may take any time to become healthy. Its status must list the image's volumes."""
+    if not FINISHES_START_WITH_DATA.holds(task):
+        return False
+    mounts = task.spec.container.mounts
+    return any(map(_stores_data, mounts)) or bool(uncovered_paths(task.status.image_volumes, mounts))
+
+
+def outlives_failed_checks(task: Task) -> bool:
+    """Return whether the task's health check never stops it."""
+    if not OUTLIVES_FAILED_CHECKS.holds(task):
+        return False
+    return not DEPENDS_ON_HEALTH.holds(task) or is_step(task) or is_last_attempt(task)
+
+
+def may_stay_starting(task: Task) -> bool:
+    """Return whether failed checks do not count until the task has been healthy.
+
+    A step often shares a server's image, and with it a `HEALTHCHECK` that the step can never pass."""
+    if not (DEPENDS_ON_HEALTH.holds(task) and OUTLIVES_FAILED_CHECKS.holds(task)):
+        return has_unlimited_start(task)
+    return has_unlimited_start(task) or may_be_step(task) or outlives_failed_checks(task)
+
+
+def runs_unhealthy(task: Task) -> bool:
+    """Return whether the task has turned unhealthy, and is left running."""
+    unhealthy = wanted(task) and running(task) and task.status.health == "unhealthy"
+    return unhealthy and outlives_failed_checks(task)
+
+
+def _stores_data(mount: Mount) -> bool:
+    if mount.type == "bind":
+        return not mount.read_only and not is_system_path(mount.source)
+    return not mount.read_only and mount.type in ("volume", "cluster")
+
+
+def blocks_rollback(task: Task) -> bool:
+    """Return whether an automatic rollback could interrupt the task's work on its data.
+
+    A task that replaces a failed one does not count. Otherwise a version that keeps crashing would escape its rollback.
+    """
+    retry = task.backoff > 0 or task.rollout == "failed"
+    return starting(task) and has_unlimited_start(task) and not retry
+
+
+def failing_check(task: Task) -> Reason | None:
+    """Return the last failure of a starting task's health check, unless the task is still in its start period."""
+    failed = _FAILED_CHECK.fullmatch(task.status.message) if starting(task) else None
+    return reason(Code.UNHEALTHY, output=failed[1] or "") if failed else None
+
+
+def missing_check(task: Task) -> Reason | None:
+    """Return the error of a starting task whose health check's program is not in the container."""
+    error = task_error(task.status) if starting(task) else None
+    return error and error.find(Code.HEALTH_CHECK_NOT_FOUND)
