@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from cli.app import warn
-from pyswarm.anonymous_volumes import ANONYMOUS
 from pyswarm.errors import Conflict
 from pyswarm.objects import Task
+from pyswarm.objects.anonymous_volumes import ANONYMOUS
 from pyswarm.rules.stopping import stop_time
 from pyswarm.rules.tasks import lost
 from pyswarm.specs import STACK_LABEL

@@ -14,7 +14,7 @@ from pyswarm.remote.status import Gather, fetch_cluster, in_turn
 if TYPE_CHECKING:
     from pyswarm.api import InfoResponse
     from pyswarm.client import Client
-    from pyswarm.diagnosis.explanations import Cluster
+    from pyswarm.diagnosis.explanations import Snapshot
 
 
 def entrance(info: InfoResponse) -> Entrance:
@@ -25,7 +25,7 @@ def entrance(info: InfoResponse) -> Entrance:
 
 async def fetch_snapshot(
     client: Client, stack: str = "", gather: Gather = in_turn
-) -> tuple[InfoResponse, Cluster]:
+) -> tuple[InfoResponse, Snapshot]:
     """Return the manager's description, and a snapshot of the cluster or of one stack (see `fetch_cluster`)."""
     info = await client.info()
     return info, await fetch_cluster(client, info, current_app().now(), stack, gather)

@@ -18,9 +18,9 @@ from compose.support import without_effect
 from compose.tree import child_path
 from compose.volumes_from import can_share
 from pyswarm import sops
-from pyswarm.anonymous_volumes import DISCARD_LABEL
 from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import Invalid
+from pyswarm.objects.anonymous_volumes import DISCARD_LABEL
 from pyswarm.rules.node_paths import SHARED_LABEL
 from pyswarm.specs import (
     BIND_READ_ONLY,

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from compose import model
-from pyswarm.anonymous_volumes import clean_path
+from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.specs import VolumeSource
 
 

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from compose.convert import StackSpecs
-from pyswarm.anonymous_volumes import RENEWED_LABEL, renewal_count
 from pyswarm.objects import Volume
+from pyswarm.objects.anonymous_volumes import RENEWED_LABEL, renewal_count
 from pyswarm.specs import ServiceSpec, with_container
 
 

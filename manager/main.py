@@ -56,21 +56,12 @@ from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_isolated, within
 from pyswarm.errors import Fatal, Unavailable
-from pyswarm.host import (
-    clones,
-    full_disk,
-    heap,
-    manager_findings,
-    node_proxy,
-    nodeconfig,
-    supervisor,
-    telemetry,
-    tmpfs,
-)
+from pyswarm.host import clones, full_disk, heap, manager_findings, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
 from pyswarm.host.nodeconfig import DAMAGED_RECORDS, FORCE_NEW_CLUSTER, SOCKET_GROUP, NodeConfig
 from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.objects import Cluster, Object
+from pyswarm.transport import node_proxy
 from pyswarm.transport.local_socket import LocalSocket
 from pyswarm.transport.revision import SharedRevision
 from pyswarm.transport.rpc import (

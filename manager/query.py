@@ -11,7 +11,6 @@ from itertools import accumulate, chain
 
 from manager import replica_volumes, shared_volumes
 from manager.state import View
-from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api import Filter, StackSize, TaskCounts
 from pyswarm.docker.labels import carries
 from pyswarm.docker.names import did_you_mean, part_of
@@ -47,6 +46,7 @@ from pyswarm.objects import (
     unique_name,
     volume_name,
 )
+from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.rules.replica_counts import count_tasks
 from pyswarm.specs import STACK_LABEL
 

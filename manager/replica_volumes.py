@@ -1,5 +1,5 @@
 """Records the anonymous volumes and shipped files that replicas have written to, and finds those volumes again for the
-replicas' next tasks. See `pyswarm.anonymous_volumes` and `pyswarm.changed_files`."""
+replicas' next tasks. See `pyswarm.objects.anonymous_volumes` and `pyswarm.changed_files`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from manager.state import View
-from pyswarm.anonymous_volumes import (
+from pyswarm.changed_files import UNTIL_CHANGED_LABEL
+from pyswarm.objects import Service, Task, Volume, VolumeOwner, volume_name
+from pyswarm.objects.anonymous_volumes import (
     clean_path,
     generated_name,
     is_anonymous,
@@ -16,8 +18,6 @@ from pyswarm.anonymous_volumes import (
     mounts_of,
     renewal_count,
 )
-from pyswarm.changed_files import UNTIL_CHANGED_LABEL
-from pyswarm.objects import Service, Task, Volume, VolumeOwner, volume_name
 from pyswarm.project_volumes import project_volumes
 from pyswarm.rules.node_paths import pinned_node
 from pyswarm.rules.tasks import age_order, ended_at, holds_resources, live, lost, slot_key

@@ -9,9 +9,15 @@ from collections.abc import Iterator
 
 from manager import replica_volumes
 from manager.state import View
-from pyswarm.anonymous_volumes import SHARED_SLOT, clean_path, is_anonymous, unwritten_paths, writable_paths
 from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import Service, Volume
+from pyswarm.objects.anonymous_volumes import (
+    SHARED_SLOT,
+    clean_path,
+    is_anonymous,
+    unwritten_paths,
+    writable_paths,
+)
 from pyswarm.rules.tasks import live
 from pyswarm.specs import STACK_LABEL, Mount, VolumeSource
 from pyswarm.workloads import keeps_anonymous_volumes

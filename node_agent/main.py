@@ -66,7 +66,7 @@ from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_isolated
 from pyswarm.errors import Fatal
-from pyswarm.host import clones, daemons, heap, node_proxy, nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host import clones, daemons, heap, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
     keep_threads_at_fork,
     lacking,
@@ -79,6 +79,7 @@ from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import Node, TaskStatusUpdate, alive
 from pyswarm.specs import NodeSpec
+from pyswarm.transport import node_proxy
 from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 log = logging.getLogger(__name__)

@@ -125,7 +125,7 @@ from pyswarm.specs import (
 from pyswarm.volume_owners import as_reported
 
 if TYPE_CHECKING:
-    from pyswarm.remote.change_notifier import ChangeNotifier
+    from pyswarm.transport.change_notifier import ChangeNotifier
     from pyswarm.transport.rpc import TLS, Peer, Stub
     from pyswarm.transport.sync_grpc import LocalStub
 
@@ -793,8 +793,8 @@ class Client:
         return self._stub.stream(methods.EVENTS, request)
 
     async def wait_for_change(self, *filters: tuple[str, str]) -> None:
-        """Wait until objects that match these event filters may have changed. See `pyswarm.remote.change_notifier`."""
-        from pyswarm.remote.change_notifier import ChangeNotifier
+        """Wait until objects that match these event filters may have changed. See `pyswarm.transport.change_notifier`."""
+        from pyswarm.transport.change_notifier import ChangeNotifier
 
         if filters not in self._notifiers:
             self._notifiers[filters] = ChangeNotifier(lambda: self.events(filters, snapshot=True, brief=True))

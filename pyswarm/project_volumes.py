@@ -2,13 +2,13 @@
 
 `compose up` and `migrate` give each anonymous mount a generated name that ends in the replica's number. Once such a
 volume is recorded as an inherited volume, it is listed and backed up, and the stack that succeeds the project mounts
-it. See `pyswarm.anonymous_volumes`."""
+it. See `pyswarm.objects.anonymous_volumes`."""
 
 from __future__ import annotations
 
-from pyswarm.anonymous_volumes import SLOT, clean_path
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import Volume, VolumeOwner
+from pyswarm.objects.anonymous_volumes import SLOT, clean_path
 from pyswarm.specs import STACK_LABEL, ServiceSpec
 from pyswarm.volume_owners import inherited_volume
 from pyswarm.workloads import is_project_service

@@ -20,6 +20,8 @@ from pyswarm.message import Message, dataclass
 
 StrMap = Mapping[str, str]
 
+JOB_KINDS = ("replicated-job", "global-job")
+"""The values of `Mode.kind` whose tasks run to completion."""
 STACK_LABEL = "com.docker.stack.namespace"
 """Label that ties an object to its stack. It is Swarm's own label, so that Swarm's tools keep working."""
 VERSION_OF_LABEL = "pyswarm.version-of"

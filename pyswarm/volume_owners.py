@@ -6,7 +6,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pyswarm.anonymous_volumes import (
+from pyswarm.objects import Volume, VolumeOwner
+from pyswarm.objects.anonymous_volumes import (
     LEFT_ON_LABEL,
     OWNER_REPLICA_LABEL,
     OWNER_SERVICE_LABEL,
@@ -15,7 +16,6 @@ from pyswarm.anonymous_volumes import (
     clean_path,
     renewal_count,
 )
-from pyswarm.objects import Volume, VolumeOwner
 from pyswarm.specs import STACK_LABEL, Driver, VolumeSpec
 
 _LABELS = OWNER_SERVICE_LABEL, OWNER_REPLICA_LABEL, PATH_LABEL, RENEWED_LABEL

@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
 
-from pyswarm.anonymous_volumes import DISCARD_LABEL
 from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.objects import Task
+from pyswarm.objects.anonymous_volumes import DISCARD_LABEL
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import ServiceSpec
 

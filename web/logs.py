@@ -19,8 +19,8 @@ from aiohttp import web
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.concurrency import run_concurrently, together
 from pyswarm.errors import Invalid
-from pyswarm.logs.lines import Prefix, chosen, lines
 from pyswarm.objects import Task
+from pyswarm.remote.log_lines import Prefix, chosen, lines
 from pyswarm.remote.wait import last_lines
 from web.request import Call, Route, Socket, json_response
 

@@ -9,7 +9,7 @@ from typing import Any
 from pyswarm.api import Domain
 from pyswarm.diagnosis import stacks
 from pyswarm.diagnosis.addresses import Entrance
-from pyswarm.diagnosis.explanations import Cluster
+from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.objects import GitSource, Service, StackRevision, Task, Volume
 from pyswarm.specs import STACK_LABEL
 from web import summaries
@@ -60,7 +60,7 @@ class StackSummaries:
             }
         return names
 
-    def refresh(self, stale: Collection[str], cluster: Cluster, tasks: Tasks) -> set[str]:
+    def refresh(self, stale: Collection[str], cluster: Snapshot, tasks: Tasks) -> set[str]:
         """Summarize the stacks that are stale or new, and drop those that are gone. Returns those that changed."""
         releases, before = self._releases, self.by_name
         cluster = replace(
@@ -80,7 +80,7 @@ class StackSummaries:
     def clear(self) -> None:
         self.by_name = {}
 
-    def _summarize(self, stack: str, cluster: Cluster, tasks: Tasks) -> dict[str, Any]:
+    def _summarize(self, stack: str, cluster: Snapshot, tasks: Tasks) -> dict[str, Any]:
         own_tasks = [
             task
             for service in cluster.known.services.values()

@@ -453,13 +453,13 @@ class Watch:
             paths_down=paths_down,
         )
 
-    def _cluster(self, tasks: Sequence[Task]) -> diagnosis.Cluster:
+    def _cluster(self, tasks: Sequence[Task]) -> diagnosis.Snapshot:
         known = Known(
             cast("dict[str, Node]", self._objects.get("node", {})),
             cast("dict[str, Service]", self._objects.get("service", {})),
         )
         volumes = cast("dict[str, Volume]", self._objects.get("volume", {})).values()
-        return diagnosis.Cluster(
+        return diagnosis.Snapshot(
             known=known, tasks=tasks, now=self._clock.now(), volumes=volumes, paths=self._paths
         )
 

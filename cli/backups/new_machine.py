@@ -67,7 +67,7 @@ class Report:
 
     cluster: Cluster
     local: Node
-    status: diagnosis.Cluster
+    status: diagnosis.Snapshot
     """Without the `skipped` services."""
     skipped: Sequence[Service]
     """The services of the stacks that were not selected."""

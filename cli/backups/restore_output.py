@@ -128,7 +128,7 @@ def restored_lines(recovery: VolumeRecovery, now: float) -> list[str]:
     return lines
 
 
-def lost_lines(recovery: VolumeRecovery, local: Node, cluster: diagnosis.Cluster) -> list[str]:
+def lost_lines(recovery: VolumeRecovery, local: Node, cluster: diagnosis.Snapshot) -> list[str]:
     services = list(cluster.known.services.values())
     unused = {v.spec.name for v in cluster.volumes if not services_needing(v, services, cluster.tasks)}
     return [

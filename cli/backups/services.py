@@ -26,17 +26,19 @@ RUNNING_SETTLE, SETTLE = 1.0, 2.0
 """Seconds for which the services must stay running or blocked, so that a task's passing state does not end the wait."""
 
 
-async def snapshot(client: Client, now: float) -> diagnosis.Cluster:
+async def snapshot(client: Client, now: float) -> diagnosis.Snapshot:
     """Return the cluster's state without the services that the restore has left out."""
     skipped = (await client.cluster()).unrestored_services
     known = Known(
         nodes={node.id: node for node in await client.nodes()},
         services={service.id: service for service in await client.services() if service.id not in skipped},
     )
-    return diagnosis.Cluster(known=known, tasks=await client.tasks(), now=now, volumes=await client.volumes())
+    return diagnosis.Snapshot(
+        known=known, tasks=await client.tasks(), now=now, volumes=await client.volumes()
+    )
 
 
-def missing_images(cluster: diagnosis.Cluster, node_id: str) -> dict[str, str]:
+def missing_images(cluster: diagnosis.Snapshot, node_id: str) -> dict[str, str]:
     """Return the images that the node has failed to get for its tasks, each with the cause."""
     errors = ((task, task_error(task.status)) for task in cluster.tasks if task.node_id == node_id)
     return {
@@ -46,7 +48,7 @@ def missing_images(cluster: diagnosis.Cluster, node_id: str) -> dict[str, str]:
     }
 
 
-def unconverged(cluster: diagnosis.Cluster) -> list[tuple[Service, Progress]]:
+def unconverged(cluster: diagnosis.Snapshot) -> list[tuple[Service, Progress]]:
     services = sorted(cluster.known.services.values(), key=lambda service: service.spec.name)
     assessed = (
         (
@@ -58,7 +60,7 @@ def unconverged(cluster: diagnosis.Cluster) -> list[tuple[Service, Progress]]:
     return [(service, progress) for service, progress in assessed if progress.running < progress.desired]
 
 
-def patience(cluster: diagnosis.Cluster, missing: Collection[str]) -> float | None:
+def patience(cluster: diagnosis.Snapshot, missing: Collection[str]) -> float | None:
     """Return the seconds for which to wait for a change, or None while a service is starting.
 
     A task that keeps failing gets longer, because it may only need a service that has just started."""
@@ -71,7 +73,7 @@ def patience(cluster: diagnosis.Cluster, missing: Collection[str]) -> float | No
     return None if "" in needs else BLOCKED_TIMEOUT if "repair" in needs else SETTLE
 
 
-async def wait(client: Client, clock: Clock, local: Node, timeout: float) -> diagnosis.Cluster:
+async def wait(client: Client, clock: Clock, local: Node, timeout: float) -> diagnosis.Snapshot:
     """Wait until every service runs or needs the user's help, for at most `timeout` seconds."""
     started = active = clock.monotonic()
     while True:
@@ -87,7 +89,7 @@ async def wait(client: Client, clock: Clock, local: Node, timeout: float) -> dia
 
 
 def problems(
-    cluster: diagnosis.Cluster, local: Node, survivors: Sequence[Node], missing: Mapping[str, str]
+    cluster: diagnosis.Snapshot, local: Node, survivors: Sequence[Node], missing: Mapping[str, str]
 ) -> Iterator[str]:
     """Yield the images, directories and nodes that services lack, each with its remedy."""
     remaining = [local, *survivors]
@@ -103,7 +105,9 @@ def problems(
         yield from _placement_problems(service, cluster, remaining)
 
 
-def _placement_problems(service: Service, cluster: diagnosis.Cluster, nodes: Sequence[Node]) -> Iterator[str]:
+def _placement_problems(
+    service: Service, cluster: diagnosis.Snapshot, nodes: Sequence[Node]
+) -> Iterator[str]:
     """`nodes` are this node, followed by the survivors."""
     name, local, constraints = service.spec.name, nodes[0], service.spec.task.placement.constraints
     pinned = not any(node_matches(constraints, node) for node in nodes)
@@ -138,7 +142,7 @@ def _unpinning_commands(service: Service, local: Node, *, tied: bool) -> Iterato
         yield shlex.join(["pyswarm", "service", "update", *flags, service.spec.name])
 
 
-def status_lines(cluster: diagnosis.Cluster) -> list[str]:
+def status_lines(cluster: diagnosis.Snapshot) -> list[str]:
     """Return how many services run, and the first reason for each of the others."""
     stopped, count = unconverged(cluster), len(cluster.known.services)
     lines = [f"{count - len(stopped)} of {count} services are running."] if count else []

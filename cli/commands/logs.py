@@ -15,8 +15,8 @@ from cli.output.log_levels import LEVELS, Threshold
 from cli.project import SERVICE, TASK, current_project, given_project, name_argument, short_names
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.errors import Invalid, NoSuchObject
-from pyswarm.logs.lines import Prefix, ShortPrefix, chosen, lines
 from pyswarm.logs.time_options import with_times
+from pyswarm.remote.log_lines import Prefix, ShortPrefix, chosen, lines
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -122,7 +122,7 @@ async def _details(
 
 def _links(tasks: Sequence[Task], volume: str) -> int:
     """Count the containers that mount the volume."""
-    from pyswarm.anonymous_volumes import mounts_of
+    from pyswarm.objects.anonymous_volumes import mounts_of
 
     return sum(any(m.source == volume for m in mounts_of(each)) for each in tasks)
 

@@ -18,7 +18,7 @@ from cli.summaries import fetch_snapshot
 from pyswarm.api.history import MAX_FAILURES
 from pyswarm.backups.volume_state import with_settings
 from pyswarm.diagnosis import explanations as diagnosis
-from pyswarm.diagnosis.explanations import Answer, Cluster
+from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Node, Service, Task, TaskState, Volume
@@ -68,7 +68,7 @@ def why(names: tuple[str, ...]) -> int:
     return int(not all(answer.well for answer in app.run(diagnose_all)))
 
 
-async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Answer]:
+async def _diagnose(client: Client, name: str, cluster: Snapshot) -> Sequence[Answer]:
     """Diagnose the stack, service, node, task, volume or domain with this name, looking in that order. A
     volume that shares its name with a service follows it."""
     stacks = {each.spec.labels.get(STACK_LABEL) for each in cluster.known.services.values()}
@@ -124,7 +124,7 @@ async def _show(client: Client, answer: Answer) -> None:
         click.echo(paragraph(text, "  > ", "    "))
 
 
-async def _show_failures(client: Client, name: str, cluster: Cluster, shown: Sequence[Answer]) -> None:
+async def _show_failures(client: Client, name: str, cluster: Snapshot, shown: Sequence[Answer]) -> None:
     """List the past failures of a service, or of each service of a stack, by cause: the latest few and the first."""
     services = [
         service.spec.name
@@ -147,7 +147,7 @@ async def _show_failures(client: Client, name: str, cluster: Cluster, shown: Seq
             _show_group(groups[-1], cluster, said)
 
 
-def _show_group(tasks: Sequence[Task], cluster: Cluster, said: str) -> None:
+def _show_group(tasks: Sequence[Task], cluster: Snapshot, said: str) -> None:
     """Show failures with one cause, and how to get the logs of the latest and the first."""
     click.echo(paragraph(describe_group(tasks, cluster.host, said), "  ", "    "))
     ids = [task.id for task in tasks if task.status.state == TaskState.FAILED]

@@ -14,11 +14,11 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Literal
 
 from cli.compose.session import Scope
-from pyswarm.anonymous_volumes import SLOT
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.clock import RandomIds
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import Service, Task
+from pyswarm.objects.anonymous_volumes import SLOT
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import remove_anonymous, remove_volume
 from pyswarm.specs import Mount, ServiceSpec, with_container

@@ -24,13 +24,13 @@ from cli.removal import wait_until_gone
 from compose.convert import StackSpecs
 from deployer import loading
 from deployer.deployment import Deployment, Options
-from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api import node_commands as ask
 from pyswarm.clock import Clock
 from pyswarm.diagnosis.convergence.progress import Progress
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable, reworded
 from pyswarm.objects import Node, Volume, volume_name
+from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.remote import node_client
 from pyswarm.remote.wait import Wait, converged
 from pyswarm.rules.tasks import running

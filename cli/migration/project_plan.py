@@ -31,9 +31,9 @@ from compose.deployment import with_tag
 from compose.errors import ComposeErrors
 from compose.load import load_project
 from compose.project import Project
-from pyswarm.anonymous_volumes import SLOT
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.images.references import tagged
+from pyswarm.objects.anonymous_volumes import SLOT
 from pyswarm.remote.dockerd import Json
 from pyswarm.specs import Mount, PortConfig, ServiceSpec, with_container
 from pyswarm.validation import docker_socket

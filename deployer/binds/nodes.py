@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from compose.convert import StackSpecs
-from deployer.binds.placement import Cluster, PathPlacement, node_binds
+from deployer.binds.placement import NodeSurvey, PathPlacement, node_binds
 from deployer.events import Listener, Notice
 from pyswarm.api.node_commands import PathStatus, ProbePaths
 from pyswarm.compatibility import Feature, supports
@@ -71,7 +71,7 @@ async def place(
     upgraded = all(
         supports(node, Feature.BIND_PROBES) for node in nodes if node.status.state == NodeState.READY
     )
-    cluster = Cluster(
+    cluster = NodeSurvey(
         nodes=nodes,
         answers=await _ask(client, nodes, paths, on_event) if upgraded else {},
         homes={volume.spec.name: volume.node_id for volume in await client.volumes() if volume.node_id},

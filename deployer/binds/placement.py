@@ -15,12 +15,12 @@ from deployer.binds.colocation import allows, best_node, connected, is_spread
 from pyswarm.api.node_commands import PathStatus
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
-from pyswarm.risks.data_loss import is_system_path
 from pyswarm.rules.node_paths import (
     NODES_LABEL,
     PINNED_LABEL,
     SHARED_LABEL,
     bound_device,
+    is_system_path,
     only_node,
     pinned_node,
     recorded_nodes,
@@ -36,7 +36,7 @@ _DOCKER_DATA = "/var/lib/docker"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Cluster:
+class NodeSurvey:
     nodes: Sequence[Node]
     answers: Mapping[str, Mapping[str, PathStatus]]
     """The paths that exist on each node that answered, by node id."""
@@ -79,7 +79,7 @@ def _recorded_nodes(spec: ServiceSpec) -> dict[str, frozenset[str]]:
 class PathPlacement:
     """Decides on construction. Raises Invalid if a service would be separated from its data."""
 
-    def __init__(self, specs: StackSpecs, cluster: Cluster, must_exist: Collection[str] = ()) -> None:
+    def __init__(self, specs: StackSpecs, cluster: NodeSurvey, must_exist: Collection[str] = ()) -> None:
         """`must_exist` are the sources with `create_host_path: false`."""
         self._specs = specs
         self._cluster = cluster

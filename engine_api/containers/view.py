@@ -13,14 +13,12 @@ from typing import Any
 
 from engine_api.containers import extra_fields, host_config
 from engine_api.structs.fields import Json
-from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api.node_commands import ContainerReference
 from pyswarm.clock import rfc3339
 from pyswarm.container_ids import container_id, container_name
 from pyswarm.docker import container_state, human
 from pyswarm.docker.container_filters import Traits, meshed
 from pyswarm.docker.container_state import State
-from pyswarm.docker.label_registry import inheritable
 from pyswarm.docker.labels import of_container
 from pyswarm.objects import (
     ContainerStats,
@@ -32,12 +30,14 @@ from pyswarm.objects import (
     UsageCounters,
     terminal,
 )
+from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.remote import node_client
 from pyswarm.rules.restarts import followed
 from pyswarm.rules.tasks import last_made
 from pyswarm.specs import OWN_NETWORKS, STACK_LABEL, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
+from pyswarm.validation.label_registry import inheritable
 from pyswarm.workloads import RUN, workload_of
 
 NO_TIME = "0001-01-01T00:00:00Z"

@@ -1,4 +1,4 @@
-"""Checks the labels and names that an operator sets against `pyswarm.docker.label_registry`. Does no I/O."""
+"""Checks the labels and names that an operator sets against `pyswarm.validation.label_registry`. Does no I/O."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from typing import NamedTuple
 
 from manager.query import labels_of
 from manager.state import View
-from pyswarm.docker.label_registry import NAMES, Setter, setter_of
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.docker.replica_names import FullNames
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Object, Service, Task, Volume, kind_of
 from pyswarm.specs import STACK_LABEL
+from pyswarm.validation.label_registry import NAMES, Setter, setter_of
 
 _CONTAINER_ID = re.compile("[0-9a-f]{12,64}")
 

@@ -24,7 +24,6 @@ from manager.changes.domains import new_host_proxy_ports
 from manager.orchestrator.volume_replication import meant_for_backups
 from manager.query import labels_of
 from manager.state import Changed, View, named_volumes
-from pyswarm.anonymous_volumes import sharing_partners
 from pyswarm.api import DeployRequest, methods
 from pyswarm.docker.labels import LENT_TO
 from pyswarm.errors import PermissionDenied
@@ -44,6 +43,7 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
+from pyswarm.objects.anonymous_volumes import sharing_partners
 from pyswarm.objects.cluster import RANK
 from pyswarm.specs import STACK_LABEL, Route, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.transport.rpc import Peer

@@ -14,10 +14,10 @@ from typing import Any, TypeVar
 from manager.auth.rbac import Access
 from manager.planner import HIDDEN_NAME
 from manager.state import View
-from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api import EventMessage, InfoResponse, ListResponse, NodeReply, ObjectBox
 from pyswarm.api.node_commands import DiskUse, ListVolumes, Sizes, Struct, VolumeCopies
 from pyswarm.objects import Cluster, Node, NodeDescription, Service, Task, Volume
+from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.objects.nodes import RECORDS_CHECK
 
 T = TypeVar("T")

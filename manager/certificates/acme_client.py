@@ -29,10 +29,10 @@ from josepy.jwk import JWKEC
 from manager.certificates.challenges import Challenge, ChallengeKind, one_line
 from manager.certificates.schedule import DAY, AttemptFailed
 from pyswarm import __version__
-from pyswarm.host import node_proxy
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.transport import node_proxy
 
 TIMEOUT = 15
 """Seconds for one request."""

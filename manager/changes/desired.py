@@ -34,8 +34,9 @@ from pyswarm.objects import (
 )
 from pyswarm.one_off import ONE_OFF_LABEL, without_logging
 from pyswarm.rules import canary
-from pyswarm.rules.tasks import JOB_KINDS, holds_resources, lost
+from pyswarm.rules.tasks import holds_resources, lost
 from pyswarm.specs import (
+    JOB_KINDS,
     STACK_LABEL,
     ClusterSpec,
     FileReference,

@@ -10,9 +10,9 @@ from manager.changes.desired import update_service
 from manager.changes.volumes import move_volume
 from manager.orchestrator import volume_copies
 from manager.planner import Transaction
-from pyswarm.anonymous_volumes import clean_path, renewal_count, unwritten_paths
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Object, Volume, VolumeOwner
+from pyswarm.objects.anonymous_volumes import clean_path, renewal_count, unwritten_paths
 from pyswarm.rules.tasks import age_order
 from pyswarm.specs import STACK_LABEL
 from pyswarm.volume_owners import display_name, inherited_volume

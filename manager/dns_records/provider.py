@@ -18,12 +18,12 @@ from manager.state import View
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.host import node_proxy
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 from pyswarm.objects import Reason, Secret
 from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.transport import node_proxy
 from pyswarm.validation.dns import provider_options
 
 LIST_TIMEOUT, CALL_TIMEOUT = 60.0, 30.0

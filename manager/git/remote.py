@@ -19,9 +19,9 @@ from cryptography.hazmat.primitives.serialization import load_ssh_private_key
 
 from manager import child_process
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.host import node_proxy
 from pyswarm.objects import GitSettings
 from pyswarm.printable import one_line
+from pyswarm.transport import node_proxy
 from pyswarm.validation.git import COMMIT, PROTOCOLS, uses_ssh
 
 LIST_TIMEOUT, FETCH_TIMEOUT = 30.0, 600.0

@@ -18,7 +18,7 @@ from pyswarm.backups.volume_state import failures, late, with_settings
 from pyswarm.contexts import context_expiry
 from pyswarm.diagnosis import dns, domains, health
 from pyswarm.diagnosis import explanations as diagnosis
-from pyswarm.diagnosis.explanations import Answer, Cluster
+from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import (
     DnsName,
@@ -110,7 +110,7 @@ def find(
     """Return the problems by their keys. `reports` has the latest report of each node's proxy."""
     known = Known({each.id: each for each in view.nodes()}, {each.id: each for each in view.services()})
     volumes = [with_settings(volume, view.cluster) for volume in view.volumes()]
-    cluster = Cluster(known=known, tasks=(), now=now, volumes=volumes)
+    cluster = Snapshot(known=known, tasks=(), now=now, volumes=volumes)
     found = (
         *(problem for node in view.nodes() for problem in _node_problems(view, node, cluster)),
         *(problem for service in view.services() for problem in _service_problems(view, service, cluster)),
@@ -134,7 +134,7 @@ def _notice(topic: Topic, title: str, answer: Answer, stack: str = "") -> Notice
     return Notice(topic=topic, stack=stack, title=title, body=body_of(*answer.said, *answer.todo))
 
 
-def _node_problems(view: View, node: Node, cluster: Cluster) -> Iterator[Problem]:
+def _node_problems(view: View, node: Node, cluster: Snapshot) -> Iterator[Problem]:
     name, ready = node.description.hostname, node.status.state == NodeState.READY
     manager_lost = node.manager_status is not None and node.manager_status.reachability == "unreachable"
     if node.status.state == NodeState.UNKNOWN:  # it has not yet connected to a new leader
@@ -168,7 +168,7 @@ def _path_problems(paths: PathMap) -> Iterator[Problem]:
         yield Problem(f"node/{node_id}/paths", Notice(topic="node", title=title, body=body))
 
 
-def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterator[Problem]:
+def _service_problems(view: View, service: Service, cluster: Snapshot) -> Iterator[Problem]:
     tasks, key = view.tasks_of_service(service.id), f"service/{service.id}"
     if service.spec.cron is not None or jobs.cannot_run(service, tasks, cluster.known):
         yield from _job_problems(service, tasks, cluster)
@@ -211,7 +211,7 @@ def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterato
     yield Problem(key, _notice("service", f"Service {name} {state}", answer, stack), answer.log_of)
 
 
-def _job_problems(service: Service, tasks: Sequence[Task], cluster: Cluster) -> Iterator[Problem]:
+def _job_problems(service: Service, tasks: Sequence[Task], cluster: Snapshot) -> Iterator[Problem]:
     """Yield the problems of a job that is scheduled or cannot run. One cause leads to the next, as a lost run does to a
     missed one, so they share a key until the job is healthy again."""
     if service.pending_delete or service.spec.stopped:
@@ -237,7 +237,7 @@ def _job_problems(service: Service, tasks: Sequence[Task], cluster: Cluster) -> 
         yield Problem(f"{key}/overlap", _notice("service", f"Runs of job {name} may overlap", answer, stack))
 
 
-def _long_holds(view: View, cluster: Cluster) -> Iterator[Problem]:
+def _long_holds(view: View, cluster: Snapshot) -> Iterator[Problem]:
     for service in view.services():
         tasks = view.tasks_of_service(service.id)
         if service.pending_delete or service.spec.stopped or not any(task.held for task in tasks):
@@ -310,7 +310,7 @@ def _blamed_on_deploy(view: View, service: Service, since: float) -> bool:
     return in_progress(last) or (last.state == "failed" and since <= last.finished_at)
 
 
-def _volume_problems(cluster: Cluster) -> Iterator[Problem]:
+def _volume_problems(cluster: Snapshot) -> Iterator[Problem]:
     for volume in cluster.volumes:
         failed = failures(volume)
         for kind in {*failed, *late(volume, cluster.now)}:
@@ -340,7 +340,7 @@ def _cluster_backup_problems(view: View, state: StateBackup | None, now: float) 
             yield Problem(key, Notice(topic="backup", title=title, body=body))
 
 
-def _empty_starts(cluster: Cluster) -> Iterator[Problem]:
+def _empty_starts(cluster: Snapshot) -> Iterator[Problem]:
     for volume in cluster.volumes:
         if volume.owner and (notices := left_data.notices(volume, cluster.known.nodes)):
             labels = volume.spec.labels
@@ -355,7 +355,7 @@ def _empty_starts(cluster: Cluster) -> Iterator[Problem]:
             yield Problem(f"volume/{volume.id}/left/{volume.node_id}", notice)
 
 
-def _failovers(cluster: Cluster) -> Iterator[Problem]:
+def _failovers(cluster: Snapshot) -> Iterator[Problem]:
     for volume in cluster.volumes:
         if volume.started_from and volume.failed_over_from:
             notice = Notice(
@@ -369,7 +369,7 @@ def _failovers(cluster: Cluster) -> Iterator[Problem]:
             yield Problem(f"volume/{volume.id}/failover/{volume.node_id}", notice)
 
 
-def _left_data(cluster: Cluster) -> Iterator[Problem]:
+def _left_data(cluster: Snapshot) -> Iterator[Problem]:
     for volume in cluster.volumes:
         for use in volume.uses:
             if use.left is not None:
@@ -380,7 +380,7 @@ def _left_data(cluster: Cluster) -> Iterator[Problem]:
                 yield Problem(f"volume/{volume.id}/left/{use.service}{use.path}", notice)
 
 
-def _domain_problems(view: View, reports: Mapping[str, ProxyReport], cluster: Cluster) -> Iterator[Problem]:
+def _domain_problems(view: View, reports: Mapping[str, ProxyReport], cluster: Snapshot) -> Iterator[Problem]:
     found = certificates.domains(view, reports, cluster.now, lambda service: True)
     yield from _unreachable_domains(found, cluster)
     for each in found:
@@ -398,7 +398,7 @@ def _domain_problems(view: View, reports: Mapping[str, ProxyReport], cluster: Cl
             yield Problem(f"certificate/{each.host}")
 
 
-def _unreachable_domains(routes: Sequence[Domain], cluster: Cluster) -> Iterator[Problem]:
+def _unreachable_domains(routes: Sequence[Domain], cluster: Snapshot) -> Iterator[Problem]:
     """Yield one problem for each service, however many domains it has."""
     problems: dict[str, Problem] = {}
     for domain in reversed(routes):

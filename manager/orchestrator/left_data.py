@@ -18,9 +18,9 @@ from manager.orchestrator.tasks import blank_task
 from manager.scheduler.filters import node_reason
 from manager.scheduler.volume_affinity import Homes, is_unbound
 from manager.state import Changed, Key, Plan, View
-from pyswarm.anonymous_volumes import clean_path, is_anonymous, mounts_of, renewal_count
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.objects import Reason, Service, Task, TaskState, Volume, VolumeUse, volume_name
+from pyswarm.objects.anonymous_volumes import clean_path, is_anonymous, mounts_of, renewal_count
 from pyswarm.risks.left_data import MountTable
 from pyswarm.rules.revisions import recorded_stack
 from pyswarm.rules.tasks import live

@@ -10,11 +10,11 @@ from dataclasses import replace
 from manager import replica_volumes, shared_volumes
 from manager.scheduler.volume_affinity import writers
 from manager.state import View
-from pyswarm.anonymous_volumes import clean_path, mounts_of
 from pyswarm.api.node_commands import CloneVolume
 from pyswarm.backups.reference import BackupReference
 from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.objects import SLOT_OF_LABEL, Task, Volume, VolumeMove, volume_name
+from pyswarm.objects.anonymous_volumes import clean_path, mounts_of
 from pyswarm.rules.tasks import holds_resources
 from pyswarm.volume_owners import display_name
 

@@ -32,7 +32,6 @@ from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
 from manager.scheduler.volume_affinity import Homes, is_unbound
 from manager.state import Changed, Key, Plan, View
-from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     MovePhase,
@@ -47,6 +46,7 @@ from pyswarm.objects import (
     VolumeMove,
     volume_name,
 )
+from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.tasks import holds_resources, live
 from pyswarm.status.codes import Code

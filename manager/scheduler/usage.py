@@ -15,8 +15,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from manager.state import View
-from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.objects import Task, TaskState, alive, volume_name
+from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.rules.tasks import wanted
 from pyswarm.specs import GenericResource, PortConfig
 

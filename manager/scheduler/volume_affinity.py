@@ -23,10 +23,10 @@ from dataclasses import replace
 
 from manager import replica_volumes, shared_volumes
 from manager.state import View
-from pyswarm.anonymous_volumes import is_inherited, mounts_of
 from pyswarm.changed_files import holds_changed_file
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Service, Task, Volume, volume_name
+from pyswarm.objects.anonymous_volumes import is_inherited, mounts_of
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.tasks import live
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec

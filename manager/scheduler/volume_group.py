@@ -14,8 +14,8 @@ from manager.scheduler.filters import Request, dynamic_reason, ports, request_of
 from manager.scheduler.usage import Usage
 from manager.scheduler.volume_affinity import Homes, is_unbound, spread_out, writers
 from manager.state import View
-from pyswarm.anonymous_volumes import sharing_partners
 from pyswarm.objects import Node, Service, Task
+from pyswarm.objects.anonymous_volumes import sharing_partners
 from pyswarm.rules.tasks import live
 from pyswarm.validation.constraints import meets_placement
 from pyswarm.validation.volume_groups import namespace_owners, needs_several_nodes

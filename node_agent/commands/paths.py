@@ -16,12 +16,12 @@ from node_agent.volumes import disk
 from node_agent.volumes.copy import TAR, digest
 from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.programs import output
-from pyswarm.anonymous_volumes import clean_path
 from pyswarm.api import node_commands as ask
 from pyswarm.bundles import CONTENT
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host.path_status import path_status
+from pyswarm.objects.anonymous_volumes import clean_path
 
 
 class PathCommands:

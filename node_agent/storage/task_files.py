@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from node_agent.interfaces import BindMount, Paths
-from pyswarm.anonymous_volumes import clean_path
 from pyswarm.errors import Invalid
 from pyswarm.objects import Config, Node, Secret, Task
+from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.specs import ContainerSpec, FileReference
 from pyswarm.validation.templating import render_payload
 

@@ -17,12 +17,12 @@ from node_agent.threads import in_thread
 from node_agent.volumes import LocalVolume, VolumeStore, check_name, from_spec
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.uses import VolumeUses
-from pyswarm.anonymous_volumes import clean_path, generated_name
 from pyswarm.bundles import is_project_mount
 from pyswarm.clock import Clock
 from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError, reworded
 from pyswarm.objects import Task, Volume
+from pyswarm.objects.anonymous_volumes import clean_path, generated_name
 from pyswarm.specs import Mount
 from pyswarm.validation import docker_socket
 from pyswarm.validation.mount_options import FILE_SUFFIXES

@@ -25,10 +25,10 @@ from node_agent.volumes import VolumeStore
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.trash import Trash
 from node_agent.volumes.uses import VolumeUses
-from pyswarm.anonymous_volumes import generated_name, shares_volumes
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Config, Node, Secret, Task, Volume
+from pyswarm.objects.anonymous_volumes import generated_name, shares_volumes
 
 _MIN_STRAY_AGE = 3600.0
 """How old, in seconds, the files of a removed container that was never started must be before they are deleted."""

@@ -1,6 +1,6 @@
 """Notices when a task writes to an anonymous volume or a shipped file that its replica keeps.
 
-See `pyswarm.anonymous_volumes` and `pyswarm.changed_files`."""
+See `pyswarm.objects.anonymous_volumes` and `pyswarm.changed_files`."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ import asyncio
 from node_agent.interfaces import StoragePort
 from node_agent.task import cleanup
 from node_agent.task.assigned import AssignedTask
-from pyswarm.anonymous_volumes import shares_volumes, unwritten_paths
 from pyswarm.changed_files import unchanged_volumes
 from pyswarm.concurrency import run_concurrently
+from pyswarm.objects.anonymous_volumes import shares_volumes, unwritten_paths
 from pyswarm.workloads import keeps_anonymous_volumes
 
 MIN_PAUSE = 2.0

@@ -22,9 +22,9 @@ from pathlib import Path
 
 from node_agent.storage import confined, mounts
 from node_agent.storage.tree_copy import copy_tree
-from pyswarm.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL
 from pyswarm.errors import Conflict, Fatal, Invalid, NoSuchObject, NotFound
 from pyswarm.host import durable, json_records
+from pyswarm.objects.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL
 from pyswarm.specs import NO_SIZE, VolumeSpec
 from pyswarm.validation.mount_options import without_passwords
 

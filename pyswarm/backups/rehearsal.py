@@ -7,16 +7,15 @@ from __future__ import annotations
 
 from pyswarm.backups.series import is_copy
 from pyswarm.objects import Cluster, Finding
+from pyswarm.status.wording import CONTINUE_RESTORE, TAKE_OVER
 
 PAUSED = (
     "this cluster is a restored copy, whose backups stay apart from the original's. Its notifications, heartbeats, "
     "automatic git deploys, automatic image updates, DNS records and ACME certificates are paused"
 )
-REMEDY = "If the original cluster is lost, run `pyswarm backup --take-over`"
-WARNING = f"{PAUSED}. {REMEDY}"
+WARNING = f"{PAUSED}. {TAKE_OVER}"
 UNFINISHED = "this cluster's restore has not finished, so its services wait"
-CONTINUE = "If `pyswarm restore` is no longer running, repeat the same command to continue"
-UNFINISHED_WARNING = f"{UNFINISHED}. {CONTINUE}"
+UNFINISHED_WARNING = f"{UNFINISHED}. {CONTINUE_RESTORE}"
 
 
 def is_rehearsal(cluster: Cluster | None) -> bool:
@@ -29,5 +28,5 @@ def warning(cluster: Cluster | None) -> str:
 
 def findings(cluster: Cluster | None) -> tuple[Finding, ...]:
     if cluster is not None and cluster.restoring:
-        return (Finding(check="restore", text=UNFINISHED, remedy=CONTINUE),)
-    return (Finding(check="restore", text=PAUSED, remedy=REMEDY),) if is_rehearsal(cluster) else ()
+        return (Finding(check="restore", text=UNFINISHED, remedy=CONTINUE_RESTORE),)
+    return (Finding(check="restore", text=PAUSED, remedy=TAKE_OVER),) if is_rehearsal(cluster) else ()

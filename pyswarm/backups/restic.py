@@ -20,8 +20,8 @@ from pyswarm.backups.meter import Meter, io_counters
 from pyswarm.backups.secret_file import assignments, without_exports
 from pyswarm.concurrency import both, first_result, run_concurrently, unbroken, within
 from pyswarm.errors import Invalid, MissingProgram
-from pyswarm.host import node_proxy
 from pyswarm.host.subprocesses import spawn
+from pyswarm.transport import node_proxy
 
 log = logging.getLogger(__name__)
 _T = TypeVar("_T")

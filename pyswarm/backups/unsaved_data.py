@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from pathlib import PurePosixPath
 
-from pyswarm.anonymous_volumes import clean_path
 from pyswarm.objects import Volume
+from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.project_volumes import project_volumes
 from pyswarm.rules.node_paths import bound_device
 from pyswarm.specs import ServiceSpec

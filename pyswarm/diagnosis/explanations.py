@@ -10,7 +10,6 @@ import time
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api import DnsResponse, Domain
 from pyswarm.backups.volume_state import (
     SLOW_FREEZE,
@@ -43,6 +42,7 @@ from pyswarm.objects import (
     terminal,
     volume_name,
 )
+from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.risks import left_data
 from pyswarm.risks.data_loss import removal_warnings, unused_inherited_volume
 from pyswarm.risks.ignored_limits import limit_warnings
@@ -88,7 +88,7 @@ class Answer:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Cluster:
+class Snapshot:
     """A snapshot of the cluster."""
 
     known: Known
@@ -127,7 +127,7 @@ def _sentence(text: object) -> str:
 # ---------------------------------------------------------------------------------------------- services
 
 
-def service(found: Service, cluster: Cluster) -> Answer:
+def service(found: Service, cluster: Snapshot) -> Answer:
     tasks = [task for task in cluster.tasks if task.service_id == found.id]
     answer = judged(found, tasks, health.progress_of(found, tasks, cluster.now, cluster.known), cluster)
     return _with_crash_loop(with_cut_off_tasks(answer, tasks, cluster), found, tasks, cluster.now)
@@ -160,7 +160,7 @@ def _with_crash_loop(answer: Answer, found: Service, tasks: Sequence[Task], now:
     )
 
 
-def with_cut_off_tasks(answer: Answer, tasks: Sequence[Task], cluster: Cluster) -> Answer:
+def with_cut_off_tasks(answer: Answer, tasks: Sequence[Task], cluster: Snapshot) -> Answer:
     """Add to a service's diagnosis that some of its tasks have no path to most other nodes, if so."""
     node_ids = {task.node_id for task in tasks if not terminal(task.status.state)}
     cut_off = sorted(filter(cluster.paths.is_cut_off, node_ids))
@@ -175,7 +175,7 @@ def with_cut_off_tasks(answer: Answer, tasks: Sequence[Task], cluster: Cluster) 
     )
 
 
-def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: Cluster) -> Answer:
+def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: Snapshot) -> Answer:
     """Return the diagnosis of a service, given its tasks and its progress (from `health.progress_of`). A caller that
     does not have those yet uses this module's function `service` instead."""
     name, state = found.spec.name, health.of_service(found, tasks, progress, cluster.known)
@@ -247,7 +247,7 @@ def _notice(notice: Reason) -> str:
     return f"Its last update failed and was undone: {notice}." if undone else _sentence(notice)
 
 
-def _healthy(found: Service, progress: Progress, cluster: Cluster) -> str:
+def _healthy(found: Service, progress: Progress, cluster: Snapshot) -> str:
     if found.schedule_paused:
         active = " A run is still active." if progress.running else ""
         return f"Paused until `pyswarm service resume {found.spec.name}`.{active}"
@@ -262,18 +262,18 @@ def _healthy(found: Service, progress: Progress, cluster: Cluster) -> str:
     return f"Healthy: {progress.running} of {progress.desired} {progress.verb}{since}."
 
 
-def _recent_failures(failed: Sequence[Task], cluster: Cluster) -> Iterable[str]:
+def _recent_failures(failed: Sequence[Task], cluster: Snapshot) -> Iterable[str]:
     if recent := [task for task in failed if cluster.now - task.status.timestamp < RECENT]:
         yield f"{_count(len(recent), 'task')} failed in the last hour, most recently {_failure(recent[0], cluster)}"
 
 
-def _failure(task: Task, cluster: Cluster, said: str = "") -> str:
+def _failure(task: Task, cluster: Snapshot, said: str = "") -> str:
     """Return when and where a task failed, and why, unless `said` already has the cause."""
     when, why = cluster.ago(task.status.timestamp), end_reason(task).text.rstrip(".")
     return f"{when} on {cluster.host(task.node_id)}{'' if why in said else f': {why}'}."
 
 
-def _shortfall(found: Service, progress: Progress, state: Health, cluster: Cluster) -> Iterable[str]:
+def _shortfall(found: Service, progress: Progress, state: Health, cluster: Snapshot) -> Iterable[str]:
     """Yield sentences that say how many of the service's tasks are missing and for how long, followed by one sentence
     per reason, however many tasks share it."""
     duration = f", for {_duration(cluster.now - state.since)}" if state.since else ""
@@ -299,7 +299,7 @@ def _shortfall(found: Service, progress: Progress, state: Health, cluster: Clust
         yield f"{', '.join(names[:3])}{more}: {text}."
 
 
-def _attempts(failed: Sequence[Task], tasks: Sequence[Task], cluster: Cluster, said: str) -> Iterable[str]:
+def _attempts(failed: Sequence[Task], tasks: Sequence[Task], cluster: Snapshot, said: str) -> Iterable[str]:
     if failed:
         count = max(len(failed), *(task.backoff for task in tasks))  # the history keeps only the latest tasks
         times = "once" if count == 1 else f"{count} times"
@@ -350,7 +350,7 @@ def _rollback_advice(found: Service) -> str:
 # ---------------------------------------------------------------------------------------------- tasks
 
 
-def task(found: Task, cluster: Cluster) -> Answer:
+def task(found: Task, cluster: Snapshot) -> Answer:
     name, status = f"{found.service_name}.{found.slot or cluster.host(found.node_id)}", found.status
     host, state = cluster.host(found.node_id), health.of_task(found, cluster.known.node(found.node_id))
     why = state.reasons[0] if state.reasons else None
@@ -374,7 +374,7 @@ def task(found: Task, cluster: Cluster) -> Answer:
 # ---------------------------------------------------------------------------------------------- nodes
 
 
-def node(found: Node, cluster: Cluster) -> Answer:
+def node(found: Node, cluster: Snapshot) -> Answer:
     name, status, state = found.description.hostname, found.status, health.of_node(found)
     tasks = [t for t in cluster.tasks if t.node_id == found.id and not terminal(t.status.state)]
     same_name = sum(each.description.hostname == name for each in cluster.known.nodes.values())
@@ -432,7 +432,7 @@ def _dns_addresses(found: Node, state: DnsResponse | None) -> list[str]:
 # ---------------------------------------------------------------------------------------------- stacks
 
 
-def stack(name: str, cluster: Cluster) -> list[Answer]:
+def stack(name: str, cluster: Snapshot) -> list[Answer]:
     """Return the diagnoses of the stack's services and volumes that need attention. Services that only wait for other
     services come last."""
     services = [each for each in cluster.known.services.values() if each.spec.labels.get(STACK_LABEL) == name]
@@ -472,7 +472,7 @@ def waits_for_others(answer: Answer) -> bool:
     return any(each.find(Code.WAITING_FOR_DEPENDENCIES) for each in answer.health.reasons)
 
 
-def everything(cluster: Cluster) -> list[Answer]:
+def everything(cluster: Snapshot) -> list[Answer]:
     """Return all objects that need attention, nodes first."""
     answers = [node(each, cluster) for each in cluster.known.nodes.values()]
     answers += [service(each, cluster) for each in cluster.known.services.values()]
@@ -498,14 +498,14 @@ def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
 # ---------------------------------------------------------------------------------------------- domains
 
 
-def dns_provider(cluster: Cluster) -> Iterable[Answer]:
+def dns_provider(cluster: Snapshot) -> Iterable[Answer]:
     """Yield an answer if the cluster has stopped writing to its DNS provider."""
     if cluster.dns is not None and cluster.dns.settings is not None and (stop := cluster.dns.stopped):
         zones = ", ".join(cluster.dns.settings.zones)
         yield Answer(about=zones, well=False, said=(f"{stop}.",), todo=(advice(stop),))
 
 
-def domain(found: Domain, cluster: Cluster) -> Answer:
+def domain(found: Domain, cluster: Snapshot) -> Answer:
     """Diagnose a domain. It counts as healthy even if its service has no task, because the service's own diagnosis says
     whether that is a problem."""
     sentences = [f"{found.state.capitalize()}: {domains.problem(found)}."] if found.reasons else []
@@ -539,7 +539,7 @@ _FAILURE_INTRO: Mapping[str, str] = dict.fromkeys(
 )
 
 
-def volume(found: Volume, cluster: Cluster) -> Answer:
+def volume(found: Volume, cluster: Snapshot) -> Answer:
     name, failed, state = found.spec.name, failures(found), health.of_volume(found, cluster.now)
     home_lost = lost(cluster.known.node(found.node_id))
     sentences = [
@@ -587,14 +587,14 @@ def volume(found: Volume, cluster: Cluster) -> Answer:
     )
 
 
-def listed_volume(found: Volume, cluster: Cluster) -> Answer:
+def listed_volume(found: Volume, cluster: Snapshot) -> Answer:
     """Diagnose a volume for a list of diagnoses, in which it must not be taken for a service of the same name."""
     answer = volume(found, cluster)
     has_namesake = any(each.spec.name == answer.about for each in cluster.known.services.values())
     return replace(answer, about=f"volume {answer.about}") if has_namesake else answer
 
 
-def _freeze_cost(found: Volume, cluster: Cluster) -> Iterable[str]:
+def _freeze_cost(found: Volume, cluster: Snapshot) -> Iterable[str]:
     if found.spec.copies <= 1 and found.spec.backup is None:
         return
     if seconds := last_freeze(found):
@@ -604,7 +604,7 @@ def _freeze_cost(found: Volume, cluster: Cluster) -> Iterable[str]:
         yield f"On {home.description.volume_filesystem}, each snapshot freezes the volume's services {SLOW_FREEZE}."
 
 
-def _volumes_of(found: Service, tasks: Sequence[Task], cluster: Cluster) -> list[Volume]:
+def _volumes_of(found: Service, tasks: Sequence[Task], cluster: Snapshot) -> list[Volume]:
     names = {
         volume_name(task, mount)
         for task in tasks
@@ -613,7 +613,7 @@ def _volumes_of(found: Service, tasks: Sequence[Task], cluster: Cluster) -> list
     return [each for each in cluster.volumes if each.spec.name in names]
 
 
-def _failover(found: Volume, cluster: Cluster) -> Iterable[str]:
+def _failover(found: Volume, cluster: Snapshot) -> Iterable[str]:
     """Yield sentences that tell the user how old a volume's replica is, after the volume's node was lost.
 
     If the failover to that replica is still to come, they say when it starts, or that automatic failover is off. If it
@@ -634,7 +634,7 @@ def _failover(found: Volume, cluster: Cluster) -> Iterable[str]:
         yield lost_writes(found, cluster)
 
 
-def lost_writes(volume: Volume, cluster: Cluster) -> str:
+def lost_writes(volume: Volume, cluster: Snapshot) -> str:
     """Say what a volume's failover has cost, and where that data is."""
     moment = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(volume.started_from))
     text = (
@@ -647,8 +647,12 @@ def lost_writes(volume: Volume, cluster: Cluster) -> str:
     )
 
 
-def _restore_advice(found: Volume, cluster: Cluster) -> str:
+def _restore_advice(found: Volume, cluster: Snapshot) -> str:
     if not (found.node_id and found.backups.at and lost(cluster.known.node(found.node_id))):
         return ""
     age = cluster.ago(found.backups.at)
     return f"`pyswarm volume restore --node NODE {found.spec.name}` restores its backup from {age}."
+
+
+Cluster = Snapshot
+"""The name of `Snapshot` up to release 0.5.0."""

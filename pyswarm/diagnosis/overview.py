@@ -10,7 +10,7 @@ from pyswarm.backups.protection import Protection
 from pyswarm.diagnosis import explanations as diagnosis
 from pyswarm.diagnosis import stacks
 from pyswarm.diagnosis.addresses import Entrance
-from pyswarm.diagnosis.explanations import Cluster
+from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.diagnosis.health import Level
 from pyswarm.diagnosis.stacks import Problem, ServiceSummary, StackSummary, problem_of
 from pyswarm.docker import human
@@ -29,7 +29,7 @@ class Overview:
     """The problems that belong to no stack or service above: nodes first, then backups, volumes and domains."""
 
 
-def summarize_stacks(names: Iterable[str], cluster: Cluster, entrance: Entrance) -> list[StackSummary]:
+def summarize_stacks(names: Iterable[str], cluster: Snapshot, entrance: Entrance) -> list[StackSummary]:
     """Summarize several stacks in one pass over the cluster's tasks."""
     tasks: dict[str, list[Task]] = defaultdict(list)
     for task in cluster.tasks:
@@ -38,7 +38,7 @@ def summarize_stacks(names: Iterable[str], cluster: Cluster, entrance: Entrance)
     return [stacks.summarize(name, replace(cluster, tasks=tasks[name]), entrance) for name in names]
 
 
-def summarize_cluster(cluster: Cluster, backups: Iterable[Protection], entrance: Entrance) -> Overview:
+def summarize_cluster(cluster: Snapshot, backups: Iterable[Protection], entrance: Entrance) -> Overview:
     summaries = summarize_stacks(stacks.names(cluster), cluster, entrance)
     services = tuple(_services_outside_stacks(cluster, entrance))
     stack_volumes = {volume.name for stack in summaries for volume in stack.volumes}
@@ -63,7 +63,7 @@ def summarize_cluster(cluster: Cluster, backups: Iterable[Protection], entrance:
     )
 
 
-def _services_outside_stacks(cluster: Cluster, entrance: Entrance) -> Iterator[ServiceSummary]:
+def _services_outside_stacks(cluster: Snapshot, entrance: Entrance) -> Iterator[ServiceSummary]:
     for service in sorted(cluster.known.services.values(), key=lambda each: human.natural(each.spec.name)):
         workload = workload_of(service.spec)
         if not service.spec.labels.get(STACK_LABEL) and workload is not ONE_OFF:

@@ -17,7 +17,7 @@ from pyswarm.diagnosis import explanations as diagnosis
 from pyswarm.diagnosis.addresses import Address, Entrance
 from pyswarm.diagnosis.convergence.causes import Cause, obstacles, root_cause
 from pyswarm.diagnosis.convergence.progress import Progress
-from pyswarm.diagnosis.explanations import Answer, Cluster
+from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.diagnosis.failed_releases import advice_for
 from pyswarm.diagnosis.health import Level
 from pyswarm.diagnosis.schedule_summary import ScheduleSummary, summarize_schedule
@@ -153,7 +153,7 @@ def worst(levels: Iterable[Level]) -> Level:
     return _SEVERITY[max(map(_SEVERITY.index, levels), default=0)]
 
 
-def names(cluster: Cluster) -> list[str]:
+def names(cluster: Snapshot) -> list[str]:
     """Return the names of all stacks, including those whose first deploy has not created a service."""
     stacks = {service.spec.labels.get(STACK_LABEL, "") for service in cluster.known.services.values()}
     stacks |= {revision.stack for revision in cluster.revisions if not revision.applied_at}
@@ -161,7 +161,7 @@ def names(cluster: Cluster) -> list[str]:
     return sorted(stacks - {""}, key=human.natural)
 
 
-def summarize(name: str, cluster: Cluster, entrance: Entrance = _NO_ENTRANCE) -> StackSummary:
+def summarize(name: str, cluster: Snapshot, entrance: Entrance = _NO_ENTRANCE) -> StackSummary:
     """Summarize a stack. Of the cluster's tasks, volumes, domains and revisions, only the stack's own are needed."""
     members = [
         service
@@ -236,7 +236,7 @@ def _stack_state(
 
 
 def summarize_service(
-    service: Service, cluster: Cluster, entrance: Entrance = _NO_ENTRANCE
+    service: Service, cluster: Snapshot, entrance: Entrance = _NO_ENTRANCE
 ) -> ServiceSummary:
     spec, nodes = service.spec, cluster.known.nodes
     tasks = [task for task in cluster.tasks if task.service_id == service.id]
@@ -388,7 +388,7 @@ def problem_of(answer: Answer, kind: Kind) -> Problem:
 
 
 def attachment_problems(
-    volumes: Iterable[Volume], domains: Iterable[Domain], cluster: Cluster
+    volumes: Iterable[Volume], domains: Iterable[Domain], cluster: Snapshot
 ) -> Iterator[Problem]:
     """Yield the problems of these volumes and domains."""
     for volume in volumes:
@@ -399,7 +399,7 @@ def attachment_problems(
             yield problem_of(answer, "domain")
 
 
-def _other_problems(stack: str, volumes: Sequence[Volume], cluster: Cluster) -> Iterator[Problem]:
+def _other_problems(stack: str, volumes: Sequence[Volume], cluster: Snapshot) -> Iterator[Problem]:
     yield from attachment_problems(
         volumes, (each for each in cluster.domains if each.stack == stack), cluster
     )
@@ -430,7 +430,7 @@ def _revision_summary(revision: StackRevision) -> RevisionSummary:
     )
 
 
-def _volumes(stack: str, services: Sequence[Service], cluster: Cluster) -> list[Volume]:
+def _volumes(stack: str, services: Sequence[Service], cluster: Snapshot) -> list[Volume]:
     """Return the volumes that the stack owns or mounts."""
     mounted = {mount.source for service in services for mount in service.spec.task.container.mounts}
     volumes = (
@@ -439,7 +439,7 @@ def _volumes(stack: str, services: Sequence[Service], cluster: Cluster) -> list[
     return sorted(volumes, key=lambda volume: human.natural(volume.spec.name))
 
 
-def _volume_summary(volume: Volume, cluster: Cluster) -> VolumeSummary:
+def _volume_summary(volume: Volume, cluster: Snapshot) -> VolumeSummary:
     return VolumeSummary(
         name=volume.spec.name,
         display_name=display_name(volume),

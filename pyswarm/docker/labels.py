@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pyswarm.anonymous_volumes import ANONYMOUS as ANONYMOUS
 from pyswarm.objects import Task
+from pyswarm.objects.anonymous_volumes import ANONYMOUS as ANONYMOUS
 from pyswarm.specs import STACK_LABEL
 
 LENT_TO = "pyswarm.lent-to"

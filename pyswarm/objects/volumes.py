@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.anonymous_volumes import ANONYMOUS, SLOT, is_inherited
 from pyswarm.message import Message, dataclass
+from pyswarm.objects.anonymous_volumes import ANONYMOUS, SLOT, is_inherited
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.tasks import Task
 from pyswarm.specs import Mount, VolumeSpec
@@ -118,7 +118,7 @@ class RemovedNode(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeOwner(Message):
-    """The replica that inherits an anonymous volume. See `pyswarm.anonymous_volumes`."""
+    """The replica that inherits an anonymous volume. See `pyswarm.objects.anonymous_volumes`."""
 
     service: str
     """The service's name, which outlasts `stack rm`."""

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from pyswarm.backups.rehearsal import is_rehearsal
 from pyswarm.backups.volume_state import with_settings
 from pyswarm.diagnosis.domains import has_domains
-from pyswarm.diagnosis.explanations import Cluster
+from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.errors import PyswarmError
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.rules.up_to_date import Known
@@ -34,7 +34,7 @@ async def in_turn(*requests: Coroutine[Any, Any, Any]) -> Sequence[Any]:
 
 async def fetch_cluster(
     client: Client, info: InfoResponse, now: float, stack: str = "", gather: Gather = in_turn
-) -> Cluster:
+) -> Snapshot:
     """Return a snapshot of the cluster. With `stack`, it has only that stack's services, tasks and revisions.
 
     By default the requests run in turn, which needs no event loop. With `asyncio.gather`, they take two round trips."""
@@ -52,7 +52,7 @@ async def fetch_cluster(
         return await client.domains() if has_domains(info.cluster, services) else ()
 
     domains, paths = await gather(fetch_domains(), fetch_paths(client, nodes))
-    return Cluster(
+    return Snapshot(
         known=Known(
             nodes={node.id: node for node in nodes}, services={service.id: service for service in services}
         ),

@@ -9,19 +9,19 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from pyswarm.anonymous_volumes import (
-    DISCARD_LABEL,
-    clean_path,
-    mounts_of,
-    writable_paths,
-)
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Reason, Service, Task, Volume, volume_name
+from pyswarm.objects.anonymous_volumes import (
+    DISCARD_LABEL,
+    clean_path,
+    mounts_of,
+    writable_paths,
+)
 from pyswarm.risks.held_volumes import title
-from pyswarm.rules.node_paths import SHARED_LABEL, bound_device, recorded_nodes
+from pyswarm.rules.node_paths import SHARED_LABEL, bound_device, is_system_path, recorded_nodes
 from pyswarm.rules.tasks import wanted
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
@@ -30,8 +30,6 @@ from pyswarm.validation.constraints import meets_placement
 from pyswarm.workloads import STAYS_WITH_NODE_PATHS, keeps_anonymous_volumes
 
 _ACTION = re.compile(r"\{\{.*?\}\}")
-_SYSTEM_PATHS = ("/dev", "/proc", "/sys", "/run", "/var/run", "/etc", "/tmp", "/var/log", "/var/lib/docker")
-"""Bind mounts below these give access to the node itself; they hold no data of the service."""
 
 
 def mounted_names(services: Iterable[Service]) -> Callable[[str], bool]:
@@ -119,11 +117,6 @@ def bound_paths(spec: ServiceSpec) -> list[str]:
         return []
     binds = (each for each in spec.task.container.mounts if each.type == "bind" and not each.read_only)
     return sorted({each.source for each in binds if not is_system_path(each.source)})
-
-
-def is_system_path(source: str) -> bool:
-    """Return whether a bind mount of this path gives access to the node itself, rather than holding data."""
-    return source == "/" or f"{source}/".startswith(tuple(f"{path}/" for path in _SYSTEM_PATHS))
 
 
 def device_paths(spec: ServiceSpec, volumes: Iterable[Volume]) -> list[str]:

@@ -6,10 +6,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api.dispatcher import HeldVolume, HeldVolumesResponse
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Task, Volume, volume_name
+from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.rules.tasks import holds_resources, wanted
 from pyswarm.status.wording import MOVE_STEPS
 from pyswarm.volume_owners import inherited_at

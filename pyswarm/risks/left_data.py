@@ -6,8 +6,14 @@ import posixpath
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from pyswarm.anonymous_volumes import DISCARD_LABEL, LEFT_ON_LABEL, clean_path, is_anonymous, unwritten_paths
 from pyswarm.objects import Node, Reason, Task, Volume
+from pyswarm.objects.anonymous_volumes import (
+    DISCARD_LABEL,
+    LEFT_ON_LABEL,
+    clean_path,
+    is_anonymous,
+    unwritten_paths,
+)
 from pyswarm.rules.node_paths import file_binds
 from pyswarm.specs import Mount, ServiceSpec
 from pyswarm.status.codes import Code

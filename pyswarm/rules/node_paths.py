@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping
 
-from pyswarm.anonymous_volumes import clean_path
+from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.specs import Driver, Mount, ServiceSpec
 
 NODES_LABEL = "pyswarm.bind.nodes"
@@ -15,6 +15,13 @@ PINNED_LABEL = "pyswarm.bind.pinned"
 SHARED_LABEL = "pyswarm.bind.shared"
 """On a service: it has `shared_binds: true`, so any node's directories will do."""
 _RUNTIME_PATHS = ("//", "/dev/", "/proc/", "/sys/", "/run/", "/var/run/", "/etc/localtime/", "/etc/timezone/")
+_SYSTEM_PATHS = ("/dev", "/proc", "/sys", "/run", "/var/run", "/etc", "/tmp", "/var/log", "/var/lib/docker")
+"""Bind mounts below these give access to the node itself; they hold no data of the service."""
+
+
+def is_system_path(source: str) -> bool:
+    """Return whether a bind mount of this path gives access to the node itself, rather than holding data."""
+    return source == "/" or f"{source}/".startswith(tuple(f"{path}/" for path in _SYSTEM_PATHS))
 
 
 def recorded_nodes(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import re
 
-from pyswarm.anonymous_volumes import uncovered_paths
 from pyswarm.objects import Reason, Task, TaskState
-from pyswarm.risks.data_loss import is_system_path
+from pyswarm.objects.anonymous_volumes import uncovered_paths
+from pyswarm.rules.node_paths import is_system_path
 from pyswarm.rules.restarts import is_last_attempt, is_step, may_be_step
 from pyswarm.rules.tasks import running, wanted
 from pyswarm.specs import Mount

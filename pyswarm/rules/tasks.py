@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, alive
+from pyswarm.specs import JOB_KINDS
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import update_state
 
-JOB_KINDS = ("replicated-job", "global-job")
 GLOBAL_KINDS = ("global", "global-job")
 ACTIVE_UPDATE = ("updating", "rollback_started")
 PAUSED_UPDATE = ("paused", "rollback_paused")

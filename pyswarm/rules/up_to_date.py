@@ -24,7 +24,7 @@ from pyswarm.validation.constraints import meets_placement
 from pyswarm.workloads import CHANGES_IN_PLACE
 
 
-class Cluster(Protocol):
+class Lookup(Protocol):
     """Looks up nodes and services. Whether a task is up to date depends on its node, and on the services listed in its
     service's `depends_on`."""
 
@@ -34,7 +34,7 @@ class Cluster(Protocol):
 
 @dataclass(slots=True)
 class Known:
-    """The nodes and services that a client has fetched from the managers, by id. Implements this module's `Cluster`
+    """The nodes and services that a client has fetched from the managers, by id. Implements this module's `Lookup`
     protocol."""
 
     nodes: dict[str, Node] = field(default_factory=dict[str, Node])
@@ -52,7 +52,7 @@ class Matcher:
     """Checks whether tasks match one service's current spec. The comparison is cached, so tasks that were created from
     the same version of the spec are compared only once."""
 
-    cluster: Cluster
+    cluster: Lookup
     service: Service
     stale_before: float = field(init=False)
     """Tasks running since before this time must restart, because a dependency with `restart: true` was updated."""
@@ -88,7 +88,7 @@ class Matcher:
         return node is not None and meets_placement(self.service.spec.task.placement, node)
 
 
-def _stale_before(cluster: Cluster, service: Service) -> float:
+def _stale_before(cluster: Lookup, service: Service) -> float:
     """Return a cutoff time: the service's tasks that started before it must be replaced.
 
     `depends_on` with `restart: true` restarts a service whenever its dependency is created or updated. The cutoff is
@@ -162,3 +162,7 @@ def _same_host_ports(actual: tuple[PortConfig, ...], desired: tuple[PortConfig, 
         current == other or (not other.published_port and replace(current, published_port=0) == other)
         for current, other in zip(current_host, wanted_host, strict=True)
     )
+
+
+Cluster = Lookup
+"""The name of `Lookup` up to release 0.5.0."""

@@ -15,10 +15,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from pyswarm.backups import rehearsal
 from pyswarm.compatibility import Feature
 from pyswarm.objects import Reason
 from pyswarm.status.codes import Code
+
+TAKE_OVER = "If the original cluster is lost, run `pyswarm backup --take-over`"
+CONTINUE_RESTORE = "If `pyswarm restore` is no longer running, repeat the same command to continue"
 
 
 class Fields(dict[str, str]):
@@ -497,7 +499,7 @@ ADVICE: Mapping[str, Template] = {
     Code.WAITING_FOR_PATH_NODE: "A bind mount's data does not move. Make {node} available again, or copy {source} "
     "to another node and deploy with a placement constraint for that node. If it is shared storage, deploy with "
     "`x-pyswarm: {{shared_binds: true}}` on the service.",
-    Code.WAITING_FOR_CLUSTER_RESTORE: f"{rehearsal.CONTINUE}. If it had --stack, name this stack too.",
+    Code.WAITING_FOR_CLUSTER_RESTORE: f"{CONTINUE_RESTORE}. If it had --stack, name this stack too.",
     Code.WAITING_FOR_VOLUME_NODE: _volume_node_advice,
     Code.REGISTRY_DENIED: "Check the image name for a typing error. If the image is private, run "
     "`pyswarm login` and deploy with `--with-registry-auth`.",
@@ -530,7 +532,7 @@ ADVICE: Mapping[str, Template] = {
     Code.TASK_PORT_SILENT: "Check whether the application is stuck or overloaded.",
     Code.ADDRESS_TAKEN: "Remove the domain from one of the two services.",
     Code.CANARY: "To end the canary now, run `pyswarm service promote {name}` or `pyswarm service rollback {name}`.",
-    Code.CERTIFICATE_PAUSED: f"{rehearsal.REMEDY}.",
+    Code.CERTIFICATE_PAUSED: f"{TAKE_OVER}.",
     Code.DOMAIN_NOT_RESOLVED: "Add an A or AAAA record for {host} with the address of a node.",
     Code.DOMAIN_RESOLVES_ELSEWHERE: "Point {host} at the nodes. If {address} is your CDN, load balancer or router, "
     "check that it forwards ports 80 and 443 to them.",
@@ -544,7 +546,7 @@ ADVICE: Mapping[str, Template] = {
     Code.DNS_CHALLENGE_HIDES_WILDCARD: "Copy the wildcard's records to {host}, and to used names below it.",
     Code.DNS_SERVERS_UNREACHABLE: "Let the managers reach them on port 53, or wait a fixed time instead with "
     "`pyswarm domain acme --dns-wait 60s`.",
-    Code.DNS_PAUSED: f"{rehearsal.REMEDY}.",
+    Code.DNS_PAUSED: f"{TAKE_OVER}.",
     Code.DNS_NO_ADDRESS: "Name a node's public address with `pyswarm node update --label-add pyswarm.dns=IP NODE`. "
     "In a private network, use `pyswarm domain dns --private-addresses`.",
     Code.DNS_PROVIDER_FAILED: "pyswarm keeps trying. If the credentials or the provider's address have changed, run "

@@ -12,8 +12,7 @@ from contextlib import suppress
 from typing import get_args
 
 from pyswarm.errors import FieldPath, FieldProblem, Invalid
-from pyswarm.rules.tasks import JOB_KINDS
-from pyswarm.specs import ProxySettings, Route, ServiceSpec, TlsMode
+from pyswarm.specs import JOB_KINDS, ProxySettings, Route, ServiceSpec, TlsMode
 
 Problems = Iterator[FieldProblem]
 

@@ -9,11 +9,11 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields, invalid_field
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, volume_name
+from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.specs import STACK_LABEL, ContainerSpec, FileReference, Mount, Platform, ServiceSpec
 from pyswarm.workloads import EXPANDS_TEMPLATES, RUN, workload_of
 

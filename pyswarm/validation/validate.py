@@ -14,10 +14,10 @@ from pathlib import PurePosixPath
 from pyswarm.bundle_format import DIGEST
 from pyswarm.bundles import MAX_OWNERS
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields
-from pyswarm.rules.tasks import JOB_KINDS
 from pyswarm.specs import (
     AUTOSCALE_METRICS,
     ENCRYPTION_MODES,
+    JOB_KINDS,
     KEEP,
     NO_SIZE,
     STACK_LABEL,

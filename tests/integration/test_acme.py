@@ -30,12 +30,11 @@ from manager.dns_records import provider
 from node_agent.proxy.service import Proxy
 from pyswarm.clock import rfc3339
 from pyswarm.concurrency import run_concurrently
-from pyswarm.host import node_proxy
 from pyswarm.objects import Certificate, CertificateSource, Cluster, DnsAddress, DnsName, Issuer
 from pyswarm.specs import AcmeSettings, ClusterSpec, DnsSettings, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.transport import pki
+from pyswarm.transport import node_proxy, pki
 from tests.dns_servers import ZONE, Knot, Row, knot
 from tests.memory_store import MemoryStore
 from tests.no_route_out import only_loopback

@@ -10,7 +10,7 @@ from aiohttp.test_utils import RawTestServer
 
 from pyswarm.backups.restic import STALL_TIMEOUT, Repository, prepare_repository
 from pyswarm.errors import Invalid
-from pyswarm.host import node_proxy
+from pyswarm.transport import node_proxy
 
 pytestmark = pytest.mark.needs("restic")
 SECRET = "RESTIC_PASSWORD=1\nAWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\n"

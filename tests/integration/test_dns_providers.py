@@ -22,12 +22,12 @@ from manager.dns_records.zone import Change, Record
 from pyswarm.concurrency import run_concurrently
 from pyswarm.diagnosis.dns import record_type
 from pyswarm.errors import Invalid
-from pyswarm.host import node_proxy
 from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import DnsName
 from pyswarm.rules.dns_providers import TESTED
 from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
+from pyswarm.transport import node_proxy
 from tests.dns_apis import Api, Cloudflare, Desec, DigitalOcean, Gandi, Hetzner, Porkbun, stand_in
 from tests.dns_route53 import Route53
 from tests.dns_servers import ZONE, DnsServer, Row, knot, powerdns

@@ -12,8 +12,8 @@ import pytest
 
 from manager.git import remote
 from pyswarm.errors import Invalid
-from pyswarm.host import node_proxy
 from pyswarm.objects import GitSettings
+from pyswarm.transport import node_proxy
 from tests.e2e.backup_servers import HOST, _free_ports, _running
 from tests.git_server import Repository, serving
 

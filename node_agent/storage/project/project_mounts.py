@@ -20,10 +20,10 @@ from node_agent.storage.project.volume import ProjectVolume, has_changed_file
 from node_agent.storage.task_mounts import bind_subpath
 from node_agent.threads import in_thread
 from node_agent.volumes.store import VolumeStore, remove_tree
-from pyswarm.anonymous_volumes import clean_path
 from pyswarm.bundles import is_project_mount
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
+from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.specs import Mount
 from pyswarm.workloads import RUN, workload_of
 

@@ -22,8 +22,8 @@ from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.time_parsing import duration, moment
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import excluded, ignored_by
-from pyswarm.logs.lines import Prefix, lines
 from pyswarm.objects import TaskState
+from pyswarm.remote.log_lines import Prefix, lines
 from pyswarm.specs import GenericResource, NetworkAttachmentSpec, PortConfig, Ulimit
 
 

@@ -180,7 +180,7 @@ def _restored(stage):
     view = stage.view
     known = Known(nodes={n.id: n for n in view.nodes()}, services={s.id: s for s in view.services()})
     tasks = [task for service in view.services() for task in view.tasks_of_service(service.id)]
-    return diagnosis.Cluster(known=known, tasks=tasks, now=stage.now, volumes=list(view.volumes()))
+    return diagnosis.Snapshot(known=known, tasks=tasks, now=stage.now, volumes=list(view.volumes()))
 
 
 def test_a_restored_cluster_asks_no_old_node_for_a_backup():

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from compose.convert import StackSpecs
-from deployer.binds.placement import Cluster, PathPlacement
+from deployer.binds.placement import NodeSurvey, PathPlacement
 from pyswarm.api.node_commands import PathStatus
 from pyswarm.errors import Invalid
 from pyswarm.rules.node_paths import SHARED_LABEL
@@ -53,7 +53,7 @@ def place(
     *services: ServiceSpec, paths: Mapping[str, str] = NOWHERE, running: Sequence[ServiceSpec] = ()
 ) -> tuple[ServiceSpec, ...]:
     answers = {node_id: dict.fromkeys(names.split(), DIRECTORY) for node_id, names in paths.items()}
-    cluster = Cluster(nodes=NODES, answers=answers, homes={"homed": "n2"}, running=running)
+    cluster = NodeSurvey(nodes=NODES, answers=answers, homes={"homed": "n2"}, running=running)
     return PathPlacement(StackSpecs(stack="s", services=services), cluster, ["/must/exist"]).specs().services
 
 
@@ -142,14 +142,14 @@ def test_a_device_with_content_is_preferred_unless_any_will_do(per_node, allowed
     answers = {n.id: {"/srv/db": PathStatus(**{**DIRECTORY, "has_content": n.id == "n2"})} for n in NODES}
     volumes = (VolumeSpec(name="data", per_node=per_node),)
     specs = StackSpecs(stack="s", services=(with_device("db"),), volumes=volumes)
-    placement = PathPlacement(specs, Cluster(nodes=NODES, answers=answers, homes={}, running=()))
+    placement = PathPlacement(specs, NodeSurvey(nodes=NODES, answers=answers, homes={}, running=()))
     assert outcome(placement.specs().services[0])[0] == allowed
 
 
 def test_a_bind_goes_to_the_directory_with_content() -> None:
     answers = {n.id: {"/srv/db": PathStatus(**{**DIRECTORY, "has_content": n.id == "n2"})} for n in NODES}
     specs = StackSpecs(stack="s", services=(binding("db", "/srv/db"),))
-    placement = PathPlacement(specs, Cluster(nodes=NODES, answers=answers, homes={}, running=()))
+    placement = PathPlacement(specs, NodeSurvey(nodes=NODES, answers=answers, homes={}, running=()))
     assert outcome(placement.specs().services[0])[0] == "n2"
 
 

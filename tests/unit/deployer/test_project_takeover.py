@@ -13,11 +13,11 @@ from compose.deployment import request_of
 from compose.load import load_project
 from manager import query
 from node_agent.volumes import LocalVolume, VolumeStore
-from pyswarm.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL, mounts_of
 from pyswarm.api.node_commands import PathStatus, ProbePaths
 from pyswarm.backups.unsaved_data import unsaved_data
 from pyswarm.client import Client
 from pyswarm.objects import Cluster, Service, Volume, volume_name
+from pyswarm.objects.anonymous_volumes import ANONYMOUS, OWNER_SERVICE_LABEL, mounts_of
 from pyswarm.project_volumes import project_volumes
 from pyswarm.rules.tasks import fits_nowhere, live
 from pyswarm.rules.tasks import running as is_running

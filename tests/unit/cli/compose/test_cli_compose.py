@@ -655,7 +655,7 @@ async def test_the_kill_at_the_end_of_the_grace_period_is_not_missed(
         killed.set()
 
     monkeypatch.setattr(compose_wait, "signal_tasks", kill)
-    monkeypatch.setattr("pyswarm.remote.change_notifier.LATEST", 3600.0)
+    monkeypatch.setattr("pyswarm.transport.change_notifier.LATEST", 3600.0)
     async with Client.local(swarm.run_dir / "pyswarm.sock") as client, asyncio.timeout(10):
         scope = Scope(client, App(), "shop")
         await scope.refresh()

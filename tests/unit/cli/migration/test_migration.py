@@ -18,10 +18,10 @@ from cli.migration.inventory import SERVICE_ID_LABEL, Inventory, Target
 from cli.migration.journal import Journal, Phase, Record
 from cli.migration.plan import MIGRATED_LABEL, Stack, names
 from deployer.loading import load
-from pyswarm.anonymous_volumes import OWNER_SERVICE_LABEL
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, Fatal
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Service
+from pyswarm.objects.anonymous_volumes import OWNER_SERVICE_LABEL
 from pyswarm.specs import (
     STACK_LABEL,
     ConfigSpec,

@@ -9,8 +9,8 @@ from cli.output import live, screen
 from cli.output.screen import coloured, fit_to_width
 from cli.output.table import formatted, row
 from pyswarm.api import LogMessage
-from pyswarm.logs.lines import ShortPrefix
 from pyswarm.objects import Task
+from pyswarm.remote.log_lines import ShortPrefix
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason

@@ -64,7 +64,7 @@ def test_a_held_replica_stays_stopped_until_it_is_released(release):
     assert stack.live_slots() == [2]
     known = Known({"n1": stack.view.node("n1")})
     answer = diagnosis.service(
-        stack.db, diagnosis.Cluster(known=known, tasks=stack.tasks(stack.db), now=stack.now)
+        stack.db, diagnosis.Snapshot(known=known, tasks=stack.tasks(stack.db), now=stack.now)
     )
     assert "db.1: stopped by ada through the Docker socket" in answer.summary
     assert f"`docker start {stack.first.name}`" in answer.todo[0]

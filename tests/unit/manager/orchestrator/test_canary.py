@@ -88,7 +88,7 @@ def test_progress_and_why_report_the_canary() -> None:
     progress, deadline = assess(service, tasks, stage.now, known), ProgressDeadline(stage.now)
     assert "10% of the requests" in progress.phase
     assert not any(deadline.over([progress], [service], stage.now + seconds) for seconds in (0, 650))
-    answer = diagnosis.service(service, diagnosis.Cluster(known=known, tasks=tasks, now=stage.now))
+    answer = diagnosis.service(service, diagnosis.Snapshot(known=known, tasks=tasks, now=stage.now))
     assert "10% of the requests" in " ".join(answer.said) and "service promote web" in answer.todo[0]
 
 

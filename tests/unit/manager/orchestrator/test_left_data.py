@@ -15,11 +15,11 @@ from manager.changes.nodes import volumes_held_by
 from manager.changes.volume_copy import copy_volume
 from manager.dispatcher.records import report
 from manager.notifications import problems
-from pyswarm.anonymous_volumes import mounts_of
 from pyswarm.api import DeployRequest
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict
 from pyswarm.objects import TaskStatusUpdate, VolumeMove, volume_name
+from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.risks import left_data
 from pyswarm.risks.data_loss import removal_warnings
 from pyswarm.rules.tasks import running

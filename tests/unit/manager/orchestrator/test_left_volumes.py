@@ -5,10 +5,10 @@ import pytest
 from cli.commands.events import event_attributes
 from manager.auth.redaction import box
 from manager.notifications import problems
-from pyswarm.anonymous_volumes import generated_name
 from pyswarm.api import EventMessage
 from pyswarm.diagnosis import explanations as diagnosis
 from pyswarm.objects import Volume
+from pyswarm.objects.anonymous_volumes import generated_name
 from pyswarm.rules.up_to_date import Known
 from tests.unit.manager.orchestrator import test_replicas
 from tests.unit.manager.orchestrator.test_replicas import mounted, play, running, write
@@ -19,7 +19,7 @@ stage = test_replicas.stage
 def why(stage):
     view = stage.view
     known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
-    cluster = diagnosis.Cluster(
+    cluster = diagnosis.Snapshot(
         known=known, tasks=list(view.tasks()), now=stage.now, volumes=list(view.volumes())
     )
     return " ".join(text for answer in diagnosis.stack("shop", cluster) for text in answer.said)

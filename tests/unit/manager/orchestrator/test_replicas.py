@@ -16,17 +16,17 @@ from manager.changes.volumes import notes_on_protection, request_backup, with_ne
 from manager.dispatcher.records import merged, report
 from manager.orchestrator.volume_replication import consistency_group, replica_shortfall
 from manager.replica_volumes import new_records, of_replica
-from pyswarm.anonymous_volumes import (
+from pyswarm.changed_files import UNTIL_CHANGED_LABEL
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.errors import Conflict
+from pyswarm.objects import Node, NodeState, Service, Task, TaskState, TaskStatus, TaskStatusUpdate, Volume
+from pyswarm.objects.anonymous_volumes import (
     DISCARD_LABEL,
     OWNER_REPLICA_LABEL,
     OWNER_SERVICE_LABEL,
     PATH_LABEL,
     generated_name,
 )
-from pyswarm.changed_files import UNTIL_CHANGED_LABEL
-from pyswarm.diagnosis import explanations as diagnosis
-from pyswarm.errors import Conflict
-from pyswarm.objects import Node, NodeState, Service, Task, TaskState, TaskStatus, TaskStatusUpdate, Volume
 from pyswarm.risks.data_loss import drain_notices
 from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import STACK_LABEL, VolumeSpec, with_container
@@ -342,7 +342,7 @@ def reconnect_after_write(stage, task):
 def diagnosis_of(stage):
     view = stage.view
     known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
-    cluster = diagnosis.Cluster(
+    cluster = diagnosis.Snapshot(
         known=known, tasks=list(view.tasks()), now=stage.now, volumes=list(view.volumes())
     )
     return diagnosis.service(view.by_name(Service, "db"), cluster)

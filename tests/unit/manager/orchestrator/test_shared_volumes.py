@@ -15,10 +15,10 @@ from manager.changes.factory import ObjectFactory
 from manager.dispatcher.records import report
 from manager.orchestrator.volume_migration import move_group
 from manager.orchestrator.volume_replication import consistency_group, restore_group
-from pyswarm.anonymous_volumes import RENEWED_LABEL, mounts_of
 from pyswarm.api import DeployRequest
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Grant, TaskState, TaskStatusUpdate, volume_name
+from pyswarm.objects.anonymous_volumes import RENEWED_LABEL, mounts_of
 from pyswarm.risks import left_data
 from pyswarm.rules.tasks import running
 from pyswarm.specs import STACK_LABEL, Mount, ServiceSpec, VolumeSource, VolumeSpec, with_container

@@ -100,5 +100,5 @@ def test_why_advises_rebuilding_a_lost_image():
     web = rounds.service("web", container=ContainerSpec(image=pinned(1), pull_policy="build"))
     (task,) = rounds.tasks_of(web, 1, state=TaskState.REJECTED)
     task = replace(task, status=with_error(task.status, reason(Code.IMAGE_UNAVAILABLE, detail="gone"), 1.0))
-    (advice,) = diagnosis.service(web, diagnosis.Cluster(known=Known({}, {}), tasks=[task], now=2.0)).todo
+    (advice,) = diagnosis.service(web, diagnosis.Snapshot(known=Known({}, {}), tasks=[task], now=2.0)).todo
     assert "deploy again to rebuild it" in advice

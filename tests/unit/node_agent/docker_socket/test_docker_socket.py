@@ -61,7 +61,7 @@ def test_tasks_that_mount_the_socket_are_placed_on_nodes_that_provide_it() -> No
         Task(id=id, service_id="s", node_id=id, spec=SPEC, status=TaskStatus(state=TaskState.RUNNING))
         for id in "mad"
     ]
-    answer = diagnosis.service(service, diagnosis.Cluster(known=known, tasks=tasks, now=100.0))
+    answer = diagnosis.service(service, diagnosis.Snapshot(known=known, tasks=tasks, now=100.0))
     assert answer.well and "does not run on w." in " ".join(answer.said)
 
 

@@ -5,8 +5,8 @@ import asyncio
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.host.nodeconfig import NodeConfig
-from pyswarm.remote import change_notifier
 from pyswarm.specs import VolumeSpec
+from pyswarm.transport import change_notifier
 from tests.unit.cli_manager import CliManager
 
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from pyswarm.diagnosis import explanations as diagnosis
-from pyswarm.diagnosis.explanations import Answer, Cluster
+from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import (
     Finding,
@@ -42,8 +42,8 @@ from tests.unit.pyswarm.status.test_cli_convergence import COMPLETE, FAILED, NOD
 ONE = service(ServiceMode(replicas=1))
 
 
-def cluster(tasks: Sequence[Task] = (), of: Service = ONE, **nodes: object) -> Cluster:
-    return Cluster(known=Known({**NODES, **nodes}, {of.id: of}), tasks=tasks, now=160.0)  # type: ignore[dict-item]
+def cluster(tasks: Sequence[Task] = (), of: Service = ONE, **nodes: object) -> Snapshot:
+    return Snapshot(known=Known({**NODES, **nodes}, {of.id: of}), tasks=tasks, now=160.0)  # type: ignore[dict-item]
 
 
 def explained(*tasks: Task, of: Service = ONE) -> Answer:

@@ -31,7 +31,7 @@ class Job:
             self.stage.do(command)
             view, now = self.stage.view, self.stage.now
             known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
-            cluster = diagnosis.Cluster(known=known, tasks=list(view.tasks()), now=now)
+            cluster = diagnosis.Snapshot(known=known, tasks=list(view.tasks()), now=now)
             self.service = view.by_name(Service, "dump")
             self.answer = diagnosis.service(self.service, cluster)
             self.why = " ".join((*self.answer.said, *self.answer.todo))

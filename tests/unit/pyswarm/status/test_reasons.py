@@ -16,7 +16,7 @@ from node_agent.task.lifecycle import Health, pull_error, start_error, unhealthy
 from pyswarm.api import InfoResponse
 from pyswarm.diagnosis import explanations as diagnosis
 from pyswarm.diagnosis.convergence.progress import assess
-from pyswarm.diagnosis.explanations import Answer, Cluster
+from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.errors import Invalid, reworded
 from pyswarm.objects import Reason, Service, Task, TaskState, TaskStatus, UpdateStatus, Volume
 from pyswarm.rules.pending_reasons import change_key, pending_reason
@@ -43,10 +43,10 @@ TEXT_FIELDS = re.compile(
 )
 
 
-def snapshot(stage: Stage) -> Cluster:
+def snapshot(stage: Stage) -> Snapshot:
     view = stage.view
     known = Known({node.id: node for node in view.nodes()}, {each.id: each for each in view.services()})
-    return Cluster(known=known, tasks=list(view.tasks()), now=stage.now, volumes=list(view.volumes()))
+    return Snapshot(known=known, tasks=list(view.tasks()), now=stage.now, volumes=list(view.volumes()))
 
 
 def decisions(scenario: str) -> list[object]:

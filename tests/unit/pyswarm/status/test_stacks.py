@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from pyswarm.diagnosis.addresses import Entrance
-from pyswarm.diagnosis.explanations import Cluster
+from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.diagnosis.stacks import summarize
 from pyswarm.objects import NodeState, NodeStatus, TaskState, UpdateStatus, Volume, VolumeBackups, VolumeOwner
 from pyswarm.rules.up_to_date import Known
@@ -28,7 +28,7 @@ def member(name="web", id="s", **spec):
 
 def summary(tasks, *services, now=110.0, host="", **more):
     known = Known({"n1": NODE}, {each.id: each for each in services or [member()]})
-    return summarize("shop", Cluster(known=known, tasks=tasks, now=now, **more), Entrance(host, "n1"))
+    return summarize("shop", Snapshot(known=known, tasks=tasks, now=now, **more), Entrance(host, "n1"))
 
 
 @pytest.mark.parametrize(
