@@ -13,15 +13,15 @@ import click
 from cli.app import connected, current_app
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
-from cli.machine import packages
 from cli.machine.status_line import StatusLine
-from cli.machine.upgrading import Step, Upgrade, check_keeps_encryption, downgrade_warning
-from node_agent.self_update.installing import RECONNECT_TIMEOUT
 from pyswarm.client import Client
 from pyswarm.compatibility import Feature
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Unavailable
+from pyswarm.operations.upgrades import packages
+from pyswarm.operations.upgrades.rolling import Step, Upgrade, check_keeps_encryption, downgrade_warning
 from pyswarm.risks.encryption import plain_text_warnings
+from pyswarm.self_update.installing import RECONNECT_TIMEOUT
 
 
 @click.command(cls=GoCommand)

@@ -8,7 +8,7 @@ from importlib import metadata
 from pathlib import Path
 from typing import Any
 
-from node_agent.self_update import packing
+from pyswarm.self_update import packing
 
 PACKAGED = packing.PACKAGED
 _PACKAGE = "apt install ./pyswarm_{version}*.deb"

@@ -18,9 +18,9 @@ from pathlib import Path
 from cli.machine import scripts, setup
 from cli.ssh.checks import Facts, version_for
 from cli.ssh.firewall import Rule
-from node_agent.self_update import packing
 from pyswarm import __version__
 from pyswarm.errors import Invalid
+from pyswarm.self_update import packing
 
 _OLD_ON_INTEL_MACS = ("cryptography", "pyopenssl")
 """Servers must not inherit these versions. pyproject.toml holds the first back, and the second limits the first."""

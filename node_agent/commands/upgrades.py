@@ -15,12 +15,12 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from node_agent.self_update import installing, packing, standalone
 from node_agent.threads import entered, in_thread
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.self_update import installing, packing, standalone
 
 _PACKAGE_LIFETIME = 86_400.0
 MAX_PACKAGE_SIZE = 1 << 30

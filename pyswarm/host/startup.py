@@ -1,6 +1,6 @@
 """Watches a node's daemons while they start: whether they are working or crashing, and what they logged last.
 
-Uses only the standard library, because the upgrade installer bundles it (`node_agent.self_update.standalone`).
+Uses only the standard library, because the upgrade installer bundles it (`pyswarm.self_update.standalone`).
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from node_agent.self_update import packing
+from pyswarm.self_update import packing
 from tests.machines import images, packages
 from tests.machines.debian import CHECKOUT, DEBIAN_13, HERE, MIRROR, base_system, cached, copy, enter, run
 from tests.machines.guest import Guest

@@ -10,7 +10,7 @@ from pyswarm.message import dataclass
 
 class Outcome(TypedDict):
     phase: str
-    """The phase that the upgrade has reached (see `node_agent.self_update.installing`)."""
+    """The phase that the upgrade has reached (see `pyswarm.self_update.installing`)."""
     text: str
     since: NotRequired[float]
     """When the phase began, in Unix time."""

@@ -12,7 +12,7 @@ import pytest
 
 from cli.machine import privileges, setup
 from cli.ssh import payload, server
-from node_agent.self_update import packing
+from pyswarm.self_update import packing
 
 ROOT = Path(__file__).parents[4]
 SCRIPTS = {

@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from cli.machine import fetching, wheels
-from cli.machine.packages import resolve, version_of
-from cli.machine.wheels import WheelChoice
-from node_agent.self_update import installing, packing
-from node_agent.self_update.packing import Installed
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host.tested_versions import TESTED
+from pyswarm.operations.upgrades import fetching, wheels
+from pyswarm.operations.upgrades.packages import resolve, version_of
+from pyswarm.operations.upgrades.wheels import WheelChoice
+from pyswarm.self_update import installing, packing
+from pyswarm.self_update.packing import Installed
 
 GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "commit_id": "c"}}
 

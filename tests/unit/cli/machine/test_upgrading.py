@@ -8,12 +8,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.machine.packages import resolve, version_of
 from cli.machine.status_line import StatusLine
-from cli.machine.upgrading import downgrade_warning, health_problem, upgrade_order
-from node_agent.self_update.packing import Installed, Unpackable, matching_packages
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import ManagerStatus, Node, NodeDescription, NodeState, NodeStatus
+from pyswarm.operations.upgrades.packages import resolve, version_of
+from pyswarm.operations.upgrades.rolling import downgrade_warning, health_problem, upgrade_order
+from pyswarm.self_update.packing import Installed, Unpackable, matching_packages
 
 
 def node(name: str, manager: str = "", state: NodeState = NodeState.READY) -> Node:

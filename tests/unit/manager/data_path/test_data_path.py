@@ -10,7 +10,6 @@ from itertools import product
 
 import pytest
 
-from cli.machine.upgrading import check_keeps_encryption
 from manager import encryption_switch
 from manager.changes.nodes import update_node
 from manager.data_path import admission, steps
@@ -46,6 +45,7 @@ from pyswarm.objects import (
     PathReport,
     PeerPath,
 )
+from pyswarm.operations.upgrades.rolling import check_keeps_encryption
 from pyswarm.risks.encryption import plain_text_warnings
 from pyswarm.specs import ENCRYPTION_MODES, NetworkSpec, NodeSpec
 from pyswarm.status.codes import Code

@@ -18,13 +18,13 @@ from cli.compose.polled_tree import PolledTree
 from cli.ssh import checks, firewall, payload, provisioning, server
 from cli.ssh.checks import Facts, Membership
 from manager.engine_sockets import link_default_socket, unlink_default_socket
-from node_agent.self_update import packing
 from pyswarm import __version__
 from pyswarm.contexts import context_store, endpoint
 from pyswarm.contexts.known_nodes import KnownNodes
 from pyswarm.contexts.ssh import address, connection
 from pyswarm.contexts.ssh.address import Address
 from pyswarm.errors import Invalid
+from pyswarm.self_update import packing
 from pyswarm.validation.signals import signal_number
 from tests.unit.cli_manager import CliManager
 
@@ -328,7 +328,7 @@ sys.meta_path.insert(0, Block())
 from cli.main import cli, run
 """
 _LIKE_MACOS = f"""
-ALLOWED = ("node_agent.self_update",)
+ALLOWED = ("pyswarm.self_update",)
 {_WITHOUT_LINUX}
 def load(group):
     ctx = click.Context(group)

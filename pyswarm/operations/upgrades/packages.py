@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from cli.machine import fetching
-from node_agent.self_update import packing
 from pyswarm.errors import Invalid, NoSuchObject
+from pyswarm.operations.upgrades import fetching
+from pyswarm.remote.node_client import CHUNK
+from pyswarm.self_update import packing
 
 _VERSION = re.compile(r"\d+(\.\d+)*([a-z.+-][\w.+-]*)?")
 _DEB = re.compile(r"pyswarm_(?P<version>\d[^+_]*)\+[^_]+_[^_]+\.deb")
@@ -63,3 +65,9 @@ def version_of(name: str) -> str:
     """Return the pyswarm version in a package's file name; "" for other packages. Does no I/O."""
     found = _DEB.fullmatch(name) or _WHEEL.fullmatch(name)
     return found["version"] if found else ""
+
+
+async def read_chunks(file: Path) -> AsyncIterator[bytes]:
+    with file.open("rb") as data:
+        while piece := await asyncio.to_thread(data.read, CHUNK):
+            yield piece

@@ -9,8 +9,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from node_agent.self_update import packing
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.self_update import packing
 
 _PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "-q")
 _PYTHONS = ("3.11", "3.12", "3.13", "3.14")

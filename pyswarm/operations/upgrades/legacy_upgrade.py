@@ -1,7 +1,7 @@
 """Upgrades nodes that run pyswarm 0.1.0, which has no upgrade command.
 
 A privileged helper container starts the installer on the node's host; the container runs
-`node_agent.self_update.legacy_launcher`. The helper's image is assembled here and loaded on the node, because 0.1.0
+`pyswarm.self_update.legacy_launcher`. The helper's image is assembled here and loaded on the node, because 0.1.0
 cannot build images on Debian 12's Python.
 """
 
@@ -18,13 +18,13 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
-from deployer.builds import context_archive
-from node_agent.self_update import standalone
 from pyswarm.api import LogsRequest
 from pyswarm.api.node_commands import LoadImages, RemoveImages
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, Task, TaskState
+from pyswarm.operations.upgrades.packages import read_chunks
 from pyswarm.remote.node_client import ask
+from pyswarm.self_update import standalone
 from pyswarm.specs import (
     ContainerSpec,
     Mount,
@@ -54,8 +54,7 @@ async def prepare(client: Client, node: Node, files: Iterable[Path], timeout: fl
     with tempfile.TemporaryDirectory() as scratch:
         architecture = node.description.platform.architecture
         image = await asyncio.to_thread(_image_archive, Path(scratch), files, architecture)
-        with image.open("rb") as archive:
-            await ask(client, LoadImages(), node=node.id, data=context_archive.read_chunks(archive))
+        await ask(client, LoadImages(), node=node.id, data=read_chunks(image))
     await _run(client, node, "check", timeout)
 
 

@@ -9,11 +9,10 @@ import zipfile
 from pathlib import Path
 
 _FILES = (
-    "node_agent/__init__.py",
-    "node_agent/self_update/__init__.py",
-    "node_agent/self_update/legacy_launcher.py",
-    "node_agent/self_update/installing.py",
-    "node_agent/self_update/packing.py",
+    "pyswarm/self_update/__init__.py",
+    "pyswarm/self_update/legacy_launcher.py",
+    "pyswarm/self_update/installing.py",
+    "pyswarm/self_update/packing.py",
     "pyswarm/errors.py",
     "pyswarm/host/__init__.py",
     "pyswarm/host/deadline.py",
@@ -32,7 +31,7 @@ def bundle(target: Path, module: str = "installing") -> None:
     """
     root = Path(__file__).parents[2]
     with zipfile.ZipFile(target, "w") as archive:
-        archive.writestr("__main__.py", f"from node_agent.self_update.{module} import main\nmain()\n")
+        archive.writestr("__main__.py", f"from pyswarm.self_update.{module} import main\nmain()\n")
         archive.writestr("pyswarm/__init__.py", "")
         for name in _FILES:
             archive.write(root / name, name)

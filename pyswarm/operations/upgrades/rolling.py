@@ -7,14 +7,11 @@ import contextlib
 import dataclasses
 import enum
 import hashlib
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cli.machine import fetching, legacy_upgrade, wheels
-from cli.machine.packages import Packages
-from node_agent.self_update import packing
 from pyswarm.api.node_commands import ConfirmUpgrade, DescribeProgram, TakePackage
 from pyswarm.api.node_commands import Upgrade as Install
 from pyswarm.clock import Clock
@@ -22,8 +19,11 @@ from pyswarm.compatibility import Feature, release_numbers
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.objects import Cluster, Node, NodeState, TaskState
-from pyswarm.remote.node_client import CHUNK, ask
+from pyswarm.operations.upgrades import fetching, legacy_upgrade, wheels
+from pyswarm.operations.upgrades.packages import Packages, read_chunks
+from pyswarm.remote.node_client import ask
 from pyswarm.risks.encryption import encrypting_nodes, mode_of
+from pyswarm.self_update import packing
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -232,7 +232,7 @@ class Upgrade:
         for file in step.files:
             if file not in sent:
                 request = TakePackage(name=file.name, digest=await asyncio.to_thread(_digest, file))
-                await ask(self._client, request, node=step.node.id, data=_read_chunks(file))
+                await ask(self._client, request, node=step.node.id, data=read_chunks(file))
                 sent.add(file)
         names = tuple(file.name for file in step.files)
         await ask(self._client, Install(packages=names, dry=True), node=step.node.id)
@@ -347,7 +347,7 @@ class Upgrade:
             await asyncio.sleep(POLL_PERIOD)
 
     async def _phase(self, step: Step) -> tuple[str, str]:
-        """Return the phase of the node's installer (`node_agent.self_update.installing.Phase`), and its text."""
+        """Return the phase of the node's installer (`pyswarm.self_update.installing.Phase`), and its text."""
         try:
             program = await ask(self._client, DescribeProgram(), node=step.node.id)
         except Feature.UPGRADE_COMMAND.refusal:
@@ -386,9 +386,3 @@ class Upgrade:
 def _digest(file: Path) -> str:
     with file.open("rb") as data:
         return hashlib.file_digest(data, "sha256").hexdigest()
-
-
-async def _read_chunks(file: Path) -> AsyncIterator[bytes]:
-    with file.open("rb") as data:
-        while piece := await asyncio.to_thread(data.read, CHUNK):
-            yield piece

@@ -20,8 +20,8 @@ from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
 
-from node_agent.self_update.installing import Job, installer_command
 from pyswarm.host.supervisor import holder
+from pyswarm.self_update.installing import Job, installer_command
 
 
 @dataclass(frozen=True, slots=True)

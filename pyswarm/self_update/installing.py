@@ -19,10 +19,10 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Literal
 
-from node_agent.self_update import packing
 from pyswarm.host import durable, json_records, startup
 from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.supervisor import hold, holder
+from pyswarm.self_update import packing
 
 RECONNECT_TIMEOUT = 180.0
 """Seconds within which the upgraded agent must reconnect to a manager. The upgrade must be confirmed within
