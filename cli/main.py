@@ -25,7 +25,7 @@ _CLUSTER, _OTHER = "Cluster Commands", "Other Commands"
 _ENTRIES = {
     "init": Entry("cli.commands.cluster:init", "Create a cluster on this machine or over SSH", _EVERYDAY),
     "deploy": Entry(
-        "cli.commands.stack_deploy:deploy", "Deploy a Compose project as a stack, or update it", _EVERYDAY
+        "cli.releases.deploy:deploy", "Deploy a Compose project as a stack, or update it", _EVERYDAY
     ),
     "status": Entry(
         "cli.commands.status:status", "Show the health and URLs of all stacks, or of one", _EVERYDAY
@@ -63,12 +63,12 @@ _ENTRIES = {
     "leave": Entry("cli.commands.cluster:leave", "Leave the cluster", _CLUSTER),
     "start": Entry("cli.commands.cluster:start", "Start the daemons of this node after a reboot", _CLUSTER),
     "upgrade": Entry("cli.commands.upgrade:upgrade", "Upgrade the cluster while it keeps running", _CLUSTER),
-    "doctor": Entry("cli.machine.doctor:doctor", "Check this machine, or all nodes, for problems", _CLUSTER),
+    "doctor": Entry("cli.commands.doctor:doctor", "Check this machine, or all nodes, for problems", _CLUSTER),
     "info": Entry("cli.commands.cluster:info", "Display information about the cluster", _CLUSTER),
     "backup": Entry("cli.commands.backup:backup", "Back up the cluster", _CLUSTER),
     "restore": Entry("cli.commands.restore:restore", "Restore a cluster from a backup", _CLUSTER),
     "rejoin": Entry("cli.commands.restore:rejoin", "Connect this worker to its restored cluster", _CLUSTER),
-    "migrate": Entry("cli.commands.migrate:migrate", "Move stacks from Docker Swarm or Compose", _CLUSTER),
+    "migrate": Entry("cli.migration.command:migrate", "Move stacks from Docker Swarm or Compose", _CLUSTER),
     "ca": Entry("cli.commands.trust:ca", "Show or rotate the root CA", _CLUSTER),
     "unlock": Entry("cli.commands.trust:unlock", "Unlock this machine's manager", _CLUSTER),
     "unlock-key": Entry("cli.commands.trust:unlock_key", "Show or rotate the unlock key", _CLUSTER),

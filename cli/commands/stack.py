@@ -42,9 +42,9 @@ STACKS = Layout(columns=("Name", "Services"), others=("Orchestrator", "Namespace
 ENTRIES = {
     "cancel": Entry("cli.releases.cancel:cancel", "Cancel the deploy that is in progress."),
     "config": Entry(
-        "cli.commands.stack_deploy:config", "Output the final config file, after merges and interpolations."
+        "cli.releases.deploy:config", "Output the final config file, after merges and interpolations."
     ),
-    "deploy": Entry("cli.commands.stack_deploy:deploy", "Deploy a new stack or update an existing stack."),
+    "deploy": Entry("cli.releases.deploy:deploy", "Deploy a new stack or update an existing stack."),
     "deploy-log": Entry(
         "cli.releases.logs:deploy_log", "Show the build and pre_deploy output of a revision."
     ),
@@ -54,9 +54,7 @@ ENTRIES = {
     "git": Entry("cli.releases.git:git", "Manage the git repositories that stacks are deployed from."),
     "history": Entry("cli.releases.history:history", "List the revisions of a stack, newest first."),
     "logs": Entry("cli.releases.logs:stack_logs", "Fetch the logs of a stack's services."),
-    "plan": Entry(
-        "cli.commands.stack_deploy:plan", "Show what a deploy would change, without changing anything."
-    ),
+    "plan": Entry("cli.releases.deploy:plan", "Show what a deploy would change, without changing anything."),
     "restart": Entry("cli.releases.restart:restart", "Restart a stack's services with a rolling update."),
     "rollback": Entry("cli.releases.history:rollback", "Return a whole stack to an earlier revision."),
     "run": Entry(

@@ -11,11 +11,11 @@ from typing import IO
 
 import click
 
+from cli import extraction
 from cli.app import current_app
 from cli.backups.selection import at_option, selected_backup
 from cli.commands.completion import complete
 from cli.commands.volume import repository_node_option
-from cli.containers import extraction
 from cli.lazy import GoCommand
 from cli.project import VOLUME, name_argument
 from deployer.binds.deployed import PATH_LABEL

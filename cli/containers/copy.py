@@ -20,7 +20,7 @@ from typing import IO, TYPE_CHECKING
 import click
 
 from cli.app import connected
-from cli.containers.extraction import extract
+from cli.extraction import extract
 from cli.lazy import GoCommand
 from cli.output.pipes import write_all
 from cli.project import TASK, NameArgument, name_argument

@@ -21,8 +21,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from cli import extraction
 from cli.containers import copy as cp
-from cli.containers import extraction
 from deployer.binds import bundles
 from deployer.binds.archive import archive as archive_of_paths
 from deployer.binds.content import DiskReader

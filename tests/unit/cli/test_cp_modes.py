@@ -6,7 +6,7 @@ import tarfile
 
 import pytest
 
-from cli.containers.extraction import extract
+from cli.extraction import extract
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import click
 
-from cli.commands import stack_deploy
+from cli.releases import deploy as stack_deploy
 from node_agent.task.replaced_binds import replaced_sources
 from pyswarm.api.node_commands import ReplacedBinds
 from pyswarm.specs import Mount

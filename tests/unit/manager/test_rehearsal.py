@@ -3,7 +3,7 @@
 import asyncio
 from dataclasses import replace
 
-from cli.machine import doctor
+from cli.commands import doctor
 from manager.backup_series import as_copy
 from manager.certificates import status
 from manager.certificates.worker import CertificateWorker

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from cli import extraction
 from cli.app import App
 from cli.compose import local as compose_local
 from cli.compose import run as compose_run
@@ -22,7 +23,7 @@ from cli.compose import watch as compose_watch
 from cli.compose.anonymous_volumes import with_names
 from cli.compose.logs import Printer
 from cli.compose.session import Scope
-from cli.containers import copy, extraction
+from cli.containers import copy
 from cli.main import run
 from compose.convert import StackSpecs, convert_stack
 from compose.load import load_project

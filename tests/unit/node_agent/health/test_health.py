@@ -8,8 +8,8 @@ from dataclasses import replace
 
 import pytest
 
-from cli.machine import doctor
-from cli.machine.doctor import cluster_findings, required_ports
+from cli.commands import doctor
+from cli.commands.doctor import cluster_findings, required_ports
 from manager.scheduler.filters import Static, ready
 from node_agent.health import checks, facts, nameservers
 from node_agent.health.facts import ConnectionTest, Disk, MachineState, _version
