@@ -14,7 +14,7 @@ from node_agent.images.collection.disk_budget import DOWNLOAD, DiskBudget
 from node_agent.interfaces import Paths
 from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs, limits
-from node_agent.storage.task_storage import Storage
+from node_agent.task_storage.storage import Storage
 from node_agent.threads import in_thread
 from node_agent.worker import Worker
 from pyswarm.clock import in_step

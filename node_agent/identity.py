@@ -18,8 +18,8 @@ import random
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
+from node_agent.description_reports import DescriptionReports
 from node_agent.manager_connection import ManagerConnection
-from node_agent.session.reports import DescriptionReports
 from node_agent.threads import in_thread
 from pyswarm import node_addresses
 from pyswarm.api import IssueResponse

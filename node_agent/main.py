@@ -37,14 +37,13 @@ from node_agent.images.collection.collector import ImageUsers
 from node_agent.images.transfer.direct import DirectImages
 from node_agent.interfaces import Paths
 from node_agent.local.control import LocalControl
-from node_agent.local.reserve import Reserve
 from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs
 from node_agent.manager_connection import ManagerConnection
 from node_agent.network.manager import NetworkManager
 from node_agent.node_settings import NodeSettings
-from node_agent.peer_transfer import PeerTransfers
 from node_agent.proxy.service import Proxy
+from node_agent.reserve import Reserve
 from node_agent.runtime import cdi, memory
 from node_agent.runtime.oci import Conmon
 from node_agent.runtime.oom_ranking import OomRanking
@@ -55,12 +54,13 @@ from node_agent.session.registration import NodeRegistration
 from node_agent.session.reports import path_reports, proxy_reports, usage_reports
 from node_agent.session.requests import RequestServer
 from node_agent.session.tasks import Outbox, TaskSync
-from node_agent.storage.task_storage import Storage
 from node_agent.stream_handlers import StreamHandlers
 from node_agent.task.offline_restart import ManagerLink
+from node_agent.task_storage.storage import Storage
 from node_agent.threads import ThreadPool, in_thread
 from node_agent.volumes.freeze import VolumeFreezer
 from node_agent.volumes.moves import VolumeMoves
+from node_agent.volumes.peer_transfer import PeerTransfers
 from node_agent.volumes.store import remove_tree
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock

@@ -3,9 +3,9 @@
 from pathlib import Path
 from unittest.mock import Mock
 
-from node_agent.peer_transfer import PeerTransfers
 from node_agent.volumes.freeze import VolumeFreezer
 from node_agent.volumes.moves import VolumeMoves
+from node_agent.volumes.peer_transfer import PeerTransfers
 from pyswarm.clock import SystemClock
 
 

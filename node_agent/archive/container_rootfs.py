@@ -15,7 +15,7 @@ from typing import Any
 
 from node_agent.interfaces import BindMount, ImagePort, Paths, StoragePort
 from node_agent.storage import mounts
-from node_agent.storage.layers import DOCKERENV, MTAB
+from node_agent.task_storage.layers import DOCKERENV, MTAB
 from node_agent.threads import in_thread
 from node_agent.worker import Worker
 from pyswarm.api.node_commands import FilesRequest

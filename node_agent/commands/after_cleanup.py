@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from node_agent.commands.exchange import Exchange, Handler, Handlers
+from node_agent.command_exchange import Exchange, Handler, Handlers
 from pyswarm.api import node_commands as ask
 
 _DELAYED = (

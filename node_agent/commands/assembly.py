@@ -14,20 +14,20 @@ from node_agent.commands.paths import PathCommands
 from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.run import Commands
 from node_agent.commands.volumes import VolumeCommands
+from node_agent.container_operations import Containers
 from node_agent.health import as_struct
 from node_agent.health.report import HealthMonitor
 from node_agent.health.stalls import StallDetector
 from node_agent.images.assembly import Images
 from node_agent.images.transfer.direct import DirectImages
 from node_agent.interfaces import Paths
-from node_agent.local.reserve import Reserve
 from node_agent.network.manager import NetworkManager
 from node_agent.node_settings import NodeSettings
+from node_agent.reserve import Reserve
 from node_agent.runtime.oci import Conmon
 from node_agent.sandbox.builds import SandboxedBuilds
 from node_agent.sandbox.limits import BuildCgroups, Limits
-from node_agent.storage.task_storage import Storage
-from node_agent.task.containers import Containers
+from node_agent.task_storage.storage import Storage
 from node_agent.volumes.docker_volumes import DockerVolumes
 from node_agent.volumes.moves import VolumeMoves
 from node_agent.worker import Worker

@@ -10,11 +10,11 @@ from typing import Any
 
 from node_agent.archive.container_rootfs import target
 from node_agent.archive.files import Files
+from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.commands import port_forward
-from node_agent.commands.exchange import Exchange, Handlers, on
-from node_agent.storage.task_storage import Storage
-from node_agent.task.containers import Containers
+from node_agent.container_operations import Containers
 from node_agent.task.lifecycle import StopOverrides
+from node_agent.task_storage.storage import Storage
 from pyswarm.api import node_commands as ask
 
 

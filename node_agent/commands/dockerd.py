@@ -15,7 +15,7 @@ from contextlib import aclosing
 from pathlib import Path
 from urllib.parse import quote
 
-from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.store.library import Library
 from node_agent.images.transfer.archive import Archives
 from node_agent.storage import confined

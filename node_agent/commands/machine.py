@@ -6,11 +6,11 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.collection.clean import Cleaner
 from node_agent.images.store.library import Library
 from node_agent.images.store.listing import Listing
-from node_agent.storage.task_storage import Storage
+from node_agent.task_storage.storage import Storage
 from pyswarm.api import node_commands as ask
 
 

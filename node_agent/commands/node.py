@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict
 from typing import Any, Protocol
 
-from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.commands.settings import Settings
 from node_agent.commands.upgrades import Upgrades
 from node_agent.network.probe import Peer, ProbeResult

@@ -7,10 +7,10 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.storage import confined
-from node_agent.storage.project import record
 from node_agent.storage.tree_copy import copy_into
+from node_agent.task_storage.project import record
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.copy import TAR, digest

@@ -8,7 +8,7 @@ import socket
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
 
-from node_agent.commands.exchange import Exchange
+from node_agent.command_exchange import Exchange
 from pyswarm.concurrency import both
 from pyswarm.errors import Invalid, Unavailable
 

@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 
-from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.command_exchange import Exchange, Handlers, on
 from pyswarm.api import node_commands as ask
 
 FOLLOW_PERIOD = 0.25

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import AsyncIterator
 
-from node_agent.commands.exchange import Exchange, Handler, Handlers
+from node_agent.command_exchange import Exchange, Handler, Handlers
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import NodeRequest, read
 from pyswarm.concurrency import run_concurrently

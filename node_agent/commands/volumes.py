@@ -8,15 +8,15 @@ from contextlib import aclosing
 from dataclasses import asdict
 from typing import Any
 
-from node_agent.commands.exchange import Exchange, Handlers, on
-from node_agent.peer_transfer import Target
-from node_agent.storage.task_storage import Storage
+from node_agent.command_exchange import Exchange, Handlers, on
+from node_agent.task_storage.storage import Storage
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.backup import BackupJob
 from node_agent.volumes.copy import TAR
 from node_agent.volumes.freeze import FreezeHooks
 from node_agent.volumes.moves import VolumeMoves
+from node_agent.volumes.peer_transfer import Target
 from node_agent.volumes.store import LocalVolume
 from node_agent.volumes.uses import VolumeUse
 from pyswarm.api import node_commands as ask

@@ -10,14 +10,14 @@ from typing import Any, cast
 
 import grpc.aio
 
-from node_agent.commands.exchange import Exchange, on
+from node_agent.command_exchange import Exchange, on
 from node_agent.commands.run import Commands
 from node_agent.local import objects
 from node_agent.local.peer_paths import PathReports, describe_paths
-from node_agent.local.reserve import KEPT_FROM_MANAGER, Reserve
-from node_agent.storage.task_storage import Storage
+from node_agent.reserve import KEPT_FROM_MANAGER, Reserve
 from node_agent.stream_handlers import StreamHandlers
 from node_agent.task.lifecycle import StopOverrides
+from node_agent.task_storage.storage import Storage
 from node_agent.worker import Worker
 from pyswarm import __version__, api
 from pyswarm.api import methods

@@ -1,4 +1,4 @@
-"""Finds out which of this node's tasks listen on IPv6, since many listen only on IPv4."""
+"""Finds out on which ports this node's tasks listen, and whether on IPv6, since many listen only on IPv4."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ from pathlib import Path
 from node_agent.interfaces import Paths
 from node_agent.network import namespaces
 from node_agent.network.plan.published_ports import Server
-from node_agent.task.readiness import open_ports
+
+_LISTENING, _NOT_CONNECTED = "0A", "07"
+"""Kernel socket states (include/net/tcp_states.h) of a TCP server and of a UDP server."""
+_LOOPBACK = ("0100007F", "00000000000000000000000001000000")
 
 
 class ListeningPorts:
@@ -37,3 +40,15 @@ class ListeningPorts:
             return frozenset()
         path = Path(f"/proc/thread-self/net/{protocol}6")
         return open_ports(namespaces.run_in(netns, path.read_text))
+
+
+def open_ports(sockets: str) -> frozenset[int]:
+    """Return the ports on which servers are listening, ignoring those bound to a loopback address. `sockets` is the
+    text of /proc/net/tcp, tcp6, udp or udp6."""
+    found: set[int] = set()
+    for line in sockets.splitlines()[1:]:
+        _, local, _, state, *_ = line.split()
+        address, _, port = local.partition(":")
+        if state in (_LISTENING, _NOT_CONNECTED) and address not in _LOOPBACK:
+            found.add(int(port, 16))
+    return frozenset(found)

@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.builds.build_memory import NODE_RAN_OUT, explaining_oom_kills
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.flags import with_host_gateway

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from node_agent.manager_connection import ManagerConnection
-from node_agent.session.report_stream import ReportStream, send_reports
+from node_agent.report_stream import ReportStream, send_reports
 from node_agent.session.requests import RequestServer
 from node_agent.session.tasks import TaskSync
 from pyswarm import hostport

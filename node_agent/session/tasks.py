@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import Protocol
 
-from node_agent.session.report_stream import Reports, send_report
+from node_agent.report_stream import Reports, send_report
 from pyswarm.api import AssignmentsRequest, SessionMessage, UpdateStatusRequest, methods
 from pyswarm.concurrency import within
 from pyswarm.errors import Unavailable

@@ -1,1 +1,1 @@
-"""A task's file systems: the writable layer, mounts, and secret and config files."""
+"""File system operations that tasks, volumes and images share: mounts, copies and confined access."""

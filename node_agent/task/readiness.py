@@ -8,11 +8,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from node_agent.network.listening import open_ports
 from pyswarm.objects import Task
 
-_LISTENING, _NOT_CONNECTED = "0A", "07"
-"""Kernel socket states (include/net/tcp_states.h) of a TCP server and of a UDP server."""
-_LOOPBACK = ("0100007F", "00000000000000000000000001000000")
 _FIRST_PAUSE, _MAX_PAUSE = 0.01, 0.25
 
 
@@ -67,15 +65,3 @@ def listens(pid: int, ports: Collection[int]) -> bool:
         except OSError:
             return True
     return False
-
-
-def open_ports(sockets: str) -> frozenset[int]:
-    """Return the ports on which servers are listening, ignoring those bound to a loopback address. `sockets` is the
-    text of /proc/net/tcp, tcp6, udp or udp6."""
-    found: set[int] = set()
-    for line in sockets.splitlines()[1:]:
-        _, local, _, state, *_ = line.split()
-        address, _, port = local.partition(":")
-        if state in (_LISTENING, _NOT_CONNECTED) and address not in _LOOPBACK:
-            found.add(int(port, 16))
-    return frozenset(found)

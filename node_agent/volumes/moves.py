@@ -26,7 +26,6 @@ from functools import partial
 from itertools import chain
 from pathlib import Path
 
-from node_agent.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from node_agent.storage import mounts
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
@@ -46,6 +45,7 @@ from node_agent.volumes.copy import (
     snapshot,
 )
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
+from node_agent.volumes.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, is_empty, remove_tree
 from node_agent.volumes.trash import Trash
 from pyswarm.backups.restic import Repository

@@ -35,15 +35,15 @@ from node_agent.archive.files import Files
 from node_agent.bundles.cache import UnpackedBundle
 from node_agent.commands.dockerd import compare_bind, read_secret
 from node_agent.commands.paths import PathCommands
+from node_agent.container_operations import differences
 from node_agent.images.builds import builder
 from node_agent.interfaces import BindMount, Paths
 from node_agent.runtime import users
 from node_agent.sandbox.result import copy_image
 from node_agent.storage import confined
-from node_agent.storage.layers import Layers
-from node_agent.storage.project.volume import ProjectVolume
 from node_agent.storage.tree_copy import copy_into, link_tree
-from node_agent.task.containers import differences
+from node_agent.task_storage.layers import Layers
+from node_agent.task_storage.project.volume import ProjectVolume
 from node_agent.volumes import LocalVolume, VolumeStore, copy_tree, empty_directory, tree_size
 from node_agent.volumes.backup import BackupJob
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender

@@ -19,10 +19,10 @@ import pytest
 from node_agent.bundles.cache import UnpackedBundle
 from node_agent.interfaces import ImageConfig, Launch, ProjectFileConflict
 from node_agent.storage import mounts
-from node_agent.storage.project import record, tree
-from node_agent.storage.project.delivery import Delivery
-from node_agent.storage.task_storage import Storage
 from node_agent.task.lifecycle import start_error
+from node_agent.task_storage.project import record, tree
+from node_agent.task_storage.project.delivery import Delivery
+from node_agent.task_storage.storage import Storage
 from pyswarm.bundle_format import Entry
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Task

@@ -13,7 +13,7 @@ from typing import Any, cast
 
 import pytest
 
-from node_agent.commands.exchange import Exchange
+from node_agent.command_exchange import Exchange
 from node_agent.images.assembly import Images
 from node_agent.interfaces import Paths
 from node_agent.runtime import cgroups

@@ -20,11 +20,11 @@ from node_agent.archive.container_rootfs import mount_points
 from node_agent.docker_socket.engine_socket import renew
 from node_agent.interfaces import BindMount, ImageConfig, Paths
 from node_agent.storage import mounts
-from node_agent.storage import task_mounts as module
-from node_agent.storage.task_storage import Storage
 from node_agent.task import written_volumes
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.records import Records
+from node_agent.task_storage import task_mounts as module
+from node_agent.task_storage.storage import Storage
 from node_agent.volumes import LocalVolume, VolumeStore, copy_tree
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently

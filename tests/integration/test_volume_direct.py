@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest
+from node_agent.volumes.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, Unavailable

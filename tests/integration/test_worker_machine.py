@@ -19,7 +19,7 @@ from node_agent.interfaces import LogSelection, Paths
 from node_agent.logs.log_files import Logs
 from node_agent.network.manager import NetworkManager
 from node_agent.runtime.oci import Conmon
-from node_agent.storage.task_storage import Storage
+from node_agent.task_storage.storage import Storage
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
 from pyswarm.objects import (

@@ -6,7 +6,7 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, nullcontext
 from typing import Any
 
-from node_agent.commands.exchange import Handlers
+from node_agent.command_exchange import Handlers
 from node_agent.commands.run import Commands
 from pyswarm.api import NodeCommand, NodeReply
 

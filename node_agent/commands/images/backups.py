@@ -11,7 +11,7 @@ from contextlib import aclosing
 from functools import partial
 from pathlib import Path
 
-from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.collection.disk_budget import DOWNLOAD, DiskBudget
 from node_agent.images.store.library import Library
 from node_agent.images.transfer.copies import Copies

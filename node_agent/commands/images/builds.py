@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.commands.images.scratch import temporary_directory
 from node_agent.images.builds.builder import Builder, ImageMetadata
 from node_agent.images.builds.flags import with_host_gateway

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from node_agent.commands.exchange import Handlers
+from node_agent.command_exchange import Handlers
 from node_agent.commands.images.backups import BackupCommands
 from node_agent.commands.images.builds import BuildCommands
 from node_agent.commands.images.registries import RegistryCommands

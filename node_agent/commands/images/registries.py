@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.store.library import Library
 from node_agent.images.store.mounts import Holders
 from node_agent.images.transfer.lookup import Lookups, Pin

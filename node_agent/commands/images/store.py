@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.collection.clean import Cleaner
 from node_agent.images.collection.collector import Collector, ImageUsers
 from node_agent.images.store.library import Library

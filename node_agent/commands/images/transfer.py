@@ -7,7 +7,7 @@ from contextlib import aclosing
 from functools import partial
 from pathlib import Path
 
-from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.commands.images.scratch import temporary_directory
 from node_agent.images.collection.disk_budget import DOWNLOAD, DiskBudget
 from node_agent.images.store.library import Library
@@ -16,8 +16,8 @@ from node_agent.images.transfer.copies import Copies
 from node_agent.images.transfer.direct import DIRECT_CHUNK, DirectImages
 from node_agent.images.transfer.pull import Pulls
 from node_agent.images.transfer.wire_format import CHUNK
-from node_agent.peer_transfer import Target
 from node_agent.threads import entered
+from node_agent.volumes.peer_transfer import Target
 from pyswarm.api import node_commands as ask
 
 MIN_DIRECT_SIZE = 8 * 1024 * 1024

@@ -18,7 +18,13 @@ from contextlib import aclosing, suppress
 from typing import TypeVar
 
 from node_agent.images.transfer.wire_format import CHUNK, Piece
-from node_agent.peer_transfer import ANY_NODE, MAX_CONNECTIONS, ExpectedTransfer, PeerTransfers, Target
+from node_agent.volumes.peer_transfer import (
+    ANY_NODE,
+    MAX_CONNECTIONS,
+    ExpectedTransfer,
+    PeerTransfers,
+    Target,
+)
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import PyswarmError, Unavailable
 

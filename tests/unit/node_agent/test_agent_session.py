@@ -14,11 +14,11 @@ import grpc.aio
 import pytest
 
 from node_agent.description import subnets_differ
+from node_agent.description_reports import DescriptionReports
 from node_agent.manager_connection import ManagerConnection
+from node_agent.report_stream import ReportStream
 from node_agent.session import lifecycle, tasks
 from node_agent.session.lifecycle import Registration, Session, SessionListener
-from node_agent.session.report_stream import ReportStream
-from node_agent.session.reports import DescriptionReports
 from node_agent.session.requests import Inputs, RequestServer
 from node_agent.session.tasks import Outbox, TaskSync
 from pyswarm.api import (

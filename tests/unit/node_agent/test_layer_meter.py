@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.storage import layer_meter
+from node_agent.task_storage import layer_meter
 
 
 def test_a_large_layer_takes_several_steps_and_lets_a_new_one_go_first(

@@ -10,12 +10,12 @@ from unittest.mock import Mock, create_autospec
 import pytest
 
 from cli import local_agent
-from node_agent.commands.exchange import on
+from node_agent.command_exchange import on
 from node_agent.commands.run import Commands
 from node_agent.interfaces import Paths
 from node_agent.local.control import LocalControl
-from node_agent.local.reserve import Reserve
-from node_agent.storage.task_storage import Storage
+from node_agent.reserve import Reserve
+from node_agent.task_storage.storage import Storage
 from node_agent.volumes import LocalVolume
 from node_agent.worker import Worker
 from pyswarm.api.local_agent import RemoveContainer

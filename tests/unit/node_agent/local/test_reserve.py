@@ -10,7 +10,7 @@ from typing import cast
 import pytest
 
 from node_agent.interfaces import Paths
-from node_agent.local.reserve import INODES, MIB, Reserve, ReserveFiles
+from node_agent.reserve import INODES, MIB, Reserve, ReserveFiles
 from node_agent.worker import Worker
 from pyswarm.host import full_disk
 from pyswarm.objects import Task, TaskStatus

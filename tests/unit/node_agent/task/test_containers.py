@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.task.containers import differences, ps_table, table
+from node_agent.container_operations import differences, ps_table, table
 from pyswarm.errors import Invalid
 
 OUTPUT = """\

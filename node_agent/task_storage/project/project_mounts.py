@@ -15,9 +15,9 @@ from weakref import WeakValueDictionary
 from node_agent.bundles.cache import UnpackedBundle
 from node_agent.interfaces import Launch, Paths
 from node_agent.storage import confined, mounts
-from node_agent.storage.project import tree
-from node_agent.storage.project.volume import ProjectVolume, has_changed_file
-from node_agent.storage.task_mounts import bind_subpath
+from node_agent.task_storage.project import tree
+from node_agent.task_storage.project.volume import ProjectVolume, has_changed_file
+from node_agent.task_storage.task_mounts import bind_subpath
 from node_agent.threads import in_thread
 from node_agent.volumes.store import VolumeStore, remove_tree
 from pyswarm.bundles import is_project_mount

@@ -16,8 +16,8 @@ from pathlib import Path
 
 from node_agent.bundles.cache import UnpackedBundle
 from node_agent.storage import confined, mounts
-from node_agent.storage.project import record, tree
-from node_agent.storage.project.record import ABSENT, Summary, Version
+from node_agent.task_storage.project import record, tree
+from node_agent.task_storage.project.record import ABSENT, Summary, Version
 from pyswarm.bundle_format import Entry
 
 _MAX_FSYNCS = 100

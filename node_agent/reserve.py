@@ -17,7 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from node_agent.commands.exchange import Exchange, Handler, Handlers
+from node_agent.command_exchange import Exchange, Handler, Handlers
 from node_agent.interfaces import Paths
 from node_agent.worker import Worker
 from pyswarm.api import node_commands as ask

@@ -1,7 +1,7 @@
 """Storage for tasks: the root file system and everything mounted into it.
 
-Writable layers come from `node_agent.storage.layers`, and mounts from `node_agent.storage.task_mounts` and
-`node_agent.storage.task_files`."""
+Writable layers come from `node_agent.task_storage.layers`, and mounts from `node_agent.task_storage.task_mounts` and
+`node_agent.task_storage.task_files`."""
 
 from __future__ import annotations
 
@@ -15,11 +15,12 @@ from pathlib import Path
 from node_agent.bundles.cache import UnpackedBundle
 from node_agent.interfaces import BindMount, ImageConfig, Launch, Paths
 from node_agent.runtime import users
-from node_agent.storage import first_write, mounts
-from node_agent.storage.layers import Layers
-from node_agent.storage.project.project_mounts import ProjectMounts
-from node_agent.storage.task_files import TaskFiles
-from node_agent.storage.task_mounts import TaskMounts, refuse_duplicates
+from node_agent.storage import mounts
+from node_agent.task_storage import first_write
+from node_agent.task_storage.layers import Layers
+from node_agent.task_storage.project.project_mounts import ProjectMounts
+from node_agent.task_storage.task_files import TaskFiles
+from node_agent.task_storage.task_mounts import TaskMounts, refuse_duplicates
 from node_agent.threads import in_thread
 from node_agent.volumes import VolumeStore
 from node_agent.volumes.copies import VolumeCopies

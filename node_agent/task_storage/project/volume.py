@@ -11,9 +11,9 @@ from pathlib import Path
 from node_agent.bundles.cache import UnpackedBundle
 from node_agent.interfaces import ProjectFileConflict
 from node_agent.storage import confined
-from node_agent.storage.project import record, tree
-from node_agent.storage.project.delivery import Delivery
-from node_agent.storage.project.record import Claim, Summary
+from node_agent.task_storage.project import record, tree
+from node_agent.task_storage.project.delivery import Delivery
+from node_agent.task_storage.project.record import Claim, Summary
 from pyswarm.bundles import CONTENT
 from pyswarm.errors import Invalid
 from pyswarm.specs import Mount

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from node_agent.storage import confined
-from node_agent.storage.project import tree
+from node_agent.task_storage.project import tree
 from pyswarm.bundles import CONTENT
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
