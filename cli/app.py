@@ -164,9 +164,9 @@ class App:
     def _start_daemons(self) -> None:
         """As root, start the node's daemons if they are stopped and no init system manages them."""
         if os.geteuid() == 0 and not self.socket.exists() and (self.state_dir / "node.json").exists():
-            from cli.machine import initializing
+            from pyswarm.host import daemons
 
-            if initializing.bring_back(self.state_dir):
+            if daemons.bring_back(self.state_dir):
                 warn("the pyswarm daemons were not running on this node and have been started")
 
     def _local(self, synchronous: bool) -> Client:

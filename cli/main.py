@@ -57,7 +57,7 @@ _ENTRIES = {
         "cli.commands.system:system", "Show cluster-wide information and free disk space", _NOUNS
     ),
     "container": Entry("cli.commands.container:container", "Manage the cluster's containers", _NOUNS),
-    "setup": Entry("cli.machine.setup:setup", "Install the packages that a node needs", _CLUSTER),
+    "setup": Entry("cli.commands.setup:setup_command", "Install the packages that a node needs", _CLUSTER),
     "join": Entry("cli.commands.cluster:join", "Join a cluster as a worker or a manager", _CLUSTER),
     "join-token": Entry("cli.commands.cluster:join_token", "Show or rotate the join tokens", _CLUSTER),
     "leave": Entry("cli.commands.cluster:leave", "Leave the cluster", _CLUSTER),

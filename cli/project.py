@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar
 import click
 
 from cli.app import App, ResolvedArgument, current_app
-from cli.commands.completion import Complete, complete_from, complete_stacks
+from cli.completers import Complete, complete_from, complete_stacks
 from cli.lazy import OmissibleArgument, option_set
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound, PermissionDenied
 

@@ -130,6 +130,10 @@ MOVED: Mapping[str, str] = {
 MOVED_NAMES: Mapping[tuple[str, str], str] = {
     ("cli.machine.initializing", "init"): "cli.machine.init",
     **{
+        ("cli.machine.initializing", name): "pyswarm.host.daemons"
+        for name in ("START_TIMEOUT", "bring_back", "wait_up")
+    },
+    **{
         ("pyswarm.remote.volumes", name): "pyswarm.remote.volume_deletion"
         for name in ("mounted", "prune", "refuse_away", "remove_copies", "remove_volume")
     },

@@ -259,9 +259,10 @@ def _init_here(
 ) -> None:
     from pathlib import Path
 
-    from cli.commands.trust import UNLOCK_HINT, external_cas
     from cli.machine import initializing
     from cli.machine.init import init as init_machine
+    from cli.output.autolock import UNLOCK_HINT
+    from cli.parsing.external_ca import external_cas
     from pyswarm.host.nodeconfig import Ports
     from pyswarm.specs import RaftSettings
 
@@ -309,7 +310,7 @@ def start(restart: bool) -> None:
     if restart:
         daemons.stop(config)
     daemons.start(config)
-    initializing.wait_up(config)
+    daemons.wait_up(config)
     locked = nodeconfig.locked(config)
     click.echo(f"Node {config.node_id} is up" + (", but locked: run `pyswarm unlock`." if locked else "."))
 

@@ -14,12 +14,11 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import connected, format_option, works_locally
-from cli.commands.completion import complete
-from cli.compose.state import Container
-from cli.compose.stats import LAYOUT, PAUSE, CpuShares, stats_row
+from cli.completers import complete
 from cli.lazy import Entry, GoCommand, LazyGroup, unsupported_command
 from cli.output import inspection
 from cli.output.live import frames
+from cli.output.stats import LAYOUT, PAUSE, CpuShares, stats_row
 from cli.output.table import formatted
 from cli.project import TASK, NameArgument, name_argument
 from pyswarm.api.node_commands import Changes, Kill, Pause, Top
@@ -200,7 +199,8 @@ async def stats(
             }
             shown = [
                 stats_row(
-                    Container(name=each.name, service=each.service_name, task=each),
+                    each.name,
+                    each,
                     usage.get(each.id),
                     busy.get(each.id, 0.0),
                     machines[each.node_id].resources.memory if each.node_id in machines else 0,

@@ -12,7 +12,7 @@ import click
 
 from cli.app import App, current_app, warn
 from cli.backups import status as backup_status
-from cli.commands.completion import complete
+from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.machine import doctor_fix, privileges, tunnels
 from cli.output.peer_paths import overview

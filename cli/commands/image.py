@@ -26,7 +26,7 @@ from cli.app import (
     show_warning,
     works_locally,
 )
-from cli.commands.completion import complete, complete_images
+from cli.completers import complete, complete_images
 from cli.lazy import Entry, LazyGroup, ignored_option, unsupported_option
 from cli.output import inspection
 from cli.output.activity import activity, is_interactive

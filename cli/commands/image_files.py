@@ -12,8 +12,8 @@ from typing import IO, TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, current_app, format_option, no_trunc_option, quiet_option
-from cli.commands.completion import complete_images
 from cli.commands.image import ONE_PLATFORM, all_nodes_option, node_option, targets
+from cli.completers import complete_images
 from cli.lazy import GoCommand, ignored_option, unsupported_option
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import connected, current_app, inspect_format_option, works_locally
-from cli.commands.completion import complete
 from cli.commands.volume import mountpoint
+from cli.completers import complete
 from cli.lazy import GoCommand, ignored_option
 from cli.output import inspection
 from cli.project import SERVICE, TASK, VOLUME, full_name, given_project, name_argument, project_option

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, current_app, works_locally
-from cli.commands.completion import complete
+from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.output.log_levels import LEVELS, Threshold
 from cli.project import SERVICE, TASK, current_project, given_project, name_argument, short_names

@@ -19,7 +19,7 @@ from cli.app import (
     quiet_option,
     read_only,
 )
-from cli.commands.completion import complete
+from cli.completers import complete
 from cli.lazy import LazyGroup, unsupported_command, unsupported_option
 from cli.output import inspection
 from cli.output.table import Layout, formatted, row

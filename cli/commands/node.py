@@ -19,9 +19,9 @@ from cli.app import (
     warn,
 )
 from cli.commands import node_settings
-from cli.commands.completion import complete
 from cli.commands.leader_version import require_new_leader
 from cli.commands.service import show_tasks
+from cli.completers import complete
 from cli.lazy import Entry, LazyGroup
 from cli.output import inspection, pretty, rows
 from cli.output.peer_paths import overview

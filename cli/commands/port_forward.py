@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import connected, warn
-from cli.commands.completion import complete
+from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.project import TASK, name_argument
 from pyswarm import hostport

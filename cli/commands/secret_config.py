@@ -20,7 +20,7 @@ from cli.app import (
     read_only,
     warn,
 )
-from cli.commands.completion import complete
+from cli.completers import complete
 from cli.lazy import LazyGroup
 from cli.output import inspection
 from cli.output.table import Layout, formatted, row

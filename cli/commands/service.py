@@ -21,7 +21,7 @@ from cli.app import (
     task_options,
     warn,
 )
-from cli.commands.completion import complete
+from cli.completers import complete
 from cli.lazy import Entry, LazyGroup, option_set
 from cli.output import inspection, rows
 from cli.output.table import formatted, is_fitted, with_more_columns

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any, cast
 import click
 
 from cli.app import connected, show_warning, warn
-from cli.commands.completion import complete
 from cli.commands.service import converge
+from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.output.domains import show_addresses
 from cli.parsing import values

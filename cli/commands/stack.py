@@ -20,7 +20,7 @@ from cli.app import (
     task_options,
     warn,
 )
-from cli.commands.completion import complete_stacks
+from cli.completers import complete_stacks
 from cli.lazy import Entry, LazyGroup
 from cli.output.table import Layout, formatted, row, with_more_columns
 from cli.parsing.parameters import DURATION

@@ -10,8 +10,8 @@ import click
 
 from cli.app import connected, current_app
 from cli.backups.rehearsal import warn_if_rehearsal
-from cli.commands.completion import complete_stacks
 from cli.commands.stack import suggestion
+from cli.completers import complete_stacks
 from cli.lazy import GoCommand
 from cli.output.screen import allows_colour
 from cli.output.status import cluster_screen, stack_screen

@@ -10,8 +10,9 @@ import click
 
 from cli.app import connected, show_warning
 from cli.commands.leader_version import require_new_leader
-from cli.commands.trust import UNLOCK_HINT, external_cas
 from cli.lazy import Entry, LazyGroup
+from cli.output.autolock import UNLOCK_HINT
+from cli.parsing.external_ca import external_cas
 from cli.parsing.parameters import DURATION
 
 _PROXY_FLAGS = ("trusted_proxy", "trusted_proxy_rm", "proxy_protocol", "proxy_protocol_rm")

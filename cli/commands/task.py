@@ -20,8 +20,8 @@ from cli.app import (
     task_options,
     works_locally,
 )
-from cli.commands.completion import complete
 from cli.commands.service import show_tasks
+from cli.completers import complete
 from cli.lazy import Entry, GoCommand, LazyGroup
 from cli.output import inspection
 from cli.output.table import Layout, formatted, row

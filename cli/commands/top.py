@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, cast
 import click
 
 from cli.app import current_app, is_terminal
-from cli.commands.completion import complete
-from cli.compose.stats import PAUSE, CpuShares
+from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.output import rows
 from cli.output.live import frames
+from cli.output.stats import PAUSE, CpuShares
 from cli.output.table import Layout, formatted, row
 from cli.project import TASK, NameArgument
 from pyswarm import api

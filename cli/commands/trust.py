@@ -12,7 +12,9 @@ import click
 
 from cli.app import App, connected, current_app, is_terminal, warn
 from cli.lazy import GoCommand
+from cli.output.autolock import UNLOCK_HINT
 from cli.output.terminal import control
+from cli.parsing.external_ca import external_cas
 from cli.parsing.parameters import DURATION
 from pyswarm.errors import Conflict, Invalid, Locked, Unavailable
 
@@ -21,7 +23,6 @@ if TYPE_CHECKING:
 
     from pyswarm.client import Client
     from pyswarm.objects import Cluster, Node
-    from pyswarm.specs import ExternalCA
 
 POLL_INTERVAL = 0.2
 """Seconds between polls of a manager that was just unlocked."""
@@ -32,14 +33,6 @@ node's daemons use the CPU or wait for the disk.
 BAR = 40
 MAX_NAMED_NODES = 5
 """The progress display names the nodes that have not rotated yet only if there are at most this many."""
-UNLOCK_HINT = """To unlock a swarm manager after it restarts, run the `pyswarm unlock`
-command and provide the following key:
-
-    {key}
-
-Please remember to store this key in a password manager, since without it you
-will not be able to restart the manager.
-"""
 
 
 # ------------------------------------------------------------------------------------------- the root CA
@@ -68,8 +61,8 @@ class Rotation:
 
 def progress(cluster: Cluster, nodes: Sequence[Node]) -> Rotation:
     """Compute the progress of a root CA rotation from the certificates that each node reports."""
-    from manager.orchestrator.rotation import settled
     from pyswarm.objects import NodeState
+    from pyswarm.rules.root_rotation import settled
     from pyswarm.transport import pki
 
     ca = cluster.root_ca
@@ -165,15 +158,6 @@ async def ca(
         return
     await _follow(client, quiet=quiet)
     click.echo(await _root(client), nl=False)
-
-
-def external_cas(texts: Sequence[str]) -> tuple[ExternalCA, ...]:
-    """Parse the values of `--external-ca`. Raises Invalid."""
-    if not texts:
-        return ()
-    from manager.keys.external_ca import parse
-
-    return tuple(map(parse, texts))
 
 
 def _text(path: Path | None, option: str) -> str:

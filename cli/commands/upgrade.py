@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from cli.app import connected, current_app
-from cli.commands.completion import complete
+from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.machine.status_line import StatusLine
 from pyswarm.client import Client

@@ -25,7 +25,7 @@ from cli.app import (
 from cli.backups.rendering import rendering
 from cli.backups.restoring import other_services_data, volume_to_restore
 from cli.backups.selection import at_option, selected_backup
-from cli.commands.completion import complete
+from cli.completers import complete
 from cli.lazy import Entry, LazyGroup, unsupported_option
 from cli.machine.status_line import StatusLine
 from cli.output import inspection

@@ -14,8 +14,8 @@ import click
 from cli import extraction
 from cli.app import current_app
 from cli.backups.selection import at_option, selected_backup
-from cli.commands.completion import complete
 from cli.commands.volume import repository_node_option
+from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.project import VOLUME, name_argument
 from deployer.binds.deployed import PATH_LABEL

@@ -10,7 +10,7 @@ import click
 
 from cli.app import current_app
 from cli.backups.rehearsal import warn_if_rehearsal
-from cli.commands.completion import complete
+from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.output.wrap import paragraph
 from cli.project import Meaning, full_name, given_project, name_argument

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import click
 
-from cli.commands.execute import ConnectionLost, attach
 from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.images import prepare
@@ -29,6 +28,7 @@ from cli.compose.session import ComposeCommand, Scope, in_project, note, report_
 from cli.compose.stack_guard import allow_stack_option
 from cli.compose.state import containers, exit_code, stage
 from cli.compose.wait import NotStarted, blocked
+from cli.exec_streams import ConnectionLost, attach
 from cli.parsing import values
 from cli.signals import INTERRUPTS, handling
 from pyswarm.api import ExecStart

@@ -22,7 +22,6 @@ from typing import IO, TYPE_CHECKING, Literal
 
 import click
 
-from cli.commands.execute import output
 from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.polled_tree import PolledTree
@@ -30,6 +29,7 @@ from cli.compose.services import UpOptions, bring_up, restarted
 from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_of
 from cli.compose.state import containers, desired_count, short_name, stage
 from cli.compose.wait import wait_until_started
+from cli.exec_streams import output
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.dockerignore import Pattern, excluded, ignored_by
 from pyswarm.objects import Task

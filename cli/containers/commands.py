@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from cli.app import connected, current_app, show_warning, warn, works_locally
-from cli.commands.completion import complete, complete_images
+from cli.completers import complete, complete_images
 from cli.containers.flags import container_options, create_request
 from cli.containers.foreground import check_terminal, run_attached
 from cli.lazy import GoCommand

@@ -9,7 +9,7 @@ from signal import SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, Signals
 
 import click
 
-from cli.commands.execute import attach
+from cli.exec_streams import attach
 from cli.signals import INTERRUPTS, handling
 from engine_api.containers import lifecycle
 from engine_api.containers.attach import wait_for_start

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.machine import initializing, setup
+from cli.machine import setup
 from pyswarm.api.node_commands import RepairNetwork
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.host import daemons, nodeconfig, supervisor
@@ -36,7 +36,7 @@ def fix_this_machine(state: Path) -> None:
     config = nodeconfig.load(state)
     if not supervisor.holder(config.run / "agent.lock"):
         daemons.start(config)
-        initializing.wait_up(config)
+        daemons.wait_up(config)
         click.echo("started the node's daemons")
 
 

@@ -26,7 +26,7 @@ from cli.machine.privileges import ALTERNATIVES, missing_privilege
 from pyswarm import hostport
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
-from pyswarm.host import daemons, manager_findings, nodeconfig, supervisor, tmpfs
+from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.addresses import family, is_local, source_towards
 from pyswarm.host.daemons import choose_service_manager, last_log_lines, start, stop
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
@@ -36,10 +36,6 @@ from pyswarm.specs import ClusterSpec, EncryptionMode, ExternalCA, NodeSpec, Raf
 ANY_ADDRESS = "0.0.0.0"
 _FLEETING = {"temporary", "deprecated", "dadfailed"}
 """The flags with which `ip address` marks addresses that a node must not advertise."""
-START_TIMEOUT = 60.0
-"""Seconds to wait for the daemons to become ready. Only idle time counts: the timer does not run while they use the CPU
-or wait for the disk.
-"""
 READY_CALL_TIMEOUT = 10.0
 
 PROGRAMS: Mapping[str, str] = {
@@ -172,52 +168,6 @@ def create_cluster(
     except BaseException:
         undo(config, remove_all=created)
         raise
-
-
-def bring_back(state: Path) -> bool:
-    """Start this node's daemons after a reboot on a machine without systemd, and wait for them.
-
-    Return True if they had to be started, even if they did not become ready. Return False if there was nothing to do,
-    or the user is not root.
-    """
-    try:
-        config = nodeconfig.load(state)
-    except PyswarmError:
-        return False
-    locks = ("supervisor", "manager", "agent")
-    if (
-        os.geteuid() != 0
-        or config.service_manager == "systemd"
-        or any(supervisor.holder(config.run / f"{name}.lock") for name in locks)
-    ):
-        return False
-    start(config)
-    with contextlib.suppress(Unavailable):
-        wait_up(config)
-    return True
-
-
-def wait_up(config: NodeConfig) -> None:
-    """Wait until the daemons are serving. Raises Unavailable with the reason if they are not."""
-    manages = config.role == "manager"
-    sign = config.socket if manages else config.session_file
-
-    def settled() -> bool:
-        manager_findings.refuse_damaged(config.run)
-        found = nodeconfig.registration_problem(config)
-        return sign.exists() or found.lasting or (bool(found.text) and not manages)
-
-    failure = daemons.wait_until(config, settled, START_TIMEOUT)
-    if sign.exists():
-        return
-    if (found := nodeconfig.registration_problem(config)).text:
-        raise Unavailable(
-            found.text if found.lasting else f"this node is running, but no manager accepts it: {found.text}"
-        )
-    if failure:
-        raise Unavailable(
-            f"the daemons did not start ({failure}). Their last log lines:\n{last_log_lines(config)}"
-        )
 
 
 def undo(config: NodeConfig, *, remove_all: bool) -> None:
@@ -505,7 +455,7 @@ async def _ready(config: NodeConfig, unlocking: bool) -> InitResult:
     """Wait until the manager reports this node as ready. Raises Unavailable with the daemons' last log lines."""
     import asyncio
 
-    watch = daemons.watch_startup(config, START_TIMEOUT)
+    watch = daemons.watch_startup(config, daemons.START_TIMEOUT)
     started_at = time.monotonic()
     while True:
         manager_findings.refuse_damaged(config.run)

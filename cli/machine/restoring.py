@@ -103,7 +103,7 @@ def _start_with(config: NodeConfig, request: Path, content: bytes, unlock_key: s
         try:
             daemons.start(config)
             if unlock_key:
-                initializing.wait_up(config)
+                daemons.wait_up(config)
                 asyncio.run(_unlock(config, unlock_key))
             return initializing.wait_ready(config, unlocking=True)
         except (PyswarmError, KeyboardInterrupt):

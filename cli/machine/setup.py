@@ -1,18 +1,13 @@
-"""`pyswarm setup`: finds and installs the distribution's packages that a node needs."""
+"""Finds and installs the distribution's packages that a node needs."""
 
 from __future__ import annotations
 
-import os
 import platform
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-import click
-
-from cli.lazy import GoCommand
 from cli.machine import distributions, scripts
-from cli.ssh.remote_command import on_selected_machine
 from pyswarm.errors import Fatal, Invalid
 
 PROGRAM = Path(__file__).with_name("install-deps.sh")
@@ -37,7 +32,7 @@ def install() -> None:
         raise Fatal(f"the packages could not be installed:\n{done.stderr.strip()}")
 
 
-def _check_distribution() -> None:
+def check_distribution() -> None:
     try:
         release = platform.freedesktop_os_release()
     except OSError:  # such as macOS
@@ -56,28 +51,3 @@ def _check_apt() -> None:
             "this machine has no apt: use its package manager to install the equivalents of these Debian packages: "
             + ", ".join(packages)
         )
-
-
-@click.command(cls=GoCommand)
-@click.option("--check", is_flag=True, help="Only list the missing packages; exit with 1 if there are any.")
-@click.option("-y", "--yes", is_flag=True, help="Do not ask before installing.")
-@on_selected_machine
-def setup(check: bool, yes: bool) -> int:
-    """Install the distribution's packages that a node needs, using apt."""
-    _check_distribution()
-    names = missing()
-    if not names:
-        click.echo(
-            "Nothing is missing. Next: `pyswarm init`, or `pyswarm join` with a token of your cluster."
-        )
-        return 0
-    click.echo(f"Missing: {', '.join(names)}")
-    if check:
-        return 1
-    if os.geteuid() != 0:
-        raise Invalid("installing the missing packages needs root: try again with sudo")
-    if not yes:
-        click.confirm("Install them with apt?", default=True, abort=True)
-    install()
-    click.echo("Done. Next: `pyswarm init`, or `pyswarm join` with a token of your cluster.")
-    return 0

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import click
 
-from cli.commands.completion import complete
+from cli.completers import complete
 from cli.lazy import Command, option_set
 from cli.parsing import domains, values
 from cli.parsing.parameters import DURATION, Parsed

@@ -12,7 +12,7 @@ import click
 from click.shell_completion import CompletionItem
 
 from cli.app import current_app, warn
-from cli.commands.completion import complete_stacks
+from cli.completers import complete_stacks
 from cli.compose.files import Sources, environment_options, rendered, show_warnings
 from cli.lazy import GoCommand, option_set
 from cli.output.deploy import changes_anything, deploy_display

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
-from cli.commands.completion import complete_stacks
+from cli.completers import complete_stacks
 from cli.compose.files import explained
 from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row

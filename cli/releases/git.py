@@ -16,7 +16,7 @@ import click
 
 from cli.app import connected, current_app, format_option, quiet_option, read_only, show_warning, warn
 from cli.backups.rehearsal import warn_if_rehearsal
-from cli.commands.completion import complete_stacks
+from cli.completers import complete_stacks
 from cli.lazy import LazyGroup
 from cli.output.activity import activity
 from cli.output.deploy import deploy_display

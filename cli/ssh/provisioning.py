@@ -18,6 +18,7 @@ import click
 
 from cli.app import App, warn
 from cli.output.address_pools import pool_hint
+from cli.output.autolock import UNLOCK_HINT
 from cli.ssh import checks, firewall, payload
 from cli.ssh.checks import Facts
 from cli.ssh.server import AskPassword, Server, log_in
@@ -131,8 +132,6 @@ def init(app: App, address: Address, request: Request, *, context: str, data_pat
     click.echo(f'The current context is now "{context}". To add a node: pyswarm node add ssh://USER@HOST')
     _advise_on_firewalls([job], request, needed)
     if unlock_key and "--autolock" in request.flags:
-        from cli.commands.trust import UNLOCK_HINT
-
         click.echo(UNLOCK_HINT.format(key=unlock_key))
 
 

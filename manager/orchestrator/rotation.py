@@ -17,6 +17,7 @@ from dataclasses import replace
 from manager.keys.trust import signer_of
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, NodeState
+from pyswarm.rules.root_rotation import settled
 from pyswarm.transport import pki
 
 BATCH = 30
@@ -61,18 +62,6 @@ def due(nodes: Iterable[Node], wanted: str) -> list[Node]:
     late = [node for node in nodes if _up(node) and node.description.certificate_issuer not in ("", wanted)]
     waiting = [node for node in late if node.certificate_wanted != wanted]
     return waiting[: max(BATCH - (len(late) - len(waiting)), 0)]
-
-
-def settled(node: Node, root: str, wanted: str) -> bool:
-    """Return whether the node has fully switched to the root CA certificate `root`, whose key id is `wanted`.
-
-    The node must report that `root` signed its certificate, and that it trusts `root`. A manager's etcd must trust
-    `root` too; otherwise that etcd would refuse the other managers once the previous root CA is dropped."""
-    description = node.description
-    trusted = pki.trusts(description.root_ca, root) and (
-        not description.store_roots or pki.trusts(description.store_roots, root)
-    )
-    return description.certificate_issuer == wanted and trusted
 
 
 def _up(node: Node) -> bool:

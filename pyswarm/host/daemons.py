@@ -13,11 +13,15 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from pyswarm.errors import Fatal, Unavailable
-from pyswarm.host import durable, interpreter, manager_findings, startup, supervisor
+from pyswarm.errors import Fatal, PyswarmError, Unavailable
+from pyswarm.host import durable, interpreter, manager_findings, nodeconfig, startup, supervisor
 from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig, record_registration_problem
 
+START_TIMEOUT = 60.0
+"""Seconds to wait for the daemons to become ready. Only idle time counts: the timer does not run while they use the CPU
+or wait for the disk.
+"""
 STOP_TIMEOUT = 60.0
 POLL_PERIOD = 0.02
 UNITS = ("pyswarm-manager.service", "pyswarm-agent.service")
@@ -242,3 +246,49 @@ def delete(path: Path) -> None:
 
 # Aliases for the names that earlier releases used.
 last_words = last_log_lines
+
+
+def bring_back(state: Path) -> bool:
+    """Start this node's daemons after a reboot on a machine without systemd, and wait for them.
+
+    Return True if they had to be started, even if they did not become ready. Return False if there was nothing to do,
+    or the user is not root.
+    """
+    try:
+        config = nodeconfig.load(state)
+    except PyswarmError:
+        return False
+    locks = ("supervisor", "manager", "agent")
+    if (
+        os.geteuid() != 0
+        or config.service_manager == "systemd"
+        or any(supervisor.holder(config.run / f"{name}.lock") for name in locks)
+    ):
+        return False
+    start(config)
+    with contextlib.suppress(Unavailable):
+        wait_up(config)
+    return True
+
+
+def wait_up(config: NodeConfig) -> None:
+    """Wait until the daemons are serving. Raises Unavailable with the reason if they are not."""
+    manages = config.role == "manager"
+    sign = config.socket if manages else config.session_file
+
+    def settled() -> bool:
+        manager_findings.refuse_damaged(config.run)
+        found = nodeconfig.registration_problem(config)
+        return sign.exists() or found.lasting or (bool(found.text) and not manages)
+
+    failure = wait_until(config, settled, START_TIMEOUT)
+    if sign.exists():
+        return
+    if (found := nodeconfig.registration_problem(config)).text:
+        raise Unavailable(
+            found.text if found.lasting else f"this node is running, but no manager accepts it: {found.text}"
+        )
+    if failure:
+        raise Unavailable(
+            f"the daemons did not start ({failure}). Their last log lines:\n{last_log_lines(config)}"
+        )

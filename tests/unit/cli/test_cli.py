@@ -816,9 +816,9 @@ OFFERED = {
 TABS = """
 import contextlib, os, sys
 from cli import main
-from cli.commands import completion
+from cli import completers
 
-completion.TIMEOUT = 60
+completers.TIMEOUT = 60
 for words in sys.argv[1:]:
     os.environ |= {"COMP_WORDS": f"pyswarm {words}", "COMP_CWORD": str(len(words.split(" ")))}
     with contextlib.suppress(SystemExit):

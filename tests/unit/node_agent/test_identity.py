@@ -20,7 +20,6 @@ from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import trust_of
 from manager.leader.api import ca_handlers
 from manager.leader_proxy import LeaderProxy
-from manager.orchestrator.rotation import settled
 from manager.store import Put
 from node_agent import identity as module
 from node_agent.identity import Identity, reconnect_on_trust_change, wanted_role, with_trust
@@ -29,6 +28,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.host.nodeconfig import NodeConfig, write_private
 from pyswarm.objects import ManagerStatus, Node, NodeDescription
+from pyswarm.rules.root_rotation import settled
 from pyswarm.specs import ClusterSpec, NodeSpec
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import FOR_KEY, FORWARDED_KEY, TLS, Peer, Stub, add_servicer, channel, identify_tls

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cli.compose.stats import CpuShares
+from cli.output.stats import CpuShares
 from pyswarm.objects import ContainerStats
 
 

@@ -66,7 +66,7 @@ def test_init_stops_waiting_for_a_crashing_manager_and_quotes_it(
     (tmp_path / "log").mkdir()
     monkeypatch.setitem(supervisor.MODULES, "manager", "no_such_manager")
     monkeypatch.setattr(startup, "CRASH_CHECK_PERIOD", 0.0)
-    monkeypatch.setattr(initializing, "START_TIMEOUT", 3600.0)
+    monkeypatch.setattr(daemons, "START_TIMEOUT", 3600.0)
     manager = supervisor.Daemon("manager", tmp_path, tmp_path)
 
     def crash_once(waited: float) -> float:

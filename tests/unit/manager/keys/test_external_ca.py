@@ -9,8 +9,9 @@ from typing import Any
 
 import pytest
 
+from cli.parsing.external_ca import parse
 from manager.keys.ca import Authority
-from manager.keys.external_ca import Cfssl, parse
+from manager.keys.external_ca import Cfssl
 from manager.keys.sealer import Sealer, new_key
 from pyswarm.api import RotateCARequest
 from pyswarm.clock import SystemClock

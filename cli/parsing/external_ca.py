@@ -1,0 +1,44 @@
+"""Parses the `--external-ca` flag."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pyswarm.errors import Invalid
+
+if TYPE_CHECKING:
+    from pyswarm.specs import ExternalCA
+
+
+def parse(text: str) -> ExternalCA:
+    """Parse `protocol=cfssl,url=https://host:port/api/v1/cfssl/sign[,cacert=FILE]`, as in Docker. Raises Invalid."""
+    from pyswarm.specs import ExternalCA
+    from pyswarm.transport import pki
+
+    given: dict[str, str] = {}
+    for part in text.split(","):
+        key, equals, value = part.partition("=")
+        if not equals or key.strip().lower() not in ("protocol", "url", "cacert"):
+            raise Invalid(
+                f"--external-ca: {part!r} is not one of protocol=cfssl, url=https://..., cacert=FILE"
+            )
+        given[key.strip().lower()] = value.strip()
+    if given.get("protocol", "") != "cfssl":
+        raise Invalid(f"--external-ca {text}: specify protocol=cfssl, the only supported protocol")
+    if not given.get("url", "").startswith("https://"):
+        raise Invalid(f"--external-ca {text}: url= must begin with https://")
+    cert = ""
+    if file := given.get("cacert"):
+        try:
+            cert = Path(file).read_text()
+        except (OSError, UnicodeDecodeError) as error:
+            raise Invalid(f"--external-ca: cannot read cacert {file}: {error}") from None
+        pki.load_certificates(cert)
+    return ExternalCA(url=given["url"], ca_cert=cert)
+
+
+def external_cas(texts: Sequence[str]) -> tuple[ExternalCA, ...]:
+    """Parse the values of `--external-ca`. Raises Invalid."""
+    return tuple(map(parse, texts))
