@@ -12,6 +12,7 @@ from pyswarm.api.node_commands import DescribeProgram, DiskUse
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
+from pyswarm.operations.draining import drain_node
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.risks.data_loss import removal_warnings
@@ -32,7 +33,11 @@ async def set_availability(call: Call) -> web.StreamResponse:
     wanted = (await call.body()).get("availability")
     if wanted not in ("active", "pause", "drain"):
         raise Invalid("availability must be active, pause or drain")
-    return await _change(call, availability=wanted)
+    if wanted != "drain":
+        return await _change(call, availability=wanted)
+    node = await call.get_object(Node)
+    await drain_node(call.client, node)
+    return json_response({"id": node.id})
 
 
 async def set_role(call: Call) -> web.StreamResponse:

@@ -8,6 +8,7 @@ from aiohttp import web
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
+from pyswarm.operations.restarting import restart_service
 from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
 from web.request import Call, Route, json_response
 
@@ -15,12 +16,10 @@ MAX_REPLICAS = 100_000
 """The maximum number of replicas."""
 
 
-async def _change(
-    call: Call, found: Service, spec: ServiceSpec, *, force: bool = False, image: bool = False
-) -> web.Response:
+async def _change(call: Call, found: Service, spec: ServiceSpec, *, image: bool = False) -> web.Response:
     """Update the service's spec. With `image`, resolve the image to its digest."""
     resolve = "always" if image else "never"
-    changed = await call.client.update(found, spec, force=force, resolve_image=resolve)
+    changed = await call.client.update(found, spec, resolve_image=resolve)
     return json_response({"id": changed.id})
 
 
@@ -55,8 +54,7 @@ async def update_image(call: Call) -> web.StreamResponse:
 
 async def restart(call: Call) -> web.StreamResponse:
     """Replace every task in a rolling update."""
-    found = await call.get_object(Service)
-    return await _change(call, found, found.spec, force=True)
+    return json_response({"id": (await restart_service(call.client, await call.get_object(Service))).id})
 
 
 async def roll_back(call: Call) -> web.StreamResponse:

@@ -9,8 +9,7 @@ from contextlib import asynccontextmanager
 import click
 
 from cli.app import current_app, show_warning, warn
-from cli.machine.status_line import StatusLine
-from pyswarm.concurrency import run_concurrently
+from cli.output.status_line import StatusLine
 from pyswarm.diagnosis.domains import utc
 from pyswarm.docker import human
 from pyswarm.operations.backups import events
@@ -38,11 +37,8 @@ async def rendering() -> AsyncGenerator[OnEvent]:
             status.clear()
             _print(event, app.now())
 
-    try:
-        async with run_concurrently(status.tick()):
-            yield render
-    finally:
-        status.clear()
+    async with status.ticking():
+        yield render
 
 
 def amount(transfer: events.Transferring) -> str:

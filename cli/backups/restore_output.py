@@ -13,7 +13,7 @@ from cli.backups.new_machine import Report
 from cli.backups.recovery import VolumeRecovery
 from cli.backups.restore_events import Event, Loading, LoadingEnded, ManagerReady, Step
 from cli.backups.survivors import Survey
-from cli.machine.status_line import StatusLine
+from cli.output.status_line import StatusLine
 from pyswarm.backups import rehearsal
 from pyswarm.clock import Clock
 from pyswarm.diagnosis import explanations as diagnosis

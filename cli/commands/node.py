@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
 
 import click
 
 from cli.app import (
     connected,
+    current_app,
     filter_option,
     format_option,
     inspect_format_option,
     quiet_option,
     read_only,
+    show_warning,
     task_options,
     warn,
 )
@@ -176,26 +180,36 @@ async def update(
     spec = replace(found.spec, labels={**labels, **values.pairs(label_add)})
     spec = replace(spec, **{k: v for k, v in (("availability", availability), ("role", role)) if v})
     await node_settings.change(client, replace(found, spec=spec), settings)
-    draining = spec.availability == "drain" != found.spec.availability
-    tasks = await client.tasks([("node", found.id)]) if draining else ()
-    if external_addr:
-        await client.set_external_addrs(found, [addr for addr in external_addr if addr], spec)
+    addrs = [addr for addr in external_addr if addr] if external_addr else None
+    drain = None
+    if spec.availability == "drain" != found.spec.availability:
+        from pyswarm.operations.draining import drain_node
+
+        drain = await drain_node(client, found, spec=spec, external_addrs=addrs)
+    elif addrs is not None:
+        await client.set_external_addrs(found, addrs, spec)
     elif spec != found.spec or not any(settings.values()):
         await client.update(found, spec)
     click.echo(name)
-    if draining:
-        nodes, volumes, services = await client.nodes(), await client.volumes(), await client.services()
-        for text in data_loss.drain_notices(found, nodes, volumes, services, tasks):
-            warn(text)
-        if not wait and any(volume.node_id == found.id and volume.move for volume in volumes):
-            warn(
-                "Keep the machine running until its volumes have moved. To wait for that, run "
-                f"`pyswarm node update --availability drain --wait {name}`"
-            )
+    for notice in drain.notices if drain else ():
+        warn(notice)
     if wait:
-        from cli.draining import wait_until_drained
+        await _wait_for_drain(client, found)
+    elif drain and drain.moves_volumes:
+        warn(
+            "Keep the machine running until its volumes have moved. To wait for that, run "
+            f"`pyswarm node update --availability drain --wait {name}`"
+        )
 
-        await wait_until_drained(client, found.id)
+
+async def _wait_for_drain(client: Client, drained: Node) -> None:
+    from cli.output.drain import show_drain
+    from cli.output.status_line import StatusLine
+    from pyswarm.operations.draining import wait_until_drained
+
+    status = StatusLine(sys.stderr, current_app().clock)
+    for warning in await show_drain(partial(wait_until_drained, client, drained), status):
+        show_warning(warning)
 
 
 async def _roles(client: Client, names: Sequence[str], role: Literal["worker", "manager"]) -> None:

@@ -3,25 +3,32 @@
 from __future__ import annotations
 
 import sys
-import tempfile
 from collections.abc import Sequence
-from contextlib import suppress
-from pathlib import Path
+from functools import partial
 
 import click
 
 from cli.app import connected, current_app
 from cli.completers import complete
 from cli.lazy import GoCommand
-from cli.machine.status_line import StatusLine
+from cli.output.status_line import StatusLine
 from pyswarm.client import Client
-from pyswarm.compatibility import Feature
-from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import Unavailable
-from pyswarm.operations.upgrades import packages
-from pyswarm.operations.upgrades.rolling import Step, Upgrade, check_keeps_encryption, downgrade_warning
-from pyswarm.risks.encryption import plain_text_warnings
+from pyswarm.objects import Node
+from pyswarm.operations.events import NodeUpgraded, NodeUpgrading, UpgradeEvent, UpgradePlanned, UpgradeStage
+from pyswarm.operations.upgrades.cluster import upgrade_cluster
+from pyswarm.operations.upgrades.rolling import (
+    downgrade_warning,
+    interruption_note,
+)
 from pyswarm.self_update.installing import RECONNECT_TIMEOUT
+
+_STAGES = {
+    UpgradeStage.SENDING: "sending and checking the packages",
+    UpgradeStage.INSTALLING: "installing the package",
+    UpgradeStage.RESTARTING: "waiting for the new version to start",
+    UpgradeStage.CHECKING: "checking the node and its containers",
+    UpgradeStage.ROLLING_BACK: "rolling back",
+}
 
 
 @click.command(cls=GoCommand)
@@ -58,34 +65,33 @@ async def upgrade(
     """
     clock = current_app().clock
     status = StatusLine(sys.stderr, clock)
-    with tempfile.TemporaryDirectory() as name:
-        chosen = packages.resolve(what, Path(name))
-        if not Feature.PEER_TABLE.is_in(chosen.version):
-            check_keeps_encryption((await client.info()).cluster, await client.nodes(), chosen.version)
-        run = Upgrade(client, chosen, clock, timeout=timeout, scratch=Path(name), show=status.show)
-        async with run_concurrently(status.tick()):
-            try:
-                steps = await run.plan(only, reinstall=force)
-                status.clear()
-                _announce(steps, chosen.version, check=check)
-                for step in () if check else steps:
-                    result = await run.upgrade_node(step)
-                    status.clear()
-                    click.echo(result)
-            finally:
-                status.clear()
-                await run.clean_up()
-    if Feature.PEER_TABLE.is_in(chosen.version):
-        with suppress(Unavailable):  # the upgrade itself has succeeded
-            for warning in plain_text_warnings((await client.info()).cluster, await client.nodes()):
-                click.echo(f"Warning: {warning}", err=True)
+    render = partial(_render, status, check=check)
+    async with status.ticking():
+        result = await upgrade_cluster(
+            client, what, render, only=only, check=check, reinstall=force, timeout=timeout, clock=clock
+        )
+    for warning in result.warnings:
+        click.echo(f"Warning: {warning}", err=True)
 
 
-def _announce(steps: Sequence[Step], version: str, *, check: bool) -> None:
-    if warning := downgrade_warning((step.node for step in steps), version):
+def _render(status: StatusLine, event: UpgradeEvent, *, check: bool) -> None:
+    match event:
+        case NodeUpgrading(node, stage):
+            status.show(f"{node.hostname_or_id}: {_STAGES[stage]}")
+        case UpgradePlanned(version, nodes):
+            status.clear()
+            _announce(nodes, version, check=check)
+        case NodeUpgraded(node, version, seconds, interrupted):
+            status.clear()
+            note = interruption_note(node, interrupted)
+            click.echo(f"{node.hostname_or_id}: upgraded to {version} in {seconds:.0f} s{note}")
+
+
+def _announce(nodes: Sequence[Node], version: str, *, check: bool) -> None:
+    if warning := downgrade_warning(nodes, version):
         click.echo(warning, err=True)
-    names = ", ".join(step.name for step in steps)
-    if not steps:
+    names = ", ".join(node.hostname_or_id for node in nodes)
+    if not nodes:
         click.echo(f"Every node already runs pyswarm {version}.")
     elif check:
         click.echo(f"{version} can be installed on {names}.")

@@ -27,8 +27,8 @@ from cli.backups.restoring import other_services_data, volume_to_restore
 from cli.backups.selection import at_option, selected_backup
 from cli.completers import complete
 from cli.lazy import Entry, LazyGroup, unsupported_option
-from cli.machine.status_line import StatusLine
 from cli.output import inspection
+from cli.output.status_line import StatusLine
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from cli.project import VOLUME, NameArgument, name_argument

@@ -20,9 +20,9 @@ from pathlib import Path
 from typing import TypeVar
 
 from cli.machine import disk
-from cli.machine.dns_withdrawal import wait_until_withdrawn
-from cli.machine.status_line import StatusLine
 from cli.machine.volume_guard import check_volumes
+from cli.output.drain import show_drain
+from cli.output.status_line import StatusLine
 from pyswarm.api import Empty, methods
 from pyswarm.api.methods import Unary
 from pyswarm.clock import SystemClock
@@ -30,6 +30,7 @@ from pyswarm.errors import Conflict, Fatal, NotFound, PyswarmError, Unavailable
 from pyswarm.host import clones, nodeconfig, tmpfs
 from pyswarm.host.daemons import choose_service_manager, delete, stop, wait_until
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.operations.dns_withdrawal import wait_until_withdrawn
 from pyswarm.transport.leader_search import LeaderSearch
 
 T = TypeVar("T")
@@ -88,9 +89,10 @@ def leave(
             check_volumes(ask, status, manager=manager, force=force, abandon=abandon, purge=purge)
         )
     announce([*needed, *(_volume_warnings(state) if purge else ())])
-    dns: list[str] = []
+    dns: Sequence[str] = []
     if not clone and any((config.run / "agent" / "proxy").glob("*.pid")):  # only a proxy has visitors
-        dns = asyncio.run(wait_until_withdrawn(partial(_call_leader, config, methods.WITHDRAW), status))
+        wait = partial(wait_until_withdrawn, partial(_call_leader, config, methods.WITHDRAW))
+        dns = asyncio.run(show_drain(wait, status))
     warnings: list[str] = []
     if config.role == "manager" and not clone and not nodeconfig.registration_problem(config).lasting:
         config = _resign(config, warnings)

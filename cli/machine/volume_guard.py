@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 
-from cli.machine.status_line import StatusLine
+from cli.output.status_line import StatusLine
 from pyswarm.api import HeldVolumesResponse
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, PyswarmError, Unavailable

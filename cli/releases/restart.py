@@ -9,13 +9,13 @@ import click
 from cli.app import connected, warn
 from cli.commands.service import converge
 from cli.lazy import GoCommand
-from cli.output.inspection import Failures
+from cli.output.inspection import finish
 from cli.parsing.parameters import DURATION
 from cli.project import complete_stack_services, stack_argument
 from cli.releases.services import find_services
-from pyswarm.errors import Invalid
-from pyswarm.objects import Service, TaskState
-from pyswarm.rules.tasks import age_order, by_slot, is_job
+from pyswarm.errors import Invalid, reworded
+from pyswarm.operations.events import RestartBegun, RestartEvent, RestartSkipped
+from pyswarm.operations.restarting import restart_services, runs_once
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -34,34 +34,22 @@ async def restart(client: Client, name: str, names: tuple[str, ...], **options: 
     Images and settings stay the same, so no revision is recorded. Jobs, and services that have run to completion, are
     not run again.
     """
-    services: list[Service] = []
-    for service in await find_services(client, name, names):
-        if not await _runs_once(client, service):
-            services.append(service)
-        elif names:
+    services = await find_services(client, name, names)
+    for service in services if names else ():
+        if await runs_once(client, service):
             raise Invalid(
                 f"{service.spec.name} is a job or has completed: run it again with "
                 f"`pyswarm stack run {name} {service.spec.name}`"
             )
-        else:
+    result = await restart_services(client, services, _render)
+    if result.restarted:
+        await converge(client, [service.id for service in result.restarted], options)
+    finish([reworded(error, f"{failed}: {error}") for failed, error in result.failures.items()])
+
+
+def _render(event: RestartEvent) -> None:
+    match event:
+        case RestartSkipped(service):
             warn(f"Skipping {service.spec.name}, which is a job or has completed")
-    failures = Failures()
-    restarted: list[str] = []
-    for service in services:
-        with failures.collect(service.spec.name):
-            await client.amend(service, lambda spec: spec, force=True)
-            restarted.append(service.id)
+        case RestartBegun(service):
             click.echo(f"Restarting service {service.spec.name}")
-    if restarted:
-        await converge(client, restarted, options)
-    failures.finish()
-
-
-async def _runs_once(client: Client, service: Service) -> bool:
-    """Return whether the service is a job, or acts as one: its tasks have succeeded and are not restarted."""
-    if is_job(service):
-        return True
-    if service.spec.task.restart.condition == "any":
-        return False
-    latest = [max(slot, key=age_order) for slot in by_slot(await client.tasks([("service", service.id)]))]
-    return bool(latest) and all(task.status.state == TaskState.COMPLETE for task in latest)

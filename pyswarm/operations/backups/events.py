@@ -79,7 +79,3 @@ Event = (
     | Notice
 )
 OnEvent = Callable[[Event], object]
-
-
-def ignore(event: Event) -> None:
-    del event

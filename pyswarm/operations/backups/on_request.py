@@ -23,9 +23,10 @@ from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.objects import ImageBackup, Volume
 from pyswarm.operations.backups import events
-from pyswarm.operations.backups.events import Notice, OnEvent, ignore
+from pyswarm.operations.backups.events import Notice, OnEvent
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.setup import left_out_warnings
+from pyswarm.operations.events import ignore
 from pyswarm.remote import node_client
 from pyswarm.specs import ClusterSpec
 from pyswarm.status.codes import Code

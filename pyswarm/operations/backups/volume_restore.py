@@ -19,8 +19,9 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import Volume
 from pyswarm.operations.backups import events
-from pyswarm.operations.backups.events import OnEvent, ignore
+from pyswarm.operations.backups.events import OnEvent
 from pyswarm.operations.backups.progress import follow_group
+from pyswarm.operations.events import ignore
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import ReplacedData, arrived, replaced_data
 from pyswarm.volume_owners import display_name

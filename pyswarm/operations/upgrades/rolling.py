@@ -5,9 +5,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
-import enum
 import hashlib
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -19,6 +18,7 @@ from pyswarm.compatibility import Feature, release_numbers
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.objects import Cluster, Node, NodeState, TaskState
+from pyswarm.operations.events import NodeUpgraded, NodeUpgrading, OnUpgradeEvent, UpgradeStage
 from pyswarm.operations.upgrades import fetching, legacy_upgrade, wheels
 from pyswarm.operations.upgrades.packages import Packages, read_chunks
 from pyswarm.remote.node_client import ask
@@ -33,26 +33,12 @@ SETTLE_TIMEOUT = 120.0
 MAX_PARALLEL_UPLOADS = 4
 """Nodes that get their packages at the same time. All data passes through one manager."""
 POLL_PERIOD = 0.2
+_TIME_LIMITS = {UpgradeStage.INSTALLING: 10, UpgradeStage.RESTARTING: 2, UpgradeStage.CHECKING: 1}
+"""Multiples of the timeout. The first two are longer, because a node that is stuck there rolls back by itself."""
 
 
 class UpgradeFailed(PyswarmError):
     """The upgrade has stopped. The message names the node and the version that it runs now."""
-
-
-class Stage(enum.Enum):
-    """A stage of a node's upgrade. Each value is the text to display and a time limit, as a multiple of `--timeout`.
-
-    INSTALLING and RESTARTING have longer limits. A node that gets stuck in these stages rolls back by itself, so
-    `pyswarm upgrade` does not need to detect that quickly.
-    """
-
-    INSTALLING = "installing the package", 10
-    RESTARTING = "waiting for the new version to start", 2
-    CHECKING = "checking the node and its containers", 1
-
-    def __init__(self, text: str, timeouts: int) -> None:
-        self.text = text
-        self.timeouts = timeouts
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +105,7 @@ def check_keeps_encryption(cluster: Cluster | None, nodes: Iterable[Node], old_v
 
 
 class Upgrade:
-    """One run of `pyswarm upgrade`. The run survives the restart of a manager, because the API client reconnects."""
+    """One rolling upgrade. It survives the restart of a manager, because the API client reconnects."""
 
     def __init__(
         self,
@@ -129,19 +115,18 @@ class Upgrade:
         *,
         timeout: float,
         scratch: Path,
-        show: Callable[[str], None],
+        on_event: OnUpgradeEvent,
     ) -> None:
         """Set up the upgrade.
 
         `timeout` is the number of seconds that each node has to become healthy. `scratch` is a directory for downloads.
-        `show` is called with a progress message at each step.
         """
         self._client = client
         self._packages = packages
         self._clock = clock
         self._timeout = timeout
         self._scratch = scratch
-        self._show = show
+        self._on_event = on_event
         self._upload_slots = asyncio.Semaphore(MAX_PARALLEL_UPLOADS)
         self._legacy_nodes: list[Node] = []
 
@@ -182,7 +167,7 @@ class Upgrade:
     async def _step_or_error(self, node: Node) -> Step | str:
         try:
             async with self._upload_slots:
-                self._show(f"{node.hostname_or_id}: sending and checking the packages")
+                self._on_event(NodeUpgrading(node, UpgradeStage.SENDING))
                 return await self._step(node)
         except (PyswarmError, packing.Unpackable) as error:
             return f"{node.hostname_or_id}: {error}{wheels.advice(str(error))}"
@@ -239,47 +224,48 @@ class Upgrade:
 
     # ------------------------------------------------------------------------------ one node
 
-    async def upgrade_node(self, step: Step) -> str:
-        """Upgrade one node, wait until it is healthy, and return a line that says so. Raises UpgradeFailed
-        otherwise."""
+    async def upgrade_node(self, step: Step) -> NodeUpgraded:
+        """Upgrade one node, and wait until it is healthy. Raises UpgradeFailed otherwise."""
         started_at = self._clock.monotonic()
         running = await self._running_tasks(step.node)
-        self._show(f"{step.name}: {Stage.INSTALLING.text}")
+        self._on_event(NodeUpgrading(step.node, UpgradeStage.INSTALLING))
         if step.legacy:
             await legacy_upgrade.begin(self._client, step.node, self._timeout)
         else:
             names = tuple(file.name for file in step.files)
             await ask(self._client, Install(packages=names, patience=self._timeout), node=step.node.id)
         if problem := await self._wait_healthy(step, running):
+            outcome = await self._roll_back(step, problem)
             raise UpgradeFailed(
-                await self._roll_back(step, problem) + await self._restart_summary(step, running)
+                outcome + interruption_note(step.node, await self._interrupted(step, running))
             )
         await ask(self._client, ConfirmUpgrade(good=True), node=step.node.id)
         await self._wait_settled(step, SETTLE_TIMEOUT)
         elapsed = self._clock.monotonic() - started_at
-        done = f"{step.name}: upgraded to {self._packages.version} in {elapsed:.0f} s"
-        return done + await self._restart_summary(step, running)
+        return NodeUpgraded(
+            step.node, self._packages.version, elapsed, await self._interrupted(step, running)
+        )
 
     async def _wait_healthy(self, step: Step, running: Mapping[str, str]) -> str:
         """Wait until a node that is being upgraded is healthy, and return "".
 
-        If the installation fails or is rolled back, or a `Stage` exceeds its time limit, return a description of the
+        If the installation fails or is rolled back, or a stage exceeds its time limit, return a description of the
         problem instead.
         """
-        spent = dict.fromkeys(Stage, 0.0)
+        spent = dict.fromkeys(_TIME_LIMITS, 0.0)
         while True:
             started_at = self._clock.monotonic()
             try:
                 stage, problem = await self._check(step, running)
             except PyswarmError as error:  # its agent or a manager is restarting
-                stage, problem = Stage.RESTARTING, str(error)
-            if stage is None or spent[stage] > stage.timeouts * self._timeout:
+                stage, problem = UpgradeStage.RESTARTING, str(error)
+            if stage is None or spent[stage] > _TIME_LIMITS[stage] * self._timeout:
                 return problem
-            self._show(f"{step.name}: {stage.text}")
+            self._on_event(NodeUpgrading(step.node, stage))
             await asyncio.sleep(POLL_PERIOD)
             spent[stage] += self._clock.monotonic() - started_at
 
-    async def _check(self, step: Step, running: Mapping[str, str]) -> tuple[Stage | None, str]:
+    async def _check(self, step: Step, running: Mapping[str, str]) -> tuple[UpgradeStage | None, str]:
         """Poll a node that is being upgraded. Return its current upgrade stage and the reason why it is not healthy.
 
         The node is healthy when it runs the new version, it is ready, its containers still run, and all managers are
@@ -291,15 +277,15 @@ class Upgrade:
             return None, text or "the installer gave up"
         if phase != "trying":
             return (
-                Stage.INSTALLING if phase == "installing" else Stage.RESTARTING,
+                UpgradeStage.INSTALLING if phase == "installing" else UpgradeStage.RESTARTING,
                 "the new version does not start",
             )
         nodes = await self._client.nodes()
         node = next(each for each in nodes if each.id == step.node.id)
         if node.description.engine_version != self._packages.version:
-            return Stage.CHECKING, f"the node still reports version {node.description.engine_version}"
+            return UpgradeStage.CHECKING, f"the node still reports version {node.description.engine_version}"
         if problem := health_problem(node, nodes):
-            return Stage.CHECKING, problem
+            return UpgradeStage.CHECKING, problem
         stopped = [
             task.id
             for task in await self._client.tasks([("node", node.id)])
@@ -307,14 +293,18 @@ class Upgrade:
             and task.desired_state == TaskState.RUNNING
             and task.status.state != TaskState.RUNNING
         ]
-        return (Stage.CHECKING, f"{len(stopped)} of its containers have stopped") if stopped else (None, "")
+        return (
+            (UpgradeStage.CHECKING, f"{len(stopped)} of its containers have stopped")
+            if stopped
+            else (None, "")
+        )
 
     async def _roll_back(self, step: Step, problem: str) -> str:
         """Tell a node to roll back its failed upgrade, and return an error message that reports the outcome.
 
         If the request does not reach the node's agent, the node rolls back by itself.
         """
-        self._show(f"{step.name}: rolling back")
+        self._on_event(NodeUpgrading(step.node, UpgradeStage.ROLLING_BACK))
         with contextlib.suppress(PyswarmError):
             await ask(self._client, ConfirmUpgrade(good=False, text=problem), node=step.node.id)
         phase, text = await self._wait_settled(step, self._timeout + SETTLE_TIMEOUT)
@@ -365,22 +355,20 @@ class Upgrade:
             if task.status.state == TaskState.RUNNING and task.desired_state == TaskState.RUNNING
         }
 
-    async def _restart_summary(self, step: Step, before: Mapping[str, str]) -> str:
-        """Return a message that lists the services whose tasks on this node were stopped or replaced during the
-        upgrade.
-
-        `before` holds the tasks that were running before the upgrade. Returns "" if they all still run.
-        """
+    async def _interrupted(self, step: Step, before: Mapping[str, str]) -> Sequence[str]:
+        """Return the services of the tasks in `before` that no longer run on the node."""
         try:
             now = await self._running_tasks(step.node)
         except PyswarmError:
-            return ""
-        names = sorted({name for task_id, name in before.items() if task_id not in now})
-        return (
-            f"\n{step.name}: tasks of these services were stopped or replaced: {', '.join(names)}"
-            if names
-            else ""
-        )
+            return ()
+        return sorted({name for task_id, name in before.items() if task_id not in now})
+
+
+def interruption_note(node: Node, services: Sequence[str]) -> str:
+    """Return a line to append to the outcome of a node's upgrade, or "" if no service was interrupted."""
+    if not services:
+        return ""
+    return f"\n{node.hostname_or_id}: tasks of these services were stopped or replaced: {', '.join(services)}"
 
 
 def _digest(file: Path) -> str:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import io
+from functools import partial
 
 import pytest
 
-from cli.machine import dns_withdrawal
-from cli.machine.status_line import StatusLine
+from cli.output.drain import show_drain
+from cli.output.status_line import StatusLine
 from pyswarm.api import Withdrawal
 from pyswarm.clock import SystemClock
 from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.operations import dns_withdrawal
 
 PENDING, CACHED, DONE = Withdrawal(pending=True), Withdrawal(seconds=30), Withdrawal()
 ELECTION = Unavailable("no leader")
@@ -25,7 +27,9 @@ async def wait(*answers: Withdrawal | PyswarmError) -> tuple[list[str], list[str
             raise answer
         return answer
 
-    warnings = await dns_withdrawal.wait_until_withdrawn(ask, StatusLine(out, SystemClock()))
+    warnings = await show_drain(
+        partial(dns_withdrawal.wait_until_withdrawn, ask), StatusLine(out, SystemClock())
+    )
     assert not remaining
     return warnings, [line.split()[1] for line in out.getvalue().splitlines()]
 

@@ -3,7 +3,7 @@
 import io
 from types import SimpleNamespace
 
-from cli.machine.status_line import StatusLine
+from cli.output.status_line import StatusLine
 
 
 def test_a_pipe_gets_the_amount_every_ten_seconds() -> None:

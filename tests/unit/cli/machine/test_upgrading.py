@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.machine.status_line import StatusLine
+from cli.output.status_line import StatusLine
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import ManagerStatus, Node, NodeDescription, NodeState, NodeStatus
 from pyswarm.operations.upgrades.packages import resolve, version_of

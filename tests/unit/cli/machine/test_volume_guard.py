@@ -7,14 +7,14 @@ from dataclasses import replace
 
 import pytest
 
-from cli import draining
 from cli.machine import volume_guard
-from cli.machine.status_line import StatusLine
+from cli.output.status_line import StatusLine
 from manager.changes.nodes import volumes_held_by
 from manager.changes.removal import remove
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Unavailable, UnknownRequest
 from pyswarm.objects import Node, Volume, VolumeMove, VolumeOwner
+from pyswarm.operations import draining
 from pyswarm.risks.data_loss import drain_notices
 from pyswarm.specs import VolumeSpec
 from tests.unit.cli_manager import CliManager

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.machine.status_line import StatusLine
 from cli.machine.volume_guard import check_volumes
+from cli.output.status_line import StatusLine
 from manager import query
 from manager.changes import stacks
 from manager.changes.factory import ObjectFactory

@@ -328,7 +328,7 @@ sys.meta_path.insert(0, Block())
 from cli.main import cli, run
 """
 _LIKE_MACOS = f"""
-ALLOWED = ("pyswarm.self_update",)
+ALLOWED = ()
 {_WITHOUT_LINUX}
 def load(group):
     ctx = click.Context(group)

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
 from typing import TextIO
 
 from cli.output.terminal import control
 from pyswarm.clock import Clock
+from pyswarm.concurrency import run_concurrently
 from pyswarm.printable import plain
 
 REPEAT = 10.0
@@ -40,6 +43,15 @@ class StatusLine:
         if self._terminal and self._step:
             control(self._out, "\r\x1b[K")
         self._step = ""
+
+    @asynccontextmanager
+    async def ticking(self) -> AsyncGenerator[None]:
+        """Keep the elapsed time current during the block, and remove the line after it."""
+        try:
+            async with run_concurrently(self.tick()):
+                yield
+        finally:
+            self.clear()
 
     async def tick(self) -> None:
         """Keep the elapsed time current, until cancelled."""

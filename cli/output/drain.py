@@ -1,0 +1,34 @@
+"""Shows the progress of a node's drain."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+
+from cli.output.status_line import StatusLine
+from pyswarm.api import Withdrawal
+from pyswarm.operations.events import DrainEvent, LeavingDns, MovingVolumes, OnDrainEvent, StoppingTasks
+from pyswarm.risks.held_volumes import move_progress
+
+
+async def show_drain(
+    wait: Callable[[OnDrainEvent], Awaitable[Sequence[str]]], status: StatusLine
+) -> Sequence[str]:
+    """Run `wait` with its events on the status line, and return its warnings."""
+    async with status.ticking():
+        return await wait(lambda event: status.show(_step(event)))
+
+
+def _step(event: DrainEvent) -> str:
+    match event:
+        case MovingVolumes(held):
+            return move_progress(held)
+        case StoppingTasks(tasks):
+            return f"Stopping the tasks of {', '.join(sorted({task.service_name for task in tasks}))}"
+        case LeavingDns(withdrawal):
+            return _dns_step(withdrawal)
+
+
+def _dns_step(state: Withdrawal) -> str:
+    if not state.pending:
+        return "Serving visitors until DNS caches have dropped the node's addresses"
+    return f"Retrying, because {state.error}" if state.error else "Removing the node's addresses from DNS"

@@ -1,0 +1,80 @@
+"""The events with which upgrades, drains and restarts report their progress."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from pyswarm.api import HeldVolumesResponse, Withdrawal
+from pyswarm.objects import Node, Service, Task
+
+
+class UpgradeStage(Enum):
+    SENDING = auto()
+    INSTALLING = auto()
+    RESTARTING = auto()
+    CHECKING = auto()
+    ROLLING_BACK = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class UpgradePlanned:
+    """These nodes can install the version, in this order. Nothing has been installed yet."""
+
+    version: str
+    nodes: Sequence[Node]
+
+
+@dataclass(frozen=True, slots=True)
+class NodeUpgrading:
+    node: Node
+    stage: UpgradeStage
+
+
+@dataclass(frozen=True, slots=True)
+class NodeUpgraded:
+    node: Node
+    version: str
+    seconds: float
+    interrupted: Sequence[str]
+    """The services and standalone containers whose tasks on the node were stopped or replaced meanwhile."""
+
+
+@dataclass(frozen=True, slots=True)
+class MovingVolumes:
+    held: HeldVolumesResponse
+
+
+@dataclass(frozen=True, slots=True)
+class StoppingTasks:
+    tasks: Sequence[Task]
+
+
+@dataclass(frozen=True, slots=True)
+class LeavingDns:
+    withdrawal: Withdrawal
+
+
+@dataclass(frozen=True, slots=True)
+class RestartSkipped:
+    """The service is a job, or has run to completion."""
+
+    service: Service
+
+
+@dataclass(frozen=True, slots=True)
+class RestartBegun:
+    service: Service
+
+
+UpgradeEvent = UpgradePlanned | NodeUpgrading | NodeUpgraded
+DrainEvent = MovingVolumes | StoppingTasks | LeavingDns
+RestartEvent = RestartSkipped | RestartBegun
+OnUpgradeEvent = Callable[[UpgradeEvent], object]
+OnDrainEvent = Callable[[DrainEvent], object]
+OnRestartEvent = Callable[[RestartEvent], object]
+
+
+def ignore(event: object) -> None:
+    del event
