@@ -18,7 +18,6 @@ from compose.support import without_effect
 from compose.tree import child_path
 from compose.volumes_from import can_share
 from pyswarm import sops
-from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import Invalid
 from pyswarm.objects.anonymous_volumes import DISCARD_LABEL
 from pyswarm.rules.node_paths import SHARED_LABEL
@@ -26,6 +25,7 @@ from pyswarm.specs import (
     BIND_READ_ONLY,
     IMAGE_LABEL,
     OWN_NETWORKS,
+    PROJECT_LABEL,
     STACK_LABEL,
     ConfigSpec,
     ContainerSpec,

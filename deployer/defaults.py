@@ -13,9 +13,9 @@ from compose import model
 from compose.convert import StackSpecs
 from compose.volumes_from import volume_sources
 from deployer.loading import Stack
-from pyswarm.docker.labels import CONTAINER_NAME_LABEL, PROJECT_LABEL
+from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.rules.restarts import IMPLICIT_LABEL, STEP
-from pyswarm.specs import IMAGE_LABEL, ServiceSpec, VolumeSource, with_container
+from pyswarm.specs import IMAGE_LABEL, PROJECT_LABEL, ServiceSpec, VolumeSource, with_container
 from pyswarm.workloads import DEFAULTS_LABEL, STACK, is_project_service, workload_of
 
 _MAX_DNS_LABEL = 63

@@ -793,7 +793,7 @@ class Client:
         return self._stub.stream(methods.EVENTS, request)
 
     async def wait_for_change(self, *filters: tuple[str, str]) -> None:
-        """Wait until objects that match these event filters may have changed. See `pyswarm.transport.change_notifier`."""
+        """Wait until objects that match these event filters may have changed. See `ChangeNotifier`."""
         from pyswarm.transport.change_notifier import ChangeNotifier
 
         if filters not in self._notifiers:

@@ -21,9 +21,11 @@ from pyswarm.message import Message, dataclass
 StrMap = Mapping[str, str]
 
 JOB_KINDS = ("replicated-job", "global-job")
-"""The values of `Mode.kind` whose tasks run to completion."""
+"""The values of `ServiceMode.kind` whose tasks run to completion."""
 STACK_LABEL = "com.docker.stack.namespace"
 """Label that ties an object to its stack. It is Swarm's own label, so that Swarm's tools keep working."""
+PROJECT_LABEL = "com.docker.compose.project"
+"""Docker Compose's project label, set on each container."""
 VERSION_OF_LABEL = "pyswarm.version-of"
 """Label on a new version of a stack's secret or config, which a deploy creates when the content changes. Its value is
 the object's name in the Compose file."""

@@ -9,11 +9,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
 
-from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import DISCARD_LABEL
 from pyswarm.one_off import ONE_OFF_LABEL
-from pyswarm.specs import ServiceSpec
+from pyswarm.specs import PROJECT_LABEL, ServiceSpec
 
 DEFAULTS_LABEL = "pyswarm.defaults"
 """Marks the services of a Compose-style stack."""

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
-from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.specs import (
+    PROJECT_LABEL,
     STACK_LABEL,
     Mount,
     Placement,

@@ -16,10 +16,9 @@ from cli.migration.plan import MIGRATED_LABEL, Group, Stack, copies, is_on_lan
 from cli.migration.project_plan import is_running, plan_project
 from cli.migration.swarm_plan import is_job, plan_stack
 from compose.deployment import request_of
-from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import Invalid
 from pyswarm.remote.dockerd import Json
-from pyswarm.specs import STACK_LABEL, SecretSpec
+from pyswarm.specs import PROJECT_LABEL, STACK_LABEL, SecretSpec
 from pyswarm.validation.stacks import check_name
 
 if TYPE_CHECKING:

@@ -1,1 +1,1 @@
-"""Backups: the rules that managers, nodes and clients share, and restic."""
+"""What managers, nodes and clients share about backups: their rules, the state of backups and copies, and restic."""

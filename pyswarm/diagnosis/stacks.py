@@ -1,6 +1,6 @@
 """Summarizes stacks and services for `pyswarm status`, the end of a deploy and the web UI. Does no I/O.
 
-`pyswarm.diagnosis.health` and `diagnosis` judge each object. A summary reduces their verdicts to a short state, and to one
+`health` and `explanations` judge each object. A summary reduces their verdicts to a short state, and to one
 cause and one remedy for each problem. `pyswarm.remote.status` fetches the input."""
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import ANONYMOUS as ANONYMOUS
-from pyswarm.specs import STACK_LABEL
+from pyswarm.specs import PROJECT_LABEL, STACK_LABEL
 
 LENT_TO = "pyswarm.lent-to"
 """Label that shares a network, volume, secret or config with other stacks. Its value is a comma-separated list of the
@@ -19,8 +19,6 @@ Its value is the name of the original volume.
 """
 CONTAINER_NAME_LABEL = "pyswarm.container-name"
 """Service label that holds Compose's `container_name`. As a container label, setting it would restart tasks."""
-PROJECT_LABEL = "com.docker.compose.project"
-"""Docker Compose's project label, set on each container."""
 
 
 def stack_of(task: Task) -> str:

@@ -1,2 +1,1 @@
-"""Code for streaming container logs: batching lines, formatting them for display, and resuming an interrupted stream
-without repeating lines."""
+"""Streams of container logs: batches of lines, time ranges, and the position at which a broken stream resumes."""

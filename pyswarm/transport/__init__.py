@@ -1,1 +1,1 @@
-"""The gRPC transport: the protobuf codec, stubs and servers, the local socket, and certificates."""
+"""Connections: gRPC's codec, stubs, servers and event streams, the local socket, certificates, and the HTTP proxy."""

@@ -10,11 +10,18 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pyswarm.docker.gotemplate import Struct
-from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields, invalid_field
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
-from pyswarm.specs import STACK_LABEL, ContainerSpec, FileReference, Mount, Platform, ServiceSpec
+from pyswarm.specs import (
+    PROJECT_LABEL,
+    STACK_LABEL,
+    ContainerSpec,
+    FileReference,
+    Mount,
+    Platform,
+    ServiceSpec,
+)
 from pyswarm.workloads import EXPANDS_TEMPLATES, RUN, workload_of
 
 if TYPE_CHECKING:

@@ -9,10 +9,19 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm.docker.labels import ANONYMOUS, KEPT_OF, PROJECT_LABEL
+from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
 from pyswarm.objects import SLOT_OF_LABEL, Cluster, Node, Service, Task, TaskState, TaskStatus, Volume
 from pyswarm.risks.data_loss import anonymous_paths
-from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, ServiceMode, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.specs import (
+    PROJECT_LABEL,
+    STACK_LABEL,
+    ContainerSpec,
+    Mount,
+    ServiceMode,
+    ServiceSpec,
+    TaskSpec,
+    VolumeSpec,
+)
 from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager
 

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.objects import Cluster, Node, Service
-from pyswarm.specs import STACK_LABEL, ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
+from pyswarm.specs import PROJECT_LABEL, STACK_LABEL, ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
 from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager
 

@@ -14,9 +14,10 @@ from pyswarm import specs
 from pyswarm.api import CreateRequest, DeployRequest, SaveUserRequest, SpecBox
 from pyswarm.api.node_commands import FillVolume
 from pyswarm.clock import SystemClock
-from pyswarm.docker.labels import CONTAINER_NAME_LABEL, PROJECT_LABEL
+from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import SLOT_OF_LABEL, Grant, Volume
+from pyswarm.specs import PROJECT_LABEL
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.label_registry import LABELS, Setter
 from pyswarm.workloads import DEFAULTS_LABEL

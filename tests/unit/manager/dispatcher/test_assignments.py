@@ -12,7 +12,6 @@ from manager.dispatcher.assignments import Tracker, assignments_for
 from manager.dispatcher.tables import with_single_ports
 from manager.scheduler.scheduler import Scheduler
 from node_agent.tables import Tables
-from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.objects import (
     Assignments,
     Cluster,
@@ -28,6 +27,7 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.specs import (
+    PROJECT_LABEL,
     STACK_LABEL,
     ClusterSpec,
     ConfigSpec,
