@@ -10,7 +10,6 @@ from contextlib import aclosing
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from cli.app import warn
 from cli.backups.restore_events import Loading, LoadingEnded, OnEvent
 from pyswarm.api.node_commands import Answer, LoadImages, NodeRequest, RestoreImage, SaveImages
 from pyswarm.backups import image_snapshots
@@ -20,6 +19,7 @@ from pyswarm.backups.volume_rules import data_location, data_secret
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Service
+from pyswarm.operations.backups.events import Notice, OnNotice
 from pyswarm.remote import node_client
 from pyswarm.remote.image_sources import ImageSources, find_sources
 
@@ -39,13 +39,13 @@ class RestoredImages:
     """The images that services cannot start without, each with the cause."""
 
 
-async def save(client: Client, writer: Writer) -> Sequence[str]:
+async def save(client: Client, writer: Writer, on_notice: OnNotice) -> Sequence[str]:
     """Add to the backup the images that services need and that are not in any registry, and return their names. Warns
     about each needed image that cannot be had."""
     needed = service_images(await client.services())
     sources = await _sources(client, needed)
     for image, cause in sources.missing.items():
-        warn(f"warning: image {image} of service {needed[image].name} is not in the backup: {cause}")
+        on_notice(Notice(f"image {image} of service {needed[image].name} is not in the backup: {cause}"))
     by_node: dict[str, list[str]] = {}
     for image, holders in sources.to_save.items():
         by_node.setdefault(holders[0], []).append(image)

@@ -10,12 +10,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from cli.backups import images, recovery, services, state, survivors, volumes
+from cli.backups import images, recovery, services, survivors, volumes
 from cli.backups.journal import START_AGAIN, Journal, existing_node, read_journal, workspace
 from cli.backups.recovery import VolumeRecovery
 from cli.backups.restore_events import Loading, LoadingEnded, ManagerReady, OnEvent, Step
 from cli.backups.survivors import Survey
 from cli.machine import initializing
+from cli.machine import state_backups as state
 from manager.backups import destination
 from manager.store.backup import Backup, is_encrypted
 from manager.store.backup_images import archives

@@ -60,7 +60,11 @@ def _print(event: events.Event, now: float) -> None:
         case events.BackupChosen(backup, source):
             age = human.ago(backup["time"], now).lower()
             warn(f"Restoring backup {backup['id'][:8]} of {source}, from {utc(backup['time'])} ({age})")
-        case events.Notice(text, level):
-            (show_warning if level == "warning" else warn)(text)
+        case events.Notice():
+            show_notice(event)
         case _:
             pass
+
+
+def show_notice(notice: events.Notice) -> None:
+    (show_warning if notice.level == "warning" else warn)(notice.text)

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cli.app import current_app
 from cli.backups import images as image_backup
-from cli.backups import state
 from cli.backups import volumes as volume_backup
-from cli.backups.state import read_unlock_key
+from cli.machine import state_backups as state
 from manager.keys.identity import node_tls
 from manager.keys.lock import Vault
 from manager.keys.sealer import Sealer
@@ -24,54 +24,72 @@ from pyswarm.clock import SystemClock
 from pyswarm.errors import Locked, Unavailable
 from pyswarm.host import durable, manager_findings
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.operations.backups.events import OnEvent, OnNotice
 from pyswarm.transport.rpc import Stub, channel
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
 
-def save(config: NodeConfig, file: Path, passphrase: str, *, images: bool, volumes: bool) -> str:
-    """Write the file, and return a text that says what it contains."""
-    if not images and not volumes:
-        return f"{asyncio.run(_save_state(config, file, passphrase))} objects"
+@dataclass(frozen=True, slots=True)
+class SavedData:
+    """The names of the saved images and volumes. None means that they were not asked for."""
+
+    images: Sequence[str] | None = None
+    volumes: Sequence[str] | None = None
+
+
+def save(
+    config: NodeConfig,
+    file: Path,
+    passphrase: str,
+    on_notice: OnNotice,
+    *,
+    ask_unlock_key: Callable[[], str],
+    append: Callable[[Path], SavedData] | None,
+) -> tuple[int, SavedData]:
+    """Write the file, and return the number of objects and the data in it.
+
+    `append` connects to the manager and calls `append_data`. The state alone needs no running manager."""
+    sealer = asyncio.run(_sealer(config, ask_unlock_key))
+    if append is None:
+        return asyncio.run(_save_state(config, sealer, file, passphrase, on_notice)), SavedData()
     with durable.replacing(file) as temporary:
-        count = asyncio.run(_save_state(config, temporary, passphrase))
-        more = current_app().run(lambda client: _append_data(client, temporary, passphrase, images, volumes))
-    return f"{count} objects and {more}"
+        return asyncio.run(_save_state(config, sealer, temporary, passphrase, on_notice)), append(temporary)
 
 
-async def _append_data(client: Client, file: Path, passphrase: str, images: bool, volumes: bool) -> str:
-    """Append images and volumes to the backup file, and return a text that says how many were added."""
-    counts: list[str] = []
+async def append_data(
+    client: Client, file: Path, passphrase: str, on_event: OnEvent, *, images: bool, volumes: bool
+) -> SavedData:
     with adding(file, passphrase) as writer:
-        if images:
-            counts.append(f"{len(await image_backup.save(client, writer))} images")
-        if volumes:
-            counts.append(f"{len(await volume_backup.save(client, writer))} volumes")
-    return " and ".join(counts)
+        return SavedData(
+            images=await image_backup.save(client, writer, on_event) if images else None,
+            volumes=await volume_backup.save(client, writer, on_event) if volumes else None,
+        )
 
 
-async def _save_state(config: NodeConfig, file: Path, passphrase: str) -> int:
-    sealer = await _sealer(config)
+async def _save_state(
+    config: NodeConfig, sealer: Sealer, file: Path, passphrase: str, on_notice: OnNotice
+) -> int:
     store = EtcdStore.connect([etcd_config(config).local_endpoint], node_tls(config), seal=sealer)
     try:
         snapshot = await backup.take(store, SystemClock().now(), sealer.keys)
     except Unavailable as error:
-        snapshot = state.newest(config.state, sealer, error)
+        snapshot = state.newest(config.state, sealer, error, on_notice)
     finally:
         await store.close()
     backup.save(snapshot, file, passphrase)
     return len(snapshot.objects)
 
 
-async def _sealer(config: NodeConfig) -> Sealer:
+async def _sealer(config: NodeConfig, ask_unlock_key: Callable[[], str]) -> Sealer:
     """Load the key that encrypts the secrets in the managers' database. It is read from its file or, if autolock is on,
     requested from the running manager. Raises Locked if the manager has not been unlocked."""
     vault = Vault(config.state, config.run)
     if not vault.locked:
         return vault.load()
     if manager_findings.read(config.run, "etcd-data"):  # the manager cannot answer
-        return vault.open(read_unlock_key())
+        return vault.open(ask_unlock_key())
     if not vault_socket(config).exists():
         raise Locked
     stub = Stub(channel(f"unix:{vault_socket(config)}"))

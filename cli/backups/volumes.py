@@ -10,14 +10,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import aclosing
 from typing import TYPE_CHECKING
 
-from cli.app import warn
 from cli.backups.images import chunks
-from cli.backups.rendering import rendering
 from pyswarm.api.node_commands import LoadVolume, SaveVolume
 from pyswarm.backups.unsaved_data import unsaved_data
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Volume
+from pyswarm.operations.backups.events import Notice, OnEvent
 from pyswarm.operations.backups.on_request import back_up_volume
 from pyswarm.remote import node_client
 from pyswarm.volume_owners import display_name
@@ -50,7 +49,7 @@ async def cluster_view(client: Client) -> View:
     return state.view
 
 
-async def save(client: Client, writer: Writer) -> Sequence[str]:
+async def save(client: Client, writer: Writer, on_event: OnEvent) -> Sequence[str]:
     """Add the data of every volume that has a home node (the node that stores it) to the backup, and return the
     volumes' names.
 
@@ -67,21 +66,22 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
         with_repository = [volume for volume in group if volume.spec.backup is not None]
         pending = [volume for volume in group if volume.spec.backup is None]
         if with_repository and pending:
-            warn(
+            text = (
                 f"the volumes {_names(with_repository)} and {_names(pending)} are used together but are saved at "
                 "different moments: set `x-pyswarm.backup` on all of them or on none"
             )
+            on_event(Notice(text, "note"))
         if with_repository:
-            async with rendering() as render:
-                await back_up_volume(client, with_repository[0], render)
+            await back_up_volume(client, with_repository[0], on_event)
         while pending:  # an agent before 0.3.0 sends one volume per request
             written = await _write_archives(client, writer, pending)
             pending = [volume for volume in pending if volume.spec.name not in written]
         saved += map(display_name, group)
     if left_out := await per_node_volumes(client):
-        warn(f"These per-node volumes are not in the backup, because each node has its own data: {left_out}")
+        text = f"These per-node volumes are not in the backup, because each node has its own data: {left_out}"
+        on_event(Notice(text, "note"))
     for text in unsaved_data([service.spec for service in await client.services()], await client.volumes()):
-        warn(text)
+        on_event(Notice(text, "note"))
     return saved
 
 

@@ -12,7 +12,9 @@ import click
 from cli.app import current_app, format_option, warn
 from cli.backups import setting, status
 from cli.backups.rehearsal import warn_if_rehearsal
+from cli.backups.rendering import rendering, show_notice
 from cli.lazy import GoCommand
+from cli.machine.unlock_key import read_unlock_key
 from cli.parsing.parameters import DURATION
 from pyswarm.errors import Conflict, Invalid
 
@@ -173,12 +175,32 @@ def _save_file(options: Options) -> None:
         over_ssh.fetch(current_app(), file, passphrase, given_flags(without=("encrypt", "passphrase_file")))
         click.echo(f"Saved the backup in {file}.")
     else:
-        from cli.backups import to_file
+        _save_local_file(file, passphrase, images=options.images, volumes=options.volumes)
 
-        content = to_file.save(
-            _manager_config(), file, passphrase, images=options.images, volumes=options.volumes
-        )
-        click.echo(f"Saved {content} in {file}.")
+
+def _save_local_file(file: Path, passphrase: str, *, images: bool, volumes: bool) -> None:
+    from cli.backups import to_file
+
+    def append(unfinished: Path) -> to_file.SavedData:
+        async def run(client: Client) -> to_file.SavedData:
+            async with rendering() as render:
+                return await to_file.append_data(
+                    client, unfinished, passphrase, render, images=images, volumes=volumes
+                )
+
+        return current_app().run(run)
+
+    objects, data = to_file.save(
+        _manager_config(),
+        file,
+        passphrase,
+        show_notice,
+        ask_unlock_key=read_unlock_key,
+        append=append if images or volumes else None,
+    )
+    kinds = {"images": data.images, "volumes": data.volumes}
+    more = "".join(f" and {len(names)} {kind}" for kind, names in kinds.items() if names is not None)
+    click.echo(f"Saved {objects} objects{more} in {file}.")
 
 
 async def request_state_backup(client: Client, take_over: bool, new_repository: bool) -> None:
@@ -219,9 +241,9 @@ def _show_list(options: Options) -> None:
 
         over_ssh.show_list(current_app())
     else:
-        from cli.backups import state
+        from cli.backups import state_table
 
-        click.echo(state.table(_manager_config().state))
+        click.echo(state_table.table(_manager_config().state))
 
 
 def read_passphrase(file: Path) -> str:

@@ -14,6 +14,7 @@ from cli.app import current_app
 from cli.backups.selection import at_option, parse_time
 from cli.commands.backup import PASSPHRASE, read_passphrase
 from cli.lazy import GoCommand
+from cli.machine.unlock_key import read_unlock_key
 from cli.parsing.parameters import DURATION
 from cli.ssh.remote_command import on_selected_machine
 from pyswarm.errors import Invalid
@@ -102,7 +103,7 @@ def restore(
 
     On an existing manager, only the state is replaced: volumes, images and workers stay. With autolock, the unlock key
     is read from standard input."""
-    from cli.backups import journal, new_machine, restore_output
+    from cli.backups import journal, new_machine, rendering, restore_output
     from cli.machine import initializing, restoring
     from pyswarm.backups.restic import Repository
     from pyswarm.clock import SystemClock
@@ -141,7 +142,14 @@ def restore(
             )
         with journal.workspace(config.state) as directory:
             file, _ = asyncio.run(new_machine.fetch_state(request, directory))
-            restoring.restore_in_place(config, file, request.passphrase, force=force)
+            restoring.restore_in_place(
+                config,
+                file,
+                request.passphrase,
+                rendering.show_notice,
+                ask_unlock_key=read_unlock_key,
+                force=force,
+            )
         click.echo(f"Swarm restored: current node ({config.node_id}) is now its manager.")
         return
     ports = Ports(api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port)
@@ -168,10 +176,10 @@ def rejoin(remote: str, force: bool) -> None:
 
 def _read_or_prompt_passphrase(file: Path, passphrase_file: Path | None) -> str:
     """Return the backup's passphrase from the passphrase file, or prompt for it if the backup is encrypted."""
-    from manager.store import backup
+    from cli.machine import state_backups
 
     if passphrase_file is not None:
         return read_passphrase(passphrase_file)
-    if backup.is_encrypted(file) and sys.stdin.isatty():
+    if state_backups.needs_passphrase(file) and sys.stdin.isatty():
         return click.prompt("Passphrase", hide_input=True, err=True)
     return ""

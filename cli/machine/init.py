@@ -2,13 +2,26 @@
 
 from __future__ import annotations
 
+from cli.app import warn
 from cli.machine.initializing import InitOptions, InitResult, create_cluster
+from cli.machine.unlock_key import read_unlock_key
+from cli.pruning import confirm_loss
 
 
 def init(options: InitOptions) -> InitResult:
     """Create a cluster or, with `force_new_cluster` on an existing node, recover its cluster."""
     if options.force_new_cluster and (options.state_dir / "node.json").exists():
-        from cli.machine.restoring import force_new_cluster
-
-        return force_new_cluster(options)
+        return recover(options)
     return create_cluster(options)
+
+
+def recover(options: InitOptions) -> InitResult:
+    """Run `force_new_cluster` with its notices and questions on the terminal."""
+    from cli.machine.restoring import force_new_cluster
+
+    return force_new_cluster(
+        options,
+        lambda notice: warn(notice.text),
+        ask_unlock_key=read_unlock_key,
+        confirm=lambda warning: confirm_loss([warning], force=False),
+    )

@@ -140,7 +140,7 @@ def create_cluster(
     config = _config(options)
     spec = _cluster_spec(options)
     check_ports(config)
-    from cli.backups import state as state_backup
+    from cli.machine import state_backups as state_backup
     from manager import bootstrap
     from pyswarm.objects import Cluster
 

@@ -5,15 +5,14 @@ All checks come before the first change, and an interrupted recovery can be repe
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from cli.app import warn
-from cli.backups import state as state_backup
 from cli.machine import initializing
+from cli.machine import state_backups as state_backup
 from cli.machine.initializing import InitOptions, InitResult
-from cli.pruning import confirm_loss
 from manager import bootstrap
 from manager.keys.identity import node_tls
 from manager.keys.lock import Vault
@@ -29,11 +28,19 @@ from pyswarm.docker import human
 from pyswarm.errors import Conflict, Fatal, Invalid, PyswarmError
 from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import FORCE_NEW_CLUSTER, SEAL_KEY, NodeConfig
+from pyswarm.operations.backups.events import Notice, OnNotice
 
 
-def force_new_cluster(options: InitOptions) -> InitResult:
+def force_new_cluster(
+    options: InitOptions,
+    on_notice: OnNotice,
+    *,
+    ask_unlock_key: Callable[[], str],
+    confirm: Callable[[str], object],
+) -> InitResult:
     """Restart this manager as the only one of its cluster, from its own data, after the quorum was lost permanently.
-    Services, nodes and secrets are kept; the other managers are removed."""
+    Services, nodes and secrets are kept; the other managers are removed. `confirm` gets a warning, and raises an error
+    to stop the recovery."""
     initializing.check_machine()
     config = nodeconfig.load(options.state_dir)
     if config.role != "manager":
@@ -44,7 +51,7 @@ def force_new_cluster(options: InitOptions) -> InitResult:
             f"--advertise-addr {host}: --force-new-cluster cannot change this manager's advertised address, "
             f"{config.advertise_addr}: omit --advertise-addr"
         )
-    unlock_key, _ = _open_keys(config)
+    unlock_key, _ = _open_keys(config, ask_unlock_key)
     own_leader, quorums = asyncio.run(_leaders(config))
     for address, leader in quorums.items():
         if leader != own_leader:
@@ -54,20 +61,28 @@ def force_new_cluster(options: InitOptions) -> InitResult:
             )
     if quorums:
         warning = "the managers have a quorum, and need no recovery: the others will give up their state and join again"
-        confirm_loss([warning], force=False)
+        confirm(warning)
 
     daemons.stop(config)
     replaced = bootstrap.replace_lost_root(config, SystemClock())
-    return replace(_start_with(config, FORCE_NEW_CLUSTER, b"", unlock_key), root_replaced=replaced)
+    return replace(_start_with(config, FORCE_NEW_CLUSTER, b"", unlock_key, on_notice), root_replaced=replaced)
 
 
-def restore_in_place(config: NodeConfig, file: Path, passphrase: str, *, force: bool) -> None:
+def restore_in_place(
+    config: NodeConfig,
+    file: Path,
+    passphrase: str,
+    on_notice: OnNotice,
+    *,
+    ask_unlock_key: Callable[[], str],
+    force: bool,
+) -> None:
     """Replace this manager's etcd data with a backup."""
     _check_allowed(config, force)
-    unlock_key, sealer = _open_keys(config)
+    unlock_key, sealer = _open_keys(config, ask_unlock_key)
     with suppress(Fatal):  # a backup that has the key replaces a lost one
         sealer = sealer or Vault(config.state, config.run).load()
-    backup = state_backup.load(file, passphrase, sealer)
+    backup = state_backup.load(file, passphrase, sealer, on_notice)
     records = bootstrap.records_in_place(config, backup, unlock_key, SystemClock().now())
     _, quorums = asyncio.run(_leaders(config))
     if quorums:
@@ -76,27 +91,30 @@ def restore_in_place(config: NodeConfig, file: Path, passphrase: str, *, force: 
             "manager to rejoin, or demote the others first"
         )
     if sealer is not None and (kept := state_backup.keep_replaced(config.state, sealer, file)):
-        warn(f"To return to the last backup before this restore, run `pyswarm restore --force {kept}`")
+        text = f"To return to the last backup before this restore, run `pyswarm restore --force {kept}`"
+        on_notice(Notice(text, "note"))
 
     daemons.stop(config)
     if sealer is None:
         sealer = Sealer(*backup.seal_keys)
         sealer.save(config.state / SEAL_KEY)
     state_backup.copy_chunks(file, backup, config.state)
-    _start_with(config, recovery.RESTORE, bootstrap.sealed_records(records, sealer), unlock_key)
+    _start_with(config, recovery.RESTORE, bootstrap.sealed_records(records, sealer), unlock_key, on_notice)
 
 
-def _open_keys(config: NodeConfig) -> tuple[str, Sealer | None]:
+def _open_keys(config: NodeConfig, ask_unlock_key: Callable[[], str]) -> tuple[str, Sealer | None]:
     """With autolock, ask for the unlock key, and return it with the store's key. Raises an error if it is wrong."""
     tmpfs.ensure(config.run)
     vault = Vault(config.state, config.run)
     if not vault.locked:
         return "", None
-    unlock_key = state_backup.read_unlock_key()
+    unlock_key = ask_unlock_key()
     return unlock_key, vault.open(unlock_key)
 
 
-def _start_with(config: NodeConfig, request: Path, content: bytes, unlock_key: str) -> InitResult:
+def _start_with(
+    config: NodeConfig, request: Path, content: bytes, unlock_key: str, on_notice: OnNotice
+) -> InitResult:
     """Start the stopped daemons with a request for a recovery, and wait until the node is ready."""
     config.socket.unlink(missing_ok=True)
     with recovery.requesting(config, request, content):
@@ -107,10 +125,11 @@ def _start_with(config: NodeConfig, request: Path, content: bytes, unlock_key: s
                 asyncio.run(_unlock(config, unlock_key))
             return initializing.wait_ready(config, unlocking=True)
         except (PyswarmError, KeyboardInterrupt):
-            warn(
+            text = (
                 "The recovery will not begin later, but the manager may have begun it already: check "
                 "`pyswarm node ls` before you repeat the command."
             )
+            on_notice(Notice(text, "note"))
             raise
 
 

@@ -103,7 +103,7 @@ def size(repository):
     return sum(path.stat().st_size for path in Path(repository.to).rglob("*") if path.is_file())
 
 
-async def test_a_backup_file_holds_every_image_that_no_registry_has(lab, images, registry, capsys):
+async def test_a_backup_file_holds_every_image_that_no_registry_has(lab, images, registry):
     built = await build(lab, images, "app:1", "1")
     published = f"{registry.address}/base:1"
     await images.store.library.tag(built, published)
@@ -118,9 +118,12 @@ async def test_a_backup_file_holds_every_image_that_no_registry_has(lab, images,
         writer = SimpleNamespace(write=len, end=lambda: None)
         for store in (second, third):
             await store.for_tasks.ensure(f"{published}@{digest}", "", "")
-            assert await cli_images.save(client_of(store, lab, services), writer) == [migrated]
-            (warning,) = capsys.readouterr().err.splitlines()
-            assert f"image {gone} of service c is not in the backup" in warning
+            notices = []
+            assert await cli_images.save(client_of(store, lab, services), writer, notices.append) == [
+                migrated
+            ]
+            (warning,) = notices
+            assert f"image {gone} of service c is not in the backup" in warning.text
 
 
 async def test_images_are_uploaded_once_and_restored_under_their_names(lab, images, tmp_path):

@@ -79,3 +79,4 @@ Event = (
     | Notice
 )
 OnEvent = Callable[[Event], object]
+OnNotice = Callable[[Notice], object]

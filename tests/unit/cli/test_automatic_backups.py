@@ -4,7 +4,8 @@ from pathlib import Path
 
 from click.testing import CliRunner
 
-from cli.backups import state
+from cli.backups import state_table
+from cli.machine import state_backups as state
 from manager.backups import files
 from manager.keys.sealer import Sealer, new_key
 from pyswarm.host.nodeconfig import SEAL_KEY
@@ -25,9 +26,9 @@ def back_up(state_dir: Path, *contents: bytes) -> Path:
 def test_the_list_marks_damaged_backups_if_it_has_the_key(tmp_path: Path) -> None:
     newest = back_up(tmp_path, b"old", b"new")
     newest.write_bytes(newest.read_bytes()[:-1])
-    assert state.table(tmp_path).split().count("unchecked") == 2
+    assert state_table.table(tmp_path).split().count("unchecked") == 2
     SEALER.save(tmp_path / SEAL_KEY)
-    _, first, second = state.table(tmp_path).splitlines()
+    _, first, second = state_table.table(tmp_path).splitlines()
     assert "unreadable" in first.split() and "intact" in second.split()
 
 

@@ -12,6 +12,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from cli.machine import initializing, restoring
+from cli.machine.init import recover
 from cli.machine.initializing import InitOptions, InitResult
 from manager.bootstrap import NEW_ROOT, is_first
 from manager.keys.lock import Vault, as_text
@@ -63,7 +64,7 @@ def test_repeating_an_interrupted_force_new_cluster_keeps_a_valid_root(tmp_path:
     pair = write_manager(tmp_path, time.time())
     options = InitOptions(state_dir=tmp_path, force_new_cluster=True)
     initializing.init(options)
-    assert not restoring.force_new_cluster(options).root_replaced
+    assert not recover(options).root_replaced
     assert (tmp_path / "certs/node.pem").read_bytes() == pair.cert
 
 
@@ -71,9 +72,9 @@ def test_repeating_an_interrupted_force_new_cluster_keeps_a_valid_root(tmp_path:
 def test_a_new_root_whose_key_was_lost_in_a_reboot_is_replaced_again(tmp_path: Path) -> None:
     write_manager(tmp_path, time.time() - 365 * 24 * 3600)
     options = InitOptions(state_dir=tmp_path)
-    assert restoring.force_new_cluster(options).root_replaced
+    assert recover(options).root_replaced
     shutil.rmtree(tmp_path / "run")
-    assert restoring.force_new_cluster(options).root_replaced
+    assert recover(options).root_replaced
     assert (tmp_path / "run" / NEW_ROOT).read_bytes().startswith((tmp_path / "certs/ca.pem").read_bytes())
 
 
@@ -82,12 +83,12 @@ def test_force_new_cluster_is_for_managers_and_keeps_their_address(tmp_path: Pat
     pair = write_manager(tmp_path, time.time())
     nodeconfig.save(config(tmp_path, role="worker"))
     with pytest.raises(Conflict, match="is a worker"):
-        restoring.force_new_cluster(options)
+        recover(options)
     nodeconfig.save(config(tmp_path, advertise_addr="192.0.2.1"))
     with pytest.raises(Invalid, match="cannot change this manager's advertised address"):
-        restoring.force_new_cluster(replace(options, advertise_addr="192.0.2.2"))
+        recover(replace(options, advertise_addr="192.0.2.2"))
     assert done == []
-    assert not restoring.force_new_cluster(options).root_replaced
+    assert not recover(options).root_replaced
     assert done == ["stop", "start with a request"]
     assert (tmp_path / "certs/node.pem").read_bytes() == pair.cert
 
@@ -99,7 +100,7 @@ def test_without_the_unlock_key_the_manager_keeps_running(tmp_path, done, monkey
     Vault(tmp_path, tmp_path / "run").follow(Sealer(b"s" * KEY_BYTES), as_text(b"k" * KEY_BYTES))
     monkeypatch.setattr(sys, "stdin", io.StringIO(given))
     with pytest.raises((Invalid, PermissionDenied), match="key"):
-        restoring.force_new_cluster(InitOptions(state_dir=tmp_path))
+        recover(InitOptions(state_dir=tmp_path))
     assert done == []
 
 
@@ -108,9 +109,9 @@ def test_a_quorum_is_overruled_only_by_one_of_its_members(tmp_path, done, monkey
     others = {"192.0.2.2:2378": 7}
     monkeypatch.setattr(restoring, "_leaders", AsyncMock(side_effect=[(0, others), (7, others)]))
     with pytest.raises(Conflict, match="has a quorum"):
-        restoring.force_new_cluster(InitOptions(state_dir=tmp_path))
+        recover(InitOptions(state_dir=tmp_path))
     assert done == []
-    restoring.force_new_cluster(InitOptions(state_dir=tmp_path))
+    recover(InitOptions(state_dir=tmp_path))
     assert "need no recovery" in capsys.readouterr().err
 
 
@@ -119,7 +120,7 @@ def test_a_failed_command_withdraws_its_request(tmp_path) -> None:
     write_manager(tmp_path, time.time())
     initializing.wait_ready.side_effect = Unavailable("not ready")
     with pytest.raises(Unavailable):
-        restoring.force_new_cluster(InitOptions(state_dir=tmp_path))
+        recover(InitOptions(state_dir=tmp_path))
     assert not (tmp_path / FORCE_NEW_CLUSTER).exists()
 
 

@@ -1,43 +1,21 @@
-"""Lists and reads backups of the cluster's state, including the automatic ones."""
+"""Reads backups of the cluster's state, including the automatic ones."""
 
 from __future__ import annotations
 
-import sys
 from dataclasses import replace
 from pathlib import Path
 
-import click
-
-from cli.output.table import aligned
 from manager.backups import files
 from manager.keys.sealer import Sealer
 from manager.store import backup
 from manager.store.backup import Backup
 from pyswarm.clock import SystemClock
 from pyswarm.docker import human
-from pyswarm.errors import Fatal, Invalid, Unavailable
+from pyswarm.errors import Invalid, Unavailable
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import SEAL_KEY
 from pyswarm.objects import StoredBundle
-
-
-def table(state: Path) -> str:
-    try:
-        sealer = Sealer.load(state / SEAL_KEY)
-    except Fatal:  # the key is locked or lost
-        sealer = None
-    rows = (
-        f"{human.ago(file.created_at, SystemClock().now())}\t{human.decimal_size(file.size)}\t"
-        f"{_status(file.path, sealer)}\t{file.path}"
-        for file in files.listed(state / files.DIRECTORY)
-    )
-    return aligned(["CREATED\tSIZE\tSTATUS\tFILE", *rows]).rstrip("\n")
-
-
-def _status(file: Path, sealer: Sealer | None) -> str:
-    if sealer is None:
-        return "unchecked"
-    return "intact" if files.is_intact(file, sealer) else "unreadable"
+from pyswarm.operations.backups.events import Notice, OnNotice
 
 
 def keep_replaced(state: Path, sealer: Sealer, restored: Path) -> Path | None:
@@ -53,12 +31,16 @@ def keep_replaced(state: Path, sealer: Sealer, restored: Path) -> Path | None:
     return copy
 
 
-def load(file: Path, passphrase: str, sealer: Sealer | None = None) -> Backup:
+def load(file: Path, passphrase: str, sealer: Sealer | None, on_notice: OnNotice) -> Backup:
     """Like `read`, and warn of missing project files."""
     state = read(file, passphrase, sealer)
     if warning := missing_files(file, state):
-        click.echo(warning, err=True)
+        on_notice(Notice(warning, "note"))
     return state
+
+
+def needs_passphrase(file: Path) -> bool:
+    return backup.is_encrypted(file)
 
 
 def read(file: Path, passphrase: str, sealer: Sealer | None = None) -> Backup:
@@ -92,28 +74,15 @@ def copy_chunks(file: Path, loaded: Backup, state: Path) -> None:
             durable.write(files.chunk_path(directory, chunk.id), chunk.data)
 
 
-def newest(state: Path, sealer: Sealer, cause: Unavailable) -> Backup:
+def newest(state: Path, sealer: Sealer, cause: Unavailable, on_notice: OnNotice) -> Backup:
     """Return the newest automatic backup in place of the unavailable store's state. Raises `cause` without one."""
     file = files.newest_intact(state / files.DIRECTORY, sealer)
     if file is None:
         raise cause
     age = human.ago(file.created_at, SystemClock().now()).lower()
-    click.echo(
-        f"The current state is unavailable ({cause}). Using the automatic backup {file.path}, made {age}.",
-        err=True,
-    )
-    loaded = load(file.path, "", sealer)
+    text = f"The current state is unavailable ({cause}). Using the automatic backup {file.path}, made {age}."
+    on_notice(Notice(text, "note"))
+    loaded = load(file.path, "", sealer, on_notice)
     return replace(
         loaded, objects=(*loaded.objects, *files.read_chunks(file.path.parent, loaded.objects, sealer))
-    )
-
-
-def read_unlock_key() -> str:
-    if sys.stdin.isatty():
-        return click.prompt("Unlock key", hide_input=True, err=True).strip()
-    if key := sys.stdin.readline().strip():
-        return key
-    raise Invalid(
-        "autolock is on, so this needs the unlock key: run the command on the manager, at a terminal or with the "
-        "key on standard input"
     )

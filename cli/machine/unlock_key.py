@@ -1,0 +1,20 @@
+"""Asks for the unlock key of a cluster with autolock."""
+
+from __future__ import annotations
+
+import sys
+
+import click
+
+from pyswarm.errors import Invalid
+
+
+def read_unlock_key() -> str:
+    if sys.stdin.isatty():
+        return click.prompt("Unlock key", hide_input=True, err=True).strip()
+    if key := sys.stdin.readline().strip():
+        return key
+    raise Invalid(
+        "autolock is on, so this needs the unlock key: run the command on the manager, at a terminal or with the "
+        "key on standard input"
+    )
