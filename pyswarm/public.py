@@ -12,6 +12,7 @@ DATA_MODULES: Mapping[str, str] = {
     "pyswarm.api": "Requests and responses, such as `LogsRequest` and `DeployResponse`",
     "deployer.events": "The progress of a deploy, such as `BuildOutput` and `Converging`",
     "pyswarm.operations.backups.events": "The progress of a backup or restore, such as `Transferring`",
+    "pyswarm.operations.events": "The progress of an upgrade, drain or restart, such as `NodeUpgraded`",
     "pyswarm.errors": "Exceptions",
 }
 """Modules whose classes are all public."""
@@ -29,6 +30,12 @@ NAMES: Mapping[str, str] = {
     "pyswarm.operations.backups.on_request.back_up_volume": "Back up one volume and its group now",
     "pyswarm.operations.backups.volume_restore.list_backups": "List a volume's backups, newest first",
     "pyswarm.operations.backups.volume_restore.restore_volume": "Restore a volume and its group",
+    "pyswarm.operations.restarting.restart_service": "Begin to replace a service's tasks",
+    "pyswarm.operations.restarting.restart_services": "Do so for several services, and skip jobs",
+    "pyswarm.operations.draining.drain_node": "Begin to drain a node",
+    "pyswarm.operations.draining.wait_until_drained": "Wait until its tasks, volumes and DNS records have left",
+    "pyswarm.operations.upgrades.cluster.upgrade_cluster": "Upgrade the cluster node by node",
+    "pyswarm.operations.upgrades.rolling.UpgradeFailed": "Raised when an upgraded node does not become healthy",
     "pyswarm.client.Client": "A connection to a manager",
     "pyswarm.transport.rpc.TLS": "The certificates for a remote connection",
     "compose.load.load_project": "Load and validate Compose files",
