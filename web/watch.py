@@ -20,8 +20,7 @@ from pyswarm.backups.volume_state import with_settings
 from pyswarm.client import Client, unbox
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background, run_concurrently
-from pyswarm.diagnosis import explanations as diagnosis
-from pyswarm.diagnosis import health, stacks
+from pyswarm.diagnosis import explanations, health, stacks
 from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.diagnosis.domains import has_domains
 from pyswarm.diagnosis.peer_paths import PathMap
@@ -75,7 +74,7 @@ class Status:
     """The status of a service, node or volume."""
 
     progress: Mapping[str, Any] | None
-    answer: diagnosis.Answer | None
+    answer: explanations.Answer | None
     """The diagnosis of the object's problem, as in `pyswarm why`; None if the object is healthy."""
     fixes: Sequence[Fix] = ()
     summary: stacks.ServiceSummary | None = None
@@ -430,7 +429,7 @@ class Watch:
         return with_settings(volume, record)
 
     def _volume_status(self, volume: Volume) -> Status:
-        answer = diagnosis.volume(self._with_settings(volume), self._cluster(()))
+        answer = explanations.volume(self._with_settings(volume), self._cluster(()))
         progress = {"step": MOVE_STEPS.get(volume.move.phase, volume.move.phase)} if volume.move else None
         return Status(
             progress,
@@ -443,7 +442,7 @@ class Watch:
         # A node that is cut off is one problem, and not also one of each other node.
         paths = self._paths if node.id in self._outages else _NO_PATHS
         paths_down = len(paths.outages_of(node.id))
-        answer = diagnosis.node(node, replace(self._cluster(tasks), paths=paths))
+        answer = explanations.node(node, replace(self._cluster(tasks), paths=paths))
         return Status(
             None,
             None if answer.well else answer,
@@ -453,13 +452,13 @@ class Watch:
             paths_down=paths_down,
         )
 
-    def _cluster(self, tasks: Sequence[Task]) -> diagnosis.Snapshot:
+    def _cluster(self, tasks: Sequence[Task]) -> explanations.Snapshot:
         known = Known(
             cast("dict[str, Node]", self._objects.get("node", {})),
             cast("dict[str, Service]", self._objects.get("service", {})),
         )
         volumes = cast("dict[str, Volume]", self._objects.get("volume", {})).values()
-        return diagnosis.Snapshot(
+        return explanations.Snapshot(
             known=known, tasks=tasks, now=self._clock.now(), volumes=volumes, paths=self._paths
         )
 
@@ -467,8 +466,8 @@ class Watch:
         tasks = tuple(self._tasks.get(service.id, {}).values())
         cluster = self._cluster(tasks)
         progress = health.progress_of(service, tasks, cluster.now, cluster.known)
-        judged = diagnosis.judged(service, tasks, progress, cluster)
-        answer = diagnosis.with_cut_off_tasks(judged, tasks, cluster)
+        judged = explanations.judged(service, tasks, progress, cluster)
+        answer = explanations.with_cut_off_tasks(judged, tasks, cluster)
         is_cut_off = answer != judged
         summary = stacks.summarize_service(service, cluster, self._entrance)
         lines = summaries.problem_lines(summary, answer)

@@ -25,7 +25,7 @@ from pyswarm.backups.series import copy_of
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import both
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import NodeConfig
@@ -68,7 +68,7 @@ class Report:
 
     cluster: Cluster
     local: Node
-    status: diagnosis.Snapshot
+    status: explanations.Snapshot
     """Without the `skipped` services."""
     skipped: Sequence[Service]
     """The services of the stacks that were not selected."""

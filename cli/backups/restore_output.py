@@ -16,7 +16,7 @@ from cli.backups.survivors import Survey
 from cli.output.status_line import StatusLine
 from pyswarm.backups import rehearsal
 from pyswarm.clock import Clock
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.domains import utc
 from pyswarm.docker import human
 from pyswarm.objects import Node, NodeState
@@ -128,7 +128,7 @@ def restored_lines(recovery: VolumeRecovery, now: float) -> list[str]:
     return lines
 
 
-def lost_lines(recovery: VolumeRecovery, local: Node, cluster: diagnosis.Snapshot) -> list[str]:
+def lost_lines(recovery: VolumeRecovery, local: Node, cluster: explanations.Snapshot) -> list[str]:
     services = list(cluster.known.services.values())
     unused = {v.spec.name for v in cluster.volumes if not services_needing(v, services, cluster.tasks)}
     return [

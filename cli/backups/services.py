@@ -10,7 +10,7 @@ from pyswarm.backups.image_rules import images_of
 from pyswarm.backups.unsaved_data import node_paths
 from pyswarm.client import Client
 from pyswarm.clock import Clock
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.diagnosis.convergence.progress import Progress, assess
 from pyswarm.objects import Node, Service
@@ -26,19 +26,19 @@ RUNNING_SETTLE, SETTLE = 1.0, 2.0
 """Seconds for which the services must stay running or blocked, so that a task's passing state does not end the wait."""
 
 
-async def snapshot(client: Client, now: float) -> diagnosis.Snapshot:
+async def snapshot(client: Client, now: float) -> explanations.Snapshot:
     """Return the cluster's state without the services that the restore has left out."""
     skipped = (await client.cluster()).unrestored_services
     known = Known(
         nodes={node.id: node for node in await client.nodes()},
         services={service.id: service for service in await client.services() if service.id not in skipped},
     )
-    return diagnosis.Snapshot(
+    return explanations.Snapshot(
         known=known, tasks=await client.tasks(), now=now, volumes=await client.volumes()
     )
 
 
-def missing_images(cluster: diagnosis.Snapshot, node_id: str) -> dict[str, str]:
+def missing_images(cluster: explanations.Snapshot, node_id: str) -> dict[str, str]:
     """Return the images that the node has failed to get for its tasks, each with the cause."""
     errors = ((task, task_error(task.status)) for task in cluster.tasks if task.node_id == node_id)
     return {
@@ -48,7 +48,7 @@ def missing_images(cluster: diagnosis.Snapshot, node_id: str) -> dict[str, str]:
     }
 
 
-def unconverged(cluster: diagnosis.Snapshot) -> list[tuple[Service, Progress]]:
+def unconverged(cluster: explanations.Snapshot) -> list[tuple[Service, Progress]]:
     services = sorted(cluster.known.services.values(), key=lambda service: service.spec.name)
     assessed = (
         (
@@ -60,7 +60,7 @@ def unconverged(cluster: diagnosis.Snapshot) -> list[tuple[Service, Progress]]:
     return [(service, progress) for service, progress in assessed if progress.running < progress.desired]
 
 
-def patience(cluster: diagnosis.Snapshot, missing: Collection[str]) -> float | None:
+def patience(cluster: explanations.Snapshot, missing: Collection[str]) -> float | None:
     """Return the seconds for which to wait for a change, or None while a service is starting.
 
     A task that keeps failing gets longer, because it may only need a service that has just started."""
@@ -73,7 +73,7 @@ def patience(cluster: diagnosis.Snapshot, missing: Collection[str]) -> float | N
     return None if "" in needs else BLOCKED_TIMEOUT if "repair" in needs else SETTLE
 
 
-async def wait(client: Client, clock: Clock, local: Node, timeout: float) -> diagnosis.Snapshot:
+async def wait(client: Client, clock: Clock, local: Node, timeout: float) -> explanations.Snapshot:
     """Wait until every service runs or needs the user's help, for at most `timeout` seconds."""
     started = active = clock.monotonic()
     while True:
@@ -89,7 +89,7 @@ async def wait(client: Client, clock: Clock, local: Node, timeout: float) -> dia
 
 
 def problems(
-    cluster: diagnosis.Snapshot, local: Node, survivors: Sequence[Node], missing: Mapping[str, str]
+    cluster: explanations.Snapshot, local: Node, survivors: Sequence[Node], missing: Mapping[str, str]
 ) -> Iterator[str]:
     """Yield the images, directories and nodes that services lack, each with its remedy."""
     remaining = [local, *survivors]
@@ -106,7 +106,7 @@ def problems(
 
 
 def _placement_problems(
-    service: Service, cluster: diagnosis.Snapshot, nodes: Sequence[Node]
+    service: Service, cluster: explanations.Snapshot, nodes: Sequence[Node]
 ) -> Iterator[str]:
     """`nodes` are this node, followed by the survivors."""
     name, local, constraints = service.spec.name, nodes[0], service.spec.task.placement.constraints
@@ -142,7 +142,7 @@ def _unpinning_commands(service: Service, local: Node, *, tied: bool) -> Iterato
         yield shlex.join(["pyswarm", "service", "update", *flags, service.spec.name])
 
 
-def status_lines(cluster: diagnosis.Snapshot) -> list[str]:
+def status_lines(cluster: explanations.Snapshot) -> list[str]:
     """Return how many services run, and the first reason for each of the others."""
     stopped, count = unconverged(cluster), len(cluster.known.services)
     lines = [f"{count - len(stopped)} of {count} services are running."] if count else []

@@ -17,7 +17,7 @@ from cli.project import Meaning, full_name, given_project, name_argument
 from cli.summaries import fetch_snapshot
 from pyswarm.api.history import MAX_FAILURES
 from pyswarm.backups.volume_state import with_settings
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
@@ -54,7 +54,7 @@ def why(names: tuple[str, ...]) -> int:
         )
         info, cluster = await fetch_snapshot(client)
         answers = [each for name in names for each in await _diagnose(client, name, cluster)]
-        answers = answers if names else diagnosis.everything(cluster)
+        answers = answers if names else explanations.everything(cluster)
         for answer in answers:
             await _show(client, answer)
         for name in names:
@@ -74,30 +74,32 @@ async def _diagnose(client: Client, name: str, cluster: Snapshot) -> Sequence[An
     stacks = {each.spec.labels.get(STACK_LABEL) for each in cluster.known.services.values()}
     stacks |= {revision.stack for revision in cluster.revisions}
     if name in stacks or any(each.id == name and each.settings.follow for each in cluster.repositories):
-        return diagnosis.stack(name, cluster)
+        return explanations.stack(name, cluster)
     with suppress(NotFound):
         service = await client.get(Service, name)
         domain_answers = (
-            diagnosis.domain(domain, cluster) for domain in cluster.domains if domain.service_id == service.id
+            explanations.domain(domain, cluster)
+            for domain in cluster.domains
+            if domain.service_id == service.id
         )
         namesakes = (
-            diagnosis.listed_volume(volume, cluster)
+            explanations.listed_volume(volume, cluster)
             for volume in cluster.volumes
             if volume.spec.name == service.spec.name
         )
         unwell = (answer for answer in domain_answers if not answer.well)
-        return [diagnosis.service(service, cluster), *unwell, *namesakes]
+        return [explanations.service(service, cluster), *unwell, *namesakes]
     with suppress(NotFound):
-        return [diagnosis.node(await client.get(Node, name), cluster)]
+        return [explanations.node(await client.get(Node, name), cluster)]
     with suppress(NotFound):
-        return [diagnosis.task(await client.get(Task, name), cluster)]
+        return [explanations.task(await client.get(Task, name), cluster)]
     with suppress(NotFound):
         volume = await client.get(Volume, name)
-        return [diagnosis.volume(with_settings(volume, (await client.info()).cluster), cluster)]
+        return [explanations.volume(with_settings(volume, (await client.info()).cluster), cluster)]
     if found := [
         domain for domain in cluster.domains if name.rstrip("/") in (domain.host, domain.address, domain.url)
     ]:
-        return [diagnosis.domain(each, cluster) for each in found]
+        return [explanations.domain(each, cluster) for each in found]
     if await past_failures(client, service=name) if name else ():
         return [Answer(about=name, well=False, said=("It no longer exists.",))]
     if (task := await past_failure(client, name)) is not None:

@@ -16,8 +16,7 @@ from pyswarm.api import Domain, StateBackup
 from pyswarm.backups.protection import Status, protection
 from pyswarm.backups.volume_state import failures, late, with_settings
 from pyswarm.contexts import context_expiry
-from pyswarm.diagnosis import dns, domains, health
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import dns, domains, explanations, health
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import (
@@ -141,7 +140,7 @@ def _node_problems(view: View, node: Node, cluster: Snapshot) -> Iterator[Proble
         yield Problem(f"node/{node.id}")
         yield Problem(f"node/{node.id}/paths")
     elif not ready or manager_lost:
-        answer = diagnosis.node(node, replace(cluster, tasks=view.tasks_of_node(node.id)))
+        answer = explanations.node(node, replace(cluster, tasks=view.tasks_of_node(node.id)))
         title = f"The manager on {name} is unreachable" if ready else f"Node {name} is down"
         yield Problem(f"node/{node.id}", _notice("node", title, answer))
     for check in {each.check for each in node.description.findings if each.severe or each.check in _CHECKS}:
@@ -188,7 +187,7 @@ def _service_problems(view: View, service: Service, cluster: Snapshot) -> Iterat
     if not suspect or service.pending_delete or service.spec.stopped or held:
         return
     progress = health.progress_of(service, tasks, cluster.now, cluster.known)
-    answer = diagnosis.judged(service, tasks, progress, cluster)
+    answer = explanations.judged(service, tasks, progress, cluster)
     name, stack = service.spec.name, service.spec.labels.get(STACK_LABEL, "")
     if unplaced and not _blamed_on_deploy(view, service, answer.health.since):
         if answer.well:  # a global service is complete without tasks
@@ -216,7 +215,7 @@ def _job_problems(service: Service, tasks: Sequence[Task], cluster: Snapshot) ->
     missed one, so they share a key until the job is healthy again."""
     if service.pending_delete or service.spec.stopped:
         return
-    answer = diagnosis.service(service, replace(cluster, tasks=tasks))
+    answer = explanations.service(service, replace(cluster, tasks=tasks))
     key, name, stack = f"service/{service.id}", service.spec.name, service.spec.labels.get(STACK_LABEL, "")
     if answer.health.level == "unhealthy":
         if jobs.cannot_run(service, tasks, cluster.known):
@@ -244,7 +243,7 @@ def _long_holds(view: View, cluster: Snapshot) -> Iterator[Problem]:
             continue
         newest = filter(None, map(last_made, by_slot(tasks)))
         if any(task.held and cluster.now - ended_at(task) >= LONG_HOLD for task in newest):
-            answer = diagnosis.service(service, replace(cluster, tasks=tasks))
+            answer = explanations.service(service, replace(cluster, tasks=tasks))
             title = f"Service {service.spec.name} has a stopped replica"
             notice = _notice("service", title, answer, service.spec.labels.get(STACK_LABEL, ""))
             yield Problem(f"service/{service.id}/held", None if answer.well else notice)
@@ -322,7 +321,7 @@ def _volume_problems(cluster: Snapshot) -> Iterator[Problem]:
             stack = volume.spec.labels.get(STACK_LABEL, "")
             yield Problem(
                 f"volume/{volume.id}/{kind}",
-                _notice("backup", title, diagnosis.volume(volume, cluster), stack),
+                _notice("backup", title, explanations.volume(volume, cluster), stack),
             )
 
 
@@ -363,7 +362,7 @@ def _failovers(cluster: Snapshot) -> Iterator[Problem]:
                 level="warning",
                 stack=volume.spec.labels.get(STACK_LABEL, ""),
                 title=f"Volume {display_name(volume)} failed over to its copy from {domains.utc(volume.started_from)}",
-                body=diagnosis.lost_writes(volume, cluster),
+                body=explanations.lost_writes(volume, cluster),
                 final=True,
             )
             yield Problem(f"volume/{volume.id}/failover/{volume.node_id}", notice)
@@ -392,7 +391,7 @@ def _domain_problems(view: View, reports: Mapping[str, ProxyReport], cluster: Sn
             title = f"The certificate of {each.host} {state if expiring else 'could not be obtained'}"
             yield Problem(
                 f"certificate/{each.host}",
-                _notice("certificate", title, diagnosis.domain(each, cluster), each.stack),
+                _notice("certificate", title, explanations.domain(each, cluster), each.stack),
             )
         elif any(why.code == Code.CERTIFICATE_PENDING for why in each.reasons):
             yield Problem(f"certificate/{each.host}")
@@ -406,7 +405,7 @@ def _unreachable_domains(routes: Sequence[Domain], cluster: Snapshot) -> Iterato
         if any(why.code in (*UNREACHABLE, Code.UI_UNREACHABLE) for why in domain.reasons):
             title = f"Requests for {domain.address} cannot reach a task of {domain.service}"
             problems[key] = Problem(
-                key, _notice("service", title, diagnosis.domain(domain, cluster), domain.stack)
+                key, _notice("service", title, explanations.domain(domain, cluster), domain.stack)
             )
         elif domain.probing or domain.state in ("pending", "idle"):
             problems.setdefault(key, Problem(key))

@@ -7,8 +7,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from pyswarm.backups.protection import Protection
-from pyswarm.diagnosis import explanations as diagnosis
-from pyswarm.diagnosis import stacks
+from pyswarm.diagnosis import explanations, stacks
 from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.diagnosis.health import Level
@@ -43,12 +42,12 @@ def summarize_cluster(cluster: Snapshot, backups: Iterable[Protection], entrance
     services = tuple(_services_outside_stacks(cluster, entrance))
     stack_volumes = {volume.name for stack in summaries for volume in stack.volumes}
     nodes = sorted(cluster.known.nodes.values(), key=lambda node: human.natural(node.hostname_or_id))
-    node_answers = (diagnosis.node(node, cluster) for node in nodes)
+    node_answers = (explanations.node(node, cluster) for node in nodes)
     problems = (
         *(problem_of(answer, "node") for answer in node_answers if not answer.well),
         # A volume's diagnosis already covers its backups.
         *(_backup_problem(backup) for backup in backups if backup.is_problem and backup.kind != "volume"),
-        *(problem_of(answer, "domain") for answer in diagnosis.dns_provider(cluster)),
+        *(problem_of(answer, "domain") for answer in explanations.dns_provider(cluster)),
         *stacks.attachment_problems(
             [volume for volume in cluster.volumes if volume.spec.name not in stack_volumes],
             [domain for domain in cluster.domains if not domain.stack],

@@ -12,8 +12,7 @@ from typing import Literal
 
 from pyswarm.api import Domain
 from pyswarm.backups.volume_state import copied_at
-from pyswarm.diagnosis import addresses, health
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import addresses, explanations, health
 from pyswarm.diagnosis.addresses import Address, Entrance
 from pyswarm.diagnosis.convergence.causes import Cause, obstacles, root_cause
 from pyswarm.diagnosis.convergence.progress import Progress
@@ -157,7 +156,7 @@ def names(cluster: Snapshot) -> list[str]:
     """Return the names of all stacks, including those whose first deploy has not created a service."""
     stacks = {service.spec.labels.get(STACK_LABEL, "") for service in cluster.known.services.values()}
     stacks |= {revision.stack for revision in cluster.revisions if not revision.applied_at}
-    stacks |= {source.id for source in cluster.repositories if not diagnosis.repository(source).well}
+    stacks |= {source.id for source in cluster.repositories if not explanations.repository(source).well}
     return sorted(stacks - {""}, key=human.natural)
 
 
@@ -241,7 +240,9 @@ def summarize_service(
     spec, nodes = service.spec, cluster.known.nodes
     tasks = [task for task in cluster.tasks if task.service_id == service.id]
     progress = health.progress_of(service, tasks, cluster.now, cluster.known)
-    answer = diagnosis.with_cut_off_tasks(diagnosis.judged(service, tasks, progress, cluster), tasks, cluster)
+    answer = explanations.with_cut_off_tasks(
+        explanations.judged(service, tasks, progress, cluster), tasks, cluster
+    )
     serving = [task for task in tasks if running(task) and wanted(task) and not lost(nodes.get(task.node_id))]
     idle = is_job(service) or spec.stopped or service.pending_delete
     desired = 0 if idle else max(0, progress.desired - count_tasks(service, tasks).completed)
@@ -322,12 +323,12 @@ def _service_problem(answer: Answer, level: Level, tasks: Sequence[Task]) -> Pro
         cause=cause,
         remedy=remedy,
         log_of=answer.log_of,
-        indirect=diagnosis.waits_for_others(answer),
+        indirect=explanations.waits_for_others(answer),
     )
 
 
 def _crash_loop(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
-    crashes, last = diagnosis.recent_crashes(tasks, now), diagnosis.last_failed(tasks)
+    crashes, last = explanations.recent_crashes(tasks, now), explanations.last_failed(tasks)
     if not crashes or last is None:
         return None
     return Problem(
@@ -358,7 +359,7 @@ def _service_cause(reasons: Sequence[Reason], tasks: Sequence[Task]) -> str:
     """Return the first reason that is more than a step of starting, or else why the latest failed task ended."""
     steps = (Code.IN_PROGRESS, Code.STOPPING, Code.WAITING_FOR_PREVIOUS_TASK, Code.PREFLIGHT)
     causes = [reason for reason in reasons if (root := _root(reason)) and root.code not in steps]
-    if not causes and (last := diagnosis.last_failed(tasks)):
+    if not causes and (last := explanations.last_failed(tasks)):
         causes = [end_reason(last)]
     return next(map(cause_text, (*causes, *reasons)), "")
 
@@ -392,10 +393,10 @@ def attachment_problems(
 ) -> Iterator[Problem]:
     """Yield the problems of these volumes and domains."""
     for volume in volumes:
-        if not (answer := diagnosis.volume(volume, cluster)).well:
+        if not (answer := explanations.volume(volume, cluster)).well:
             yield problem_of(answer, "volume")
     for domain in domains:
-        if not (answer := diagnosis.domain(domain, cluster)).well:
+        if not (answer := explanations.domain(domain, cluster)).well:
             yield problem_of(answer, "domain")
 
 
@@ -403,7 +404,7 @@ def _other_problems(stack: str, volumes: Sequence[Volume], cluster: Snapshot) ->
     yield from attachment_problems(
         volumes, (each for each in cluster.domains if each.stack == stack), cluster
     )
-    answers = (diagnosis.repository(source) for source in cluster.repositories if source.id == stack)
+    answers = (explanations.repository(source) for source in cluster.repositories if source.id == stack)
     yield from (problem_of(answer, "stack") for answer in answers if not answer.well)
 
 

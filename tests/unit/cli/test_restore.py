@@ -21,7 +21,7 @@ from manager.store.backup import Backup
 from manager.volumes.copy import list_request
 from pyswarm.backups.restic import Repository
 from pyswarm.client import Client
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.host import nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig
@@ -180,7 +180,7 @@ def _restored(stage):
     view = stage.view
     known = Known(nodes={n.id: n for n in view.nodes()}, services={s.id: s for s in view.services()})
     tasks = [task for service in view.services() for task in view.tasks_of_service(service.id)]
-    return diagnosis.Snapshot(known=known, tasks=tasks, now=stage.now, volumes=list(view.volumes()))
+    return explanations.Snapshot(known=known, tasks=tasks, now=stage.now, volumes=list(view.volumes()))
 
 
 def test_a_restored_cluster_asks_no_old_node_for_a_backup():
@@ -191,7 +191,7 @@ def test_a_restored_cluster_asks_no_old_node_for_a_backup():
     assert backups_due(stage.view, stage.now)[0]
     cluster = _restored(stage)
     assert not backups_due(stage.view, stage.now)[0]
-    advice = diagnosis.node(cluster.known.nodes["m1"], cluster).todo[0]
+    advice = explanations.node(cluster.known.nodes["m1"], cluster).todo[0]
     assert "If the original cluster is lost, run `pyswarm rejoin MANAGER` on m1" in advice
 
 

@@ -10,7 +10,7 @@ from manager.notifications import problems
 from manager.orchestrator.reaper import TaskReaper
 from manager.orchestrator.services import ServiceOrchestrator
 from manager.planner import Transaction
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import TaskState
 from pyswarm.rules.tasks import live
@@ -63,8 +63,8 @@ def test_a_held_replica_stays_stopped_until_it_is_released(release):
     stack.advance(3600)
     assert stack.live_slots() == [2]
     known = Known({"n1": stack.view.node("n1")})
-    answer = diagnosis.service(
-        stack.db, diagnosis.Snapshot(known=known, tasks=stack.tasks(stack.db), now=stack.now)
+    answer = explanations.service(
+        stack.db, explanations.Snapshot(known=known, tasks=stack.tasks(stack.db), now=stack.now)
     )
     assert "db.1: stopped by ada through the Docker socket" in answer.summary
     assert f"`docker start {stack.first.name}`" in answer.todo[0]

@@ -11,7 +11,7 @@ from compose.errors import ComposeErrors
 from compose.load import load_project
 from manager.routing.targets import proxy_service
 from node_agent.proxy import layout
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.errors import Invalid
@@ -88,7 +88,7 @@ def test_progress_and_why_report_the_canary() -> None:
     progress, deadline = assess(service, tasks, stage.now, known), ProgressDeadline(stage.now)
     assert "10% of the requests" in progress.phase
     assert not any(deadline.over([progress], [service], stage.now + seconds) for seconds in (0, 650))
-    answer = diagnosis.service(service, diagnosis.Snapshot(known=known, tasks=tasks, now=stage.now))
+    answer = explanations.service(service, explanations.Snapshot(known=known, tasks=tasks, now=stage.now))
     assert "10% of the requests" in " ".join(answer.said) and "service promote web" in answer.todo[0]
 
 

@@ -17,7 +17,7 @@ from node_agent.docker_socket.docker_relay import DockerRelay
 from pyswarm.api import SocketPiece
 from pyswarm.clock import SeededIds
 from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, Service, Task, TaskState, TaskStatus
 from pyswarm.risks.skipped_workers import notes_on_sockets
 from pyswarm.rules.up_to_date import Known
@@ -61,7 +61,7 @@ def test_tasks_that_mount_the_socket_are_placed_on_nodes_that_provide_it() -> No
         Task(id=id, service_id="s", node_id=id, spec=SPEC, status=TaskStatus(state=TaskState.RUNNING))
         for id in "mad"
     ]
-    answer = diagnosis.service(service, diagnosis.Snapshot(known=known, tasks=tasks, now=100.0))
+    answer = explanations.service(service, explanations.Snapshot(known=known, tasks=tasks, now=100.0))
     assert answer.well and "does not run on w." in " ".join(answer.said)
 
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from manager.notifications import problems
-from pyswarm.diagnosis import explanations as diagnosis
-from pyswarm.diagnosis import health, stacks
+from pyswarm.diagnosis import explanations, health, stacks
 from pyswarm.objects import Service
 from pyswarm.rules.tasks import iteration_of
 from pyswarm.rules.up_to_date import Known
@@ -31,9 +30,9 @@ class Job:
             self.stage.do(command)
             view, now = self.stage.view, self.stage.now
             known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
-            cluster = diagnosis.Snapshot(known=known, tasks=list(view.tasks()), now=now)
+            cluster = explanations.Snapshot(known=known, tasks=list(view.tasks()), now=now)
             self.service = view.by_name(Service, "dump")
-            self.answer = diagnosis.service(self.service, cluster)
+            self.answer = explanations.service(self.service, cluster)
             self.why = " ".join((*self.answer.said, *self.answer.todo))
             self.summary = stacks.summarize_service(self.service, cluster)
             self.running = health.progress_of(self.service, cluster.tasks, now, known).running
