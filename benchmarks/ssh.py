@@ -13,7 +13,7 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from tests.integration.test_ssh_transport import Servers
+from tests.integration.ssh_servers import Servers
 
 RUNS = 15
 COMMANDS = ("service ls", "node ls", "info")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,18 @@ from tests.requirements import check_requirements
 from tests.suites import CORE
 
 pytest_plugins = ["tests.durations"]
+# Failed assertions in these support modules show their values, as those in test modules do.
+pytest.register_assert_rewrite(
+    "tests.e2e.example_stacks",
+    "tests.e2e.rolling_upgrade",
+    "tests.e2e.terminal_process",
+    "tests.integration.proxy_rig",
+    "tests.integration.sandbox_builds",
+    "tests.integration.ssh_servers",
+    "tests.integration.transfer_pair",
+    "tests.integration.web_pages",
+    "tests.unit.manager.skewed_leader",
+)
 
 TESTS = Path(__file__).parent
 NEED_ROOT = (TESTS / "integration", TESTS / "e2e")
@@ -88,3 +101,70 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
     gets a fresh one. pytest has no public way to finalize a module's fixtures."""
     if item.stash.get(FAILED, False):
         item.session._setupstate.teardown_exact(None)
+
+
+# Fixtures for more than one directory. Each imports what it needs, so that other tests start without the manager.
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    """The working directory of the commands."""
+    from manager.releases import supervisor
+    from pyswarm.remote import releases
+
+    directory = tmp_path / "project"
+    directory.mkdir()
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.chdir(directory)
+    monkeypatch.setattr(supervisor, "PERIOD", 0.02)
+    monkeypatch.setattr(releases, "POLL", 0.02)
+    return directory
+
+
+@pytest.fixture
+def swarm(tmp_path, project):
+    from tests.unit.stack_releases import running
+
+    with running(tmp_path / "run") as manager:
+        yield manager
+
+
+@pytest.fixture
+def repository(tmp_path):
+    from tests import git_server
+
+    with git_server.serving(tmp_path / "shop") as served:
+        yield served
+
+
+@pytest.fixture
+def git_manager(tmp_path, project, monkeypatch):
+    """A manager whose follower is not running."""
+    from manager.git import follower
+    from tests.unit import cli_manager
+    from tests.unit.stack_releases import running
+
+    facts, run = cli_manager._facts, tmp_path / "run"
+    places = {"state_dir": str(project), "run_dir": str(run), "inner_socket": str(run / "pyswarm.sock")}
+    monkeypatch.setattr(cli_manager, "_facts", lambda node: replace(facts(node), **places))
+    monkeypatch.setattr(follower, "RETRY_DELAY", 0.01)
+    monkeypatch.setenv("PYTHONPATH", str(TESTS.parent))
+    with running(run) as found:
+        yield found
+
+
+@pytest.fixture
+def registry(tmp_path: Path):
+    """A registry without authentication."""
+    from tests.integration.image_lab import serve_registry
+
+    yield from serve_registry(tmp_path, "")
+
+
+@pytest.fixture
+def locked_registry(tmp_path: Path):
+    """A registry that requires a login: the user alice with the password wonderland."""
+    from tests.integration.image_lab import PASSWORD_FILE, serve_registry
+
+    (tmp_path / "users").write_text(PASSWORD_FILE)
+    yield from serve_registry(tmp_path, f"auth:\n  htpasswd:\n    realm: test\n    path: {tmp_path}/users\n")

@@ -10,8 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.e2e.cluster import until
+from tests.e2e.example_stacks import base_context
 from tests.e2e.ssh_site import Site
-from tests.e2e.test_examples import base_context
 
 _INSTALL = r"""
 set -e

@@ -53,7 +53,7 @@ from pyswarm.specs import Platform, Resources
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import MAX_MESSAGE, OPTIONS, TLS, Stub, channel
 from tests.e2e.cluster import Cluster, until
-from tests.e2e.test_secrets import files_with
+from tests.e2e.file_search import files_with
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 

@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import http.client
 import json
-import os
 import ssl
-import subprocess
-import sys
 from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
@@ -17,20 +14,9 @@ import pytest
 from pyswarm.clock import SystemClock
 from pyswarm.transport import pki
 from tests.e2e.cluster import Cluster, until
+from tests.e2e.contexts import context_of, remote_cli
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
-
-
-def remote_cli(home: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run `pyswarm` as on a machine that is not a node, and has only its contexts."""
-    environment = {
-        **os.environ,
-        "PYSWARM_CONFIG": str(home),
-        "PYSWARM_STATE_DIR": str(home / "no-state"),
-        "PYSWARM_RUN_DIR": str(home / "no-run"),
-    }
-    command = [sys.executable, "-m", "cli.main", *arguments]
-    return subprocess.run(command, capture_output=True, text=True, check=False, env=environment, timeout=60)
 
 
 def test_a_context_reaches_the_cluster(shared: Cluster, tmp_path: Path) -> None:
@@ -58,15 +44,6 @@ def test_a_foreign_certificate_is_refused(shared: Cluster, tmp_path: Path) -> No
     refused = remote_cli(tmp_path / "home", "--context", "bad", "node", "ls")
     assert refused.returncode == 1
     assert shared.config.node_id not in refused.stdout
-
-
-def context_of(cluster: Cluster, name: str, directory: Path) -> Path:
-    """Return a home directory whose current context belongs to the given user."""
-    file, home = directory / f"{name}.pyswarmcontext", directory / name
-    cluster.cli("context", "export", name, str(file), "--user", name)
-    remote_cli(home, "context", "import", name, str(file))
-    remote_cli(home, "context", "use", name)
-    return home
 
 
 STACK = """\

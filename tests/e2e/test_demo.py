@@ -11,22 +11,13 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import Cluster
+from tests.e2e.demo_flags import init_flags
+from tests.e2e.example_stacks import base_context, free_port
 from tests.e2e.machine import Traces
-from tests.e2e.test_examples import base_context, free_port
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(600)]
 
 ROOT = Path(__file__).parents[2]
-
-
-def init_flags(cluster: Cluster) -> str:
-    options = cluster.options
-    return (
-        f"--advertise-addr {options.advertise_addr} --listen-addr {options.listen_addr} "
-        f"--api-port {options.ports.api} --etcd-client-port {options.ports.etcd_client} "
-        f"--etcd-peer-port {options.ports.etcd_peer} --data-path-port {options.data_path_port} "
-        f"--cgroup-parent {options.cgroup_parent} --link-prefix {options.link_prefix}"
-    )
 
 
 def kept_base(directory: Path) -> Path:

@@ -30,7 +30,7 @@ from tests.dns_servers import ZONE, DnsServer, Row
 from tests.e2e import versions
 from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import SERVE, LabCluster, web_context
-from tests.e2e.test_managers import leader
+from tests.e2e.manager_roles import leader
 from tests.pebble import Pebble, pebble
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]

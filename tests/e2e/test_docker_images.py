@@ -17,9 +17,8 @@ from docker.errors import APIError, NotFound
 from tests.compose.differ import oracle
 from tests.e2e.cluster import Cluster
 from tests.e2e.conftest import Docker
-from tests.integration.image_lab import LocalRegistry, locked_registry, registry
+from tests.integration.image_lab import LocalRegistry
 
-__all__ = ["locked_registry", "registry"]
 pytestmark = pytest.mark.e2e
 
 

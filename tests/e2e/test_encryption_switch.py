@@ -15,8 +15,8 @@ from tests.e2e import versions
 from tests.e2e.cluster import until
 from tests.e2e.echo_stack import DOMAIN_URL, PORT_URL, SECRET, SERVICE, EchoStack
 from tests.e2e.internet import Uplink
+from tests.e2e.rolling_upgrade import current_cli
 from tests.e2e.routed_cluster import RoutedCluster
-from tests.e2e.test_week import current_cli
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1200)]
 

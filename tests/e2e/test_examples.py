@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
-import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -18,30 +16,16 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import Cluster, until
+from tests.e2e.example_stacks import STACKS, base_context, free_port
 from tests.e2e.machine import Traces
 from tests.suites import parameters
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(700)]
 
-ROOT = Path(__file__).parents[2]
-STACKS = ROOT / "examples" / "stacks"
-CACHE = ROOT / "build" / "examples" / "base"
 PORT = re.compile(r"\$\{([A-Z_]*PORT):-\d+\}")
 EXAMPLES = sorted({path.parent.name for path in STACKS.glob("*/compose.yml")} - {"wordpress"})
 """`make test-project` tests WordPress."""
 KINDS = ("service", "network", "secret", "config")
-
-
-def base_context() -> Path:
-    """The build context of debian-base; its root file system is made once and kept under build/."""
-    script = ROOT / "examples" / "base" / "rootfs.sh"
-    # The lock makes a second worker wait for the first one's result.
-    made = subprocess.run(
-        ["flock", "--close", script, script, CACHE], capture_output=True, text=True, check=False
-    )
-    assert made.returncode == 0, made.stderr
-    shutil.copy(ROOT / "examples" / "base" / "Dockerfile", CACHE)
-    return CACHE
 
 
 @pytest.fixture(scope="module")
@@ -49,12 +33,6 @@ def stage(shared: Cluster) -> Iterator[Cluster]:
     """The shared cluster, with the base image of all examples."""
     shared.cli("image", "build", "--quiet", "--tag", "debian-base", str(base_context()))
     yield shared
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 def names(cluster: Cluster) -> dict[str, list[str]]:

@@ -10,15 +10,14 @@ import pytest
 from node_agent.sandbox.jail import FIRST_ID
 from tests import git_server
 from tests.e2e.cluster import Cluster, busybox_context, until
-from tests.e2e.test_context import context_of, remote_cli
-from tests.integration.image_lab import registry  # noqa: F401
+from tests.e2e.contexts import context_of, remote_cli
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 TIMEOUT = 120.0
 
 
-def test_a_tag_in_a_registry_is_followed(shared: Cluster, registry, tmp_path) -> None:  # noqa: F811
+def test_a_tag_in_a_registry_is_followed(shared: Cluster, registry, tmp_path) -> None:
     context, tag = busybox_context(tmp_path), f"{registry.address}/app:stable"
     base = (context / "Dockerfile").read_text()
 

@@ -24,7 +24,7 @@ from tests import dns_servers, git_server
 from tests.e2e import ui_domain
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import SERVE, LabCluster
-from tests.e2e.test_managers import leader
+from tests.e2e.manager_roles import leader
 from tests.pebble import Pebble, pebble
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import SLEEPER, Cluster, busybox_context, until
+from tests.e2e.demo_flags import init_flags
 from tests.e2e.systemd_machine import SystemdMachine
-from tests.e2e.test_demo import init_flags
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(900)]
 

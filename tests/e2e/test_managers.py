@@ -27,6 +27,7 @@ from pyswarm.transport import pki
 from pyswarm.transport.rpc import TLS, Stub, channel
 from tests.e2e.cluster import SLEEPER, busybox_context, until
 from tests.e2e.lab_cluster import LabCluster
+from tests.e2e.manager_roles import leader, manager_status
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -78,26 +79,6 @@ def write(machine: Machine, name: str, timeout: float = 10.0) -> None:
 
 def configs(machine: Machine) -> set[str]:
     return {c.spec.name for c in ask(machine, lambda client: client.configs())}
-
-
-def manager_status(machine: Machine) -> dict[str, str]:
-    """Map each node's name to `Leader`, `Reachable`, `Unreachable` or "", as this machine's manager reports it."""
-    rows = machine.pyswarm("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}").splitlines()
-    return {name: status for name, _, status in (row.partition(" ") for row in rows)}
-
-
-def leader(swarm: LabCluster) -> Machine:
-    """Return the leader's machine, as reported by any machine that answers."""
-
-    def found() -> Machine | None:
-        for machine in swarm.lab.machines:
-            if "manager" in machine.daemons():
-                with contextlib.suppress(PyswarmError):
-                    names = [name for name, status in manager_status(machine).items() if status == "Leader"]
-                    return swarm.lab.machine(names[0]) if len(names) == 1 else None
-        return None
-
-    return until(found, "a leader is elected")
 
 
 def others(swarm: LabCluster, *but: Machine) -> list[Machine]:

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import Cluster, until
-from tests.e2e.test_compose_up import TerminalProcess
+from tests.e2e.terminal_process import TerminalProcess
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 

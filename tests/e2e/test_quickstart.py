@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import Cluster
-from tests.e2e.test_demo import init_flags
-from tests.e2e.test_examples import free_port
+from tests.e2e.demo_flags import init_flags
+from tests.e2e.example_stacks import free_port
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(600)]
 

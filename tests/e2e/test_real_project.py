@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import until
+from tests.e2e.example_stacks import STACKS
 from tests.e2e.ssh_cluster import cluster_for, drain_node_of
 from tests.e2e.ssh_site import Site, address_of
-from tests.e2e.test_examples import STACKS
 
 pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(1800)]
 

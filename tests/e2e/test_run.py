@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from tests.e2e.cluster import DEADLINE, Cluster, until
-from tests.e2e.test_context import context_of, remote_cli
+from tests.e2e.contexts import context_of, remote_cli
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 

@@ -9,7 +9,7 @@ import pytest
 
 from node_agent.sandbox.jail import FIRST_ID
 from tests.e2e.cluster import Cluster, busybox_context
-from tests.e2e.test_context import context_of, remote_cli
+from tests.e2e.contexts import context_of, remote_cli
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 

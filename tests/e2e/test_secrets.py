@@ -4,29 +4,15 @@ from __future__ import annotations
 
 import os
 import secrets
-import stat
 from pathlib import Path
 
 import pytest
 
 from pyswarm.host.tmpfs import mounted
 from tests.e2e.cluster import SLEEPER, Cluster, until
+from tests.e2e.file_search import files_with
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
-
-
-def files_with(directory: Path, needle: bytes) -> list[str]:
-    """Return the files below a directory, on the same file system, that contain the bytes."""
-    found: list[str] = []
-    device = directory.stat().st_dev
-    for parent, names, files in os.walk(directory):
-        names[:] = [n for n in names if (Path(parent) / n).lstat().st_dev == device]
-        for name in files:
-            path = Path(parent) / name
-            status = path.lstat()
-            if stat.S_ISREG(status.st_mode) and status.st_dev == device and needle in path.read_bytes():
-                found.append(str(path))
-    return found
 
 
 def arguments_with(needle: bytes) -> list[str]:

@@ -27,8 +27,8 @@ from pyswarm.transport import pki
 from pyswarm.transport.rpc import TLS
 from tests.cfssl_server import CfsslServer
 from tests.e2e.cluster import SLEEPER, Cluster, busybox_context, until
+from tests.e2e.file_search import files_with
 from tests.e2e.lab_cluster import LabCluster, containers_of
-from tests.e2e.test_secrets import files_with
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e import versions
-from tests.e2e.test_week import check_rolling_upgrade, released_cluster
+from tests.e2e.rolling_upgrade import check_rolling_upgrade, released_cluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(600)]
 

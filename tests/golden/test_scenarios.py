@@ -6,24 +6,14 @@ Rewrite the expected parts with `pytest tests/golden --rewrite`, and review the 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from tests.golden.scenario_files import SEPARATOR, blocks
 from tests.golden.stage import Stage
 
 HERE = Path(__file__).parent
-SEPARATOR = "----"
-
-
-def blocks(text: str) -> Iterator[tuple[list[str], str]]:
-    """(lines up to the separator, expected output) of each block."""
-    for block in text.strip("\n").split("\n\n"):
-        commands, found, expected = block.partition(f"\n{SEPARATOR}\n")
-        if not found:
-            commands, expected = block.removesuffix(f"\n{SEPARATOR}"), ""
-        yield commands.splitlines(), expected
 
 
 def play(text: str) -> str:

@@ -1,12 +1,9 @@
-"""Fixtures for tests with real containers: a busybox root file system, and the runtime in a scratch directory."""
+"""Builds and inspects real containers, for tests that use the `runtime` fixture."""
 
 from __future__ import annotations
 
 import asyncio
 import os
-import shutil
-import tempfile
-from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -23,55 +20,10 @@ from pyswarm.specs import ContainerSpec, ResourceRequirements, TaskSpec
 
 BUSYBOX = Path("/bin/busybox")
 DEADLINE = 20.0
-_APPLETS = (
+APPLETS = (
     "sh cat echo sleep true false id env hostname mount umount unshare grep ls kill head dd stty wc touch seq "
     "ps readlink stat setsid test uname tr printf mkdir yes df"
 )
-
-
-@pytest.fixture
-def scratch() -> Iterator[Path]:
-    """A scratch directory on a tmpfs. Afterwards it is unmounted and removed."""
-    directory = Path(tempfile.mkdtemp(prefix="psrt-", dir="/dev/shm"))
-    yield directory
-    shutil.rmtree(directory)
-
-
-@pytest.fixture
-def rootfs(scratch: Path) -> Path:
-    """A root file system that contains only busybox."""
-    if not BUSYBOX.exists():
-        pytest.fail("busybox is not installed: apt-get install busybox-static")
-    root = scratch / "rootfs"
-    for name in ("bin", "sbin", "etc", "proc", "sys", "dev", "tmp", "root"):
-        (root / name).mkdir(parents=True)
-    (root / "tmp").chmod(0o1777)
-    shutil.copy(BUSYBOX, root / "bin/busybox")
-    for applet in _APPLETS.split():
-        (root / "bin" / applet).symlink_to("busybox")
-    (root / "etc/passwd").write_text("root:x:0:0:root:/root:/bin/sh\napp:x:1000:1001:app:/tmp:/bin/sh\n")
-    (root / "etc/group").write_text("root:x:0:\napp:x:1001:\nextra:x:2000:app\n")
-    return root
-
-
-@pytest.fixture
-def paths(scratch: Path) -> Paths:
-    return Paths(state=scratch / "state", run=scratch / "run", cgroup_parent=f"/{scratch.name}")
-
-
-@pytest.fixture
-async def runtime(paths: Paths) -> AsyncIterator[Conmon]:
-    """The runtime. When the test ends, its remaining containers are removed, and the fixture checks that none is
-    left."""
-    wanted = os.environ.get("PYSWARM_TEST_RUNTIME")
-    runtime = Conmon(paths, prefer_crun=wanted != "runc")
-    assert runtime.uses_crun or wanted != "crun", "crun does not work on this machine"
-    yield runtime
-    for task_id in await runtime.known():
-        await runtime.delete(task_id)
-    runtime.close()
-    assert runtime.remove_parent()
-    assert not [d for d in runtime.layout.directories(paths.cgroup_parent) if Path(d).exists()]
 
 
 def runtime_of(paths: Paths, task_id: str) -> str:
@@ -110,11 +62,6 @@ class Make:
             cgroup_parent=self.paths.cgroup_parent,
         )
         return replace(base, **(launch or {}))
-
-
-@pytest.fixture
-def make(rootfs: Path, paths: Paths) -> Make:
-    return Make(rootfs, paths)
 
 
 async def run(runtime: Conmon, launch: Launch) -> str:

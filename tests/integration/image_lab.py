@@ -1,4 +1,4 @@
-"""Fixtures for tests with real images: scratch paths on a private tmpfs, an image store, and a local registry."""
+"""For tests with real images: scratch paths on a private tmpfs, an image store, and a local registry."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import asyncio
 import shutil
 import socket
 import subprocess
-import tempfile
 import time
 from collections.abc import AsyncGenerator, Callable, Generator
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,12 +19,11 @@ from node_agent.commands.images.handlers import image_handlers
 from node_agent.images.assembly import Images
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.collection.collector import ImageUsers
+from node_agent.images.transfer.pull import Fetch
 from node_agent.interfaces import Paths
-from node_agent.storage import mounts
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Unavailable
-from pyswarm.host import tmpfs
 from pyswarm.images.access import RegistryAccess
 from tests.unit.node_link import NodeLink
 
@@ -62,25 +61,6 @@ class Lab:
         return self.directory / "context"
 
 
-@pytest.fixture
-def lab() -> Generator[Lab]:
-    """Empty scratch paths. Afterwards everything is unmounted and the directory is removed."""
-    directory = Path(tempfile.mkdtemp(prefix="psimg-", dir="/var/tmp"))
-    lab = Lab(directory, Paths(state=directory / "state", run=directory / "run"))
-    tmpfs.ensure(lab.paths.run)
-    lab.context.mkdir()
-    if not BUSYBOX.exists():
-        pytest.fail("busybox is not installed: apt-get install busybox-static")
-    shutil.copy(BUSYBOX, lab.context / "busybox")
-    (lab.context / "Dockerfile").write_text(DOCKERFILE)
-    yield lab
-    left = [target for target in mounts.mounts_below(directory) if target != str(lab.paths.run)]
-    tmpfs.remove(lab.paths.run)
-    mounts.unmount_below(directory)
-    shutil.rmtree(directory)
-    assert not left, f"still mounted: {left}"
-
-
 def _no_manager(reference, have):
     raise Unavailable("this node is not connected to a manager")
 
@@ -100,14 +80,6 @@ def open_images(paths: Paths, *, access=None, clock=None, in_use=(), fetch=None)
 def link_to(images: Images, paths: Paths, direct=None) -> NodeLink:
     """Connect a client to all image commands of a store."""
     return NodeLink(image_handlers(images, paths, direct, str, dict))
-
-
-@pytest.fixture
-async def images(lab: Lab) -> AsyncGenerator[Images]:
-    """An image store, which is unmounted and removed afterwards."""
-    images = open_images(lab.paths)
-    yield images
-    await images.stop(remove=True)
 
 
 async def built(lab: Lab, images: Images, tag: str = "demo:1") -> str:
@@ -136,17 +108,11 @@ def _free_port() -> int:
         return int(probe.getsockname()[1])
 
 
-@pytest.fixture
-def registry(tmp_path: Path) -> Generator[LocalRegistry]:
-    """A registry without authentication."""
-    yield from _serve(tmp_path, "")
-
-
 PASSWORD_FILE = "alice:$2b$04$MbVXoHjWd/o/JQq7tuUwIeR49yLnsvAaeRYBrD6TqMWmyf4TwIhIK\n"
 """bcrypt of `wonderland`."""
 
 
-def _serve(directory: Path, auth: str) -> Generator[LocalRegistry]:
+def serve_registry(directory: Path, auth: str) -> Generator[LocalRegistry]:
     program = shutil.which("docker-registry")
     if program is None:
         pytest.fail("docker-registry is not installed: apt-get install docker-registry")
@@ -177,8 +143,21 @@ def _wait_for(port: int, process: subprocess.Popen[bytes]) -> None:
     pytest.fail("the registry does not answer")
 
 
-@pytest.fixture
-def locked_registry(tmp_path: Path) -> Generator[LocalRegistry]:
-    """A registry that requires a login: the user alice with the password wonderland."""
-    (tmp_path / "users").write_text(PASSWORD_FILE)
-    yield from _serve(tmp_path, f"auth:\n  htpasswd:\n    realm: test\n    path: {tmp_path}/users\n")
+@asynccontextmanager
+async def another(lab: Lab, number: int, fetch: Fetch | None) -> AsyncGenerator[Images]:
+    """The empty image store of another node."""
+    paths = type(lab.paths)(state=lab.directory / f"state{number}", run=lab.paths.run / f"node{number}")
+    store = open_images(paths, fetch=fetch)
+    try:
+        yield store
+    finally:
+        await store.stop(remove=True)
+
+
+class AdvancedClock(SystemClock):
+    """The machine's clock, advanced by some hours."""
+
+    hours = 0
+
+    def now(self) -> float:
+        return super().now() + 3600 * self.hours

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import datetime
+import os
 import socket
 import ssl
+import subprocess
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -18,10 +20,11 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from yarl import URL
 
+from node_agent.network.port_owners import sockets
 from node_agent.proxy.service import Proxy
 from pyswarm.concurrency import end
 from pyswarm.objects import ProxyCertificate, ProxyReport, ProxyService, ProxyTable, ProxyTarget
-from pyswarm.specs import Route
+from pyswarm.specs import PortConfig, Route
 from tests import lane
 
 PORTS = (lane.FIRST_PORT + 898, lane.FIRST_PORT + 899)
@@ -200,3 +203,31 @@ async def running(directory: Path) -> AsyncGenerator[Rig]:
         await rig.proxy.remove()
         for runner in rig._runners:
             await runner.cleanup()
+
+
+REFUSING = ProxyTarget(task_id="refusing", address="127.0.0.1", port=1)
+
+
+async def until(condition):
+    async with asyncio.timeout(60):
+        while not condition():  # noqa: ASYNC110 - another process changes it
+            await asyncio.sleep(0.02)
+
+
+async def curl(rig, address, *arguments):
+    host = address.partition("/")[0]
+    process = await asyncio.create_subprocess_exec(
+        *("curl", "-sk", "--noproxy", "*", "--resolve", f"{host}:{PORTS[1]}:127.0.0.1", "-o", "/dev/null"),
+        *("-w", "%{http_version} %{http_code}", *arguments, rig.url(address, "https")),
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+    )
+    return (await process.communicate())[0].decode()
+
+
+def stopping(pid):
+    """Return whether the process has closed its listening sockets."""
+    listeners = {f"socket:[{n}]" for n in sockets(PortConfig(target_port=0, published_port=PORTS[0]))}
+    return not listeners & {
+        os.path.realpath(fd).rpartition("/")[2] for fd in Path(f"/proc/{pid}/fd").iterdir()
+    }

@@ -29,12 +29,10 @@ from pyswarm.objects import Cluster, Secret
 from pyswarm.remote import node_client
 from pyswarm.specs import BackupSpec, ClusterSpec, ContainerSpec, DataBackupSpec, SecretSpec
 from pyswarm.transport.rpc import Peer
-from tests.integration.image_lab import build_from_client, images, lab, link_to, registry
-from tests.integration.test_image_transfer import another
+from tests.integration.image_lab import another, build_from_client, link_to
 from tests.unit import rounds
 from tests.unit.leader import SEAL, leading, unseal
 
-__all__ = ["images", "lab", "registry"]
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
 
 SECRET = "RESTIC_PASSWORD=1"

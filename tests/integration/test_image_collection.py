@@ -6,8 +6,7 @@ import asyncio
 import json
 import os
 import shutil
-import subprocess
-from collections.abc import AsyncGenerator, Generator
+from collections.abc import AsyncGenerator
 
 import pytest
 
@@ -15,13 +14,10 @@ from deployer.builds.submit import build_on
 from node_agent.images.collection.collector import Loss
 from node_agent.images.collection.space import GIB, MIB, Space
 from node_agent.images.store import cache_use
-from node_agent.storage import mounts
 from pyswarm.api.node_commands import BuildImage, CollectImages
 from pyswarm.errors import Invalid
-from tests.integration.image_lab import Lab, LocalRegistry, lab, link_to, open_images, registry
-from tests.integration.test_images import AdvancedClock
+from tests.integration.image_lab import AdvancedClock, Lab, LocalRegistry, link_to, open_images
 
-__all__ = ["lab", "registry"]
 pytestmark = pytest.mark.root
 
 SHELL = 'FROM scratch\nCOPY busybox /\nSHELL ["/busybox", "sh", "-c"]\n'
@@ -50,15 +46,6 @@ class Node:
         await self.images.collection.collector.remove_obsolete(
             CollectImages(keep=(*images, *old), expendable=old)
         )
-
-
-@pytest.fixture
-def small_disk(lab: Lab) -> Generator[None]:
-    lab.paths.state.mkdir()
-    subprocess.run(["mkfs.ext4", "-q", "-m0", "-N4096", lab.directory / "disk", "128M"], check=True)
-    subprocess.run(["mount", "-o", "loop", lab.directory / "disk", lab.paths.state], check=True)
-    yield
-    mounts.unmount(lab.paths.state)
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import os
 import time
 from collections import Counter
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing
 from functools import partial
 from pathlib import Path
 
@@ -17,7 +17,6 @@ import pytest
 from deployer.builds.submit import build_on
 from node_agent.images.assembly import Images
 from node_agent.images.transfer.direct import DirectImages
-from node_agent.images.transfer.pull import Fetch
 from node_agent.images.transfer.wire_format import Piece
 from pyswarm.api.node_commands import (
     BuildImage,
@@ -29,22 +28,10 @@ from pyswarm.api.node_commands import (
 )
 from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.remote.node_client import ask, named_pieces
-from tests.integration.image_lab import Lab, LocalRegistry, built, images, lab, link_to, open_images, registry
-from tests.integration.test_volume_direct import Pair
+from tests.integration.image_lab import Lab, LocalRegistry, another, built, link_to
+from tests.integration.transfer_pair import Pair
 
-__all__ = ["images", "lab", "registry"]
 pytestmark = pytest.mark.root
-
-
-@asynccontextmanager
-async def another(lab: Lab, number: int, fetch: Fetch | None) -> AsyncGenerator[Images]:
-    """The empty image store of another node."""
-    paths = type(lab.paths)(state=lab.directory / f"state{number}", run=lab.paths.run / f"node{number}")
-    store = open_images(paths, fetch=fetch)
-    try:
-        yield store
-    finally:
-        await store.stop(remove=True)
 
 
 async def test_a_built_image_keeps_its_digest(lab: Lab, images: Images) -> None:

@@ -19,14 +19,13 @@ from node_agent.images.builds.builder import ImageMetadata
 from node_agent.images.store.program import Buildah
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import RED, BuildImage, BuildSecret
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound, PermissionDenied, Unavailable
 from pyswarm.host import tmpfs
 from pyswarm.images import registries
 from pyswarm.images.access import RegistryAccess
 from tests.e2e.cluster import until
 from tests.integration.image_lab import *  # noqa: F403  fixtures
-from tests.integration.image_lab import Lab, LocalRegistry, built, open_images
+from tests.integration.image_lab import AdvancedClock, Lab, LocalRegistry, built, open_images
 
 pytestmark = pytest.mark.root
 
@@ -365,15 +364,6 @@ async def test_prune_chooses_by_label_and_age(lab: Lab, images: Images) -> None:
 
 def silent(line: str) -> None:
     del line
-
-
-class AdvancedClock(SystemClock):
-    """The machine's clock, advanced by some hours."""
-
-    hours = 0
-
-    def now(self) -> float:
-        return super().now() + 3600 * self.hours
 
 
 async def test_a_full_disk_evicts_images_that_can_be_pulled_again(

@@ -6,8 +6,7 @@ import asyncio
 import contextlib
 import socket
 import subprocess
-import threading
-from collections.abc import AsyncIterator, Generator, Sequence
+from collections.abc import AsyncIterator, Sequence
 
 import dnslib
 import pytest
@@ -15,7 +14,6 @@ import pytest
 from node_agent.network import link_messages, namespaces, netlink
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Task, TunnelEnd
-from pyswarm.specs import Driver
 from tests.integration.network_lab import (
     Lab,
     Machine,
@@ -28,10 +26,9 @@ from tests.integration.network_lab import (
     tcp,
     until,
 )
+from tests.integration.wire_capture import ENCRYPTED, Wire, send_text, tapped
 
 pytestmark = pytest.mark.root
-
-ENCRYPTED = Driver(name="overlay", options={"encrypted": ""})
 
 
 @pytest.fixture
@@ -44,54 +41,6 @@ async def lab(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Lab]:
 async def _tunnel_ends(machines: Sequence[Machine]) -> tuple[TunnelEnd, ...]:
     """Return the tunnel endpoints, as the managers derive them from the nodes' descriptions."""
     return tuple([TunnelEnd(node_addr=m.addr, key=await m.call("wireguard_key")) for m in machines])
-
-
-class Wire:
-    """Captures all traffic on a machine's switch port."""
-
-    def __init__(self, port: str) -> None:
-        """Create this inside the switch's namespace."""
-        self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3))
-        self._socket.bind((port, 0))
-        self._socket.settimeout(0.1)
-        self._done = threading.Event()
-        self.frames: list[bytes] = []
-        self._thread = threading.Thread(target=self._listen, daemon=True)
-        self._thread.start()
-
-    def _listen(self) -> None:
-        while not self._done.is_set():
-            with contextlib.suppress(TimeoutError):
-                while True:
-                    self.frames.append(self._socket.recv(65536))
-
-    def close(self) -> None:
-        self._done.set()
-        self._thread.join()
-        self._socket.close()
-
-    def carries(self, text: bytes) -> bool:
-        return any(text in frame for frame in self.frames)
-
-
-@contextlib.contextmanager
-def _tapped(lab: Lab, machine: Machine) -> Generator[Wire]:
-    wire = namespaces.run_in(lab.switch, lambda: Wire(machine.name))
-    try:
-        yield wire
-    finally:
-        wire.close()
-
-
-def _send_text(address: str, text: bytes, port: int = 80) -> bytes:
-    """Send text to an Echo, and return the reply."""
-    with socket.create_connection((address, port), timeout=10) as connection:
-        greeting = connection.recv(1000)
-        connection.sendall(text)
-        answer = b""
-        while len(answer) < len(text):
-            answer += connection.recv(65536)
-        return greeting.split()[0] + b" " + answer
 
 
 def _resolve(name: str) -> list[str]:
@@ -117,18 +66,18 @@ async def test_an_encrypted_network_sends_nothing_in_plain_text(lab: Lab) -> Non
     await _deploy((one, two), (plain, secret), {m.name: task(m.name, plain, secret) for m in (one, two)})
     text = b"the cake is in the cellar, behind the apples"
     long = text * 20_000
-    with _tapped(lab, two) as wire, echo(one, "m1"), echo(two, "m2"):
+    with tapped(lab, two) as wire, echo(one, "m1"), echo(two, "m2"):
         assert one.in_task("m1", lambda: _resolve("web.secret")) == ["10.0.2.2"]
-        assert one.in_task("m1", lambda: _send_text("10.0.2.2", long)) == b"m2 " + long
-        assert two.in_task("m2", lambda: _send_text("10.0.2.10", long)) == b"m1 " + long
+        assert one.in_task("m1", lambda: send_text("10.0.2.2", long)) == b"m2 " + long
+        assert two.in_task("m2", lambda: send_text("10.0.2.10", long)) == b"m1 " + long
         assert not wire.carries(text)
         sizes = {len(frame) for frame in wire.frames}
         assert 1450 <= max(sizes) <= 1514, "packets fill the link's MTU and are not fragmented"
         assert not any(frame[12:14] == b"\x08\x00" and frame[20] & 0x3F for frame in wire.frames)
-        assert one.in_task("m1", lambda: _send_text("10.0.1.2", text)) == b"m2 " + text
+        assert one.in_task("m1", lambda: send_text("10.0.1.2", text)) == b"m2 " + text
         until(lambda: wire.carries(text))
         with contextlib.closing(two.in_task("m2", lambda: Wire("eth1"))) as link:
-            one.in_task("m1", lambda: _send_text("10.0.2.2", long))
+            one.in_task("m1", lambda: send_text("10.0.2.2", long))
         received = [frame for frame in link.frames if frame[26:30] == socket.inet_aton("10.0.2.10")]
         assert max(map(len, received)) > 1514, "segments from the tunnel are merged before they reach a task"
 

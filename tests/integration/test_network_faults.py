@@ -32,7 +32,7 @@ from tests.integration.network_lab import (
     tcp,
     until,
 )
-from tests.integration.test_network_dns import Upstream
+from tests.integration.upstream_dns import Upstream
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)

@@ -27,7 +27,7 @@ from tests.integration.network_lab import (
     tcp,
     until,
 )
-from tests.integration.test_network_encrypted import ENCRYPTED, _send_text, _tapped
+from tests.integration.wire_capture import ENCRYPTED, send_text, tapped
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=3)
@@ -122,7 +122,7 @@ async def test_plain_vxlan_is_exchanged_only_with_known_nodes(lab: Lab) -> None:
     assert await one.call("repair") == ["nftables rules of the host"]
     assert not _arrives(three, one)
 
-    with _tapped(lab, two) as wire, one.in_task("m1", _udp_socket) as sender:
+    with tapped(lab, two) as wire, one.in_task("m1", _udp_socket) as sender:
         sender.sendto(SECRET, (two.addr, two.port))
         sender.sendto(b"another port", (two.addr, 9))
         until(lambda: wire.carries(b"another port"))
@@ -159,7 +159,7 @@ async def test_connections_survive_each_step_of_a_switch_and_back(lab: Lab) -> N
                     _exchange(connection)
 
         await switch(steps[1:])
-        with _tapped(lab, two) as wire:
+        with tapped(lab, two) as wire:
             one.kill()
             await one.start()
             _exchange(between_tasks)
@@ -204,7 +204,7 @@ async def test_a_translated_node_is_relayed_repaired_and_never_sent_plain_packet
     until(lambda: _arrives(one, two) and _arrives(two, one))
     assert f"dst {tunnel_address(2, via=3)}" in _in_fabric(one, "bridge fdb show dev tx4097")
     with echo(two, "m2"):
-        assert lab.in_outside(lambda: _send_text(one.addr, SECRET * 1000, 8080)) == b"m2 " + SECRET * 1000
+        assert lab.in_outside(lambda: send_text(one.addr, SECRET * 1000, 8080)) == b"m2 " + SECRET * 1000
 
     await one.call("stop", remove=False)
     one.kill()

@@ -21,15 +21,23 @@ import aiohttp
 import grpc
 import pytest
 
-from node_agent.network.port_owners import sockets
 from node_agent.proxy import haproxy, layout
 from pyswarm.objects import ProxyChallenge, ProxyTarget, Secret
-from pyswarm.specs import PortConfig, Route, SecretSpec, ServiceSpec
+from pyswarm.specs import Route, SecretSpec, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.validation import domains
-from tests.integration.proxy_rig import PORTS, certificate, client, plain, running, service
-
-REFUSING = ProxyTarget(task_id="refusing", address="127.0.0.1", port=1)
+from tests.integration.proxy_rig import (
+    PORTS,
+    REFUSING,
+    certificate,
+    client,
+    curl,
+    plain,
+    running,
+    service,
+    stopping,
+    until,
+)
 
 
 @pytest.fixture
@@ -49,23 +57,6 @@ def has_ipv6():
     except OSError:
         return False
     return True
-
-
-async def until(condition):
-    async with asyncio.timeout(60):
-        while not condition():  # noqa: ASYNC110 - another process changes it
-            await asyncio.sleep(0.02)
-
-
-async def curl(rig, address, *arguments):
-    host = address.partition("/")[0]
-    process = await asyncio.create_subprocess_exec(
-        *("curl", "-sk", "--noproxy", "*", "--resolve", f"{host}:{PORTS[1]}:127.0.0.1", "-o", "/dev/null"),
-        *("-w", "%{http_version} %{http_code}", *arguments, rig.url(address, "https")),
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-    )
-    return (await process.communicate())[0].decode()
 
 
 # ------------------------------------------------------------------------------------------ routes
@@ -461,14 +452,6 @@ async def test_connections_survive_reloads_and_find_the_new_tasks(rig):
         assert await stream.receive_str() == "still there"
         assert not events.content.at_eof()
         events.close()
-
-
-def stopping(pid):
-    """Return whether the process has closed its listening sockets."""
-    listeners = {f"socket:[{n}]" for n in sockets(PortConfig(target_port=0, published_port=PORTS[0]))}
-    return not listeners & {
-        os.path.realpath(fd).rpartition("/")[2] for fd in Path(f"/proc/{pid}/fd").iterdir()
-    }
 
 
 async def test_more_routes_and_tasks_than_spare_slots(rig):

@@ -18,8 +18,17 @@ import pytest
 from node_agent.proxy import config, layout
 from pyswarm.objects import ProxyTarget
 from pyswarm.specs import Route
-from tests.integration.proxy_rig import PORTS, certificate, plain, running, service
-from tests.integration.test_proxy import REFUSING, curl, stopping, until
+from tests.integration.proxy_rig import (
+    PORTS,
+    REFUSING,
+    certificate,
+    curl,
+    plain,
+    running,
+    service,
+    stopping,
+    until,
+)
 
 API_CERTIFICATE = certificate("api.test")
 

@@ -32,7 +32,7 @@ from pyswarm.images.references import parse
 from pyswarm.images.registries import header
 from pyswarm.images.registry_http import Credentials
 from pyswarm.objects import Task
-from tests.integration.image_lab import Lab, LocalRegistry, lab, open_images, registry
+from tests.integration.image_lab import Lab, LocalRegistry, open_images
 from tests.integration.registry_front import (
     IDENTITY_TOKEN,
     PASSWORD,
@@ -42,9 +42,8 @@ from tests.integration.registry_front import (
     serving,
     write_certificate,
 )
-from tests.integration.test_sandbox_limits import MEMORY, EmptyNetwork, build_in_sandbox
+from tests.integration.sandbox_builds import MEMORY, EmptyNetwork, build_in_sandbox
 
-__all__ = ["lab", "registry"]
 pytestmark = pytest.mark.root
 LOGIN = header({"username": USER, "password": PASSWORD})
 INDEX, MANIFEST = MANIFEST_TYPES[0], MANIFEST_TYPES[2]

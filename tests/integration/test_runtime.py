@@ -22,7 +22,6 @@ from pyswarm.errors import Invalid, NotFound
 from pyswarm.host import oom_score
 from pyswarm.objects import TaskState, TaskStatus
 from pyswarm.specs import DeviceMapping, ResourceRequirements, Resources
-from tests.integration import containers
 from tests.integration.containers import (
     DEADLINE,
     Make,
@@ -34,8 +33,6 @@ from tests.integration.containers import (
 )
 
 pytestmark = pytest.mark.root
-scratch, rootfs, paths = containers.scratch, containers.rootfs, containers.paths
-runtime, make = containers.runtime, containers.make
 HOOKS = ("createRuntime", "poststart", "poststop")
 
 

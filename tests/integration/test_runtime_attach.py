@@ -11,12 +11,9 @@ from node_agent.interfaces import ExecInput
 from node_agent.runtime import conmon
 from node_agent.runtime.oci import Conmon
 from pyswarm.errors import NotFound
-from tests.integration import containers
 from tests.integration.containers import DEADLINE, Make, ended
 
 pytestmark = pytest.mark.root
-scratch, rootfs, paths = containers.scratch, containers.rootfs, containers.paths
-runtime, make = containers.runtime, containers.make
 
 READER = "(while echo .; do sleep 0.05; done) & read word || exit 3; exit 5"
 """Exits 5 when it is given a line, 3 when its input ends."""

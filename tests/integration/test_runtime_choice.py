@@ -11,11 +11,7 @@ from pathlib import Path
 import pytest
 
 from node_agent.runtime.oci import Conmon
-from tests.integration import containers
 from tests.integration.containers import DEADLINE, Make, ended, run, runtime_of
-
-scratch, rootfs, paths = containers.scratch, containers.rootfs, containers.paths
-runtime, make = containers.runtime, containers.make
 
 
 async def test_crun_is_the_default_where_it_works(runtime: Conmon, make: Make) -> None:

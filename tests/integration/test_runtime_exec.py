@@ -18,8 +18,6 @@ from tests.integration import containers
 from tests.integration.containers import DEADLINE, Make, ended, run
 
 pytestmark = pytest.mark.root
-scratch, rootfs, paths = containers.scratch, containers.rootfs, containers.paths
-runtime, make = containers.runtime, containers.make
 
 
 async def given(*inputs: ExecInput) -> AsyncIterator[ExecInput]:

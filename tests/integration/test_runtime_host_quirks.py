@@ -17,12 +17,9 @@ from node_agent.runtime.oci import Conmon
 from node_agent.runtime.programs import OciRuntimes
 from pyswarm.errors import Invalid
 from pyswarm.specs import ResourceRequirements, Resources
-from tests.integration import containers
 from tests.integration.containers import Make, ended, output, run
 
 pytestmark = pytest.mark.root
-scratch, rootfs, paths = containers.scratch, containers.rootfs, containers.paths
-runtime, make = containers.runtime, containers.make
 
 
 async def shell(runtime: Conmon, make: Make, script: str, **spec) -> str:

@@ -18,12 +18,9 @@ from node_agent.interfaces import ImageConfig, Launch, Paths
 from node_agent.runtime.oci import Conmon
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, TaskSpec
-from tests.integration import containers
 from tests.integration.containers import DEADLINE, ended
 
 pytestmark = pytest.mark.root
-scratch, rootfs, paths = containers.scratch, containers.rootfs, containers.paths
-runtime = containers.runtime
 
 _TASKS = 6
 

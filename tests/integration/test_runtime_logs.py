@@ -17,8 +17,6 @@ from tests.integration import containers
 from tests.integration.containers import DEADLINE, Make, ended, printed, run
 
 pytestmark = pytest.mark.root
-scratch, rootfs, paths = containers.scratch, containers.rootfs, containers.paths
-runtime, make = containers.runtime, containers.make
 
 
 async def follow(paths: Paths, task_id: str, **options: bool) -> list[LogLine]:

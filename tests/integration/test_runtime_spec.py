@@ -25,13 +25,10 @@ from pyswarm.specs import (
     Resources,
     Ulimit,
 )
-from tests.integration import containers
 from tests.integration.containers import Make, ended, output, run
 from tests.kernel import soft_limit
 
 pytestmark = pytest.mark.root
-scratch, rootfs, paths = containers.scratch, containers.rootfs, containers.paths
-runtime, make = containers.runtime, containers.make
 
 
 async def shell(runtime: Conmon, make: Make, script: str, **spec: Any) -> str:

@@ -2,63 +2,19 @@
 
 from __future__ import annotations
 
-import asyncio
-import io
 import json
-import subprocess
-import tarfile
-from collections.abc import AsyncIterator
-from pathlib import Path
-from typing import Any, cast
 
 import pytest
 
-from node_agent.command_exchange import Exchange
 from node_agent.images.assembly import Images
-from node_agent.interfaces import Paths
-from node_agent.runtime import cgroups
-from node_agent.sandbox.builds import SandboxedBuilds
-from node_agent.sandbox.limits import BuildCgroups, Limits
-from node_agent.storage import mounts
-from pyswarm.api import NodeCommand
+from node_agent.sandbox.limits import Limits
 from pyswarm.api.node_commands import BuildInSandbox
-from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid
-from pyswarm.objects import Task
-from tests.integration import test_image_collection
 from tests.integration.image_lab import *  # noqa: F403  fixtures
-from tests.integration.image_lab import BUSYBOX, Lab
+from tests.integration.image_lab import Lab
+from tests.integration.sandbox_builds import MEMORY, build_in_sandbox
 
 pytestmark = pytest.mark.root
-small_disk = test_image_collection.small_disk
-
-MEMORY = 400 * 1024**2
-
-
-class EmptyNetwork:
-    """Gives each build a network namespace without interfaces."""
-
-    def __init__(self, paths: Paths) -> None:
-        self._paths = paths
-
-    def host_address(self) -> str:
-        return "169.254.0.1"
-
-    async def attach(self, task: Task) -> None:
-        files, namespace = self._paths.task_run(task.id), self._paths.netns(task.id)
-        for path in (files / "hosts", files / "resolv.conf", namespace):
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.touch()
-        # Blocking, so that a cancelled build cannot detach a namespace that is not mounted yet.
-        subprocess.run(["unshare", f"--net={namespace}", "true"], check=True)  # noqa: ASYNC221
-
-    async def detach(self, task_id: str) -> None:
-        mounts.unmount(self._paths.netns(task_id))
-
-
-async def no_more_input() -> AsyncIterator[NodeCommand]:
-    return
-    yield
 
 
 async def failure_of(lab: Lab, images: Images, script: str, limits: Limits) -> str:
@@ -69,39 +25,6 @@ async def failure_of(lab: Lab, images: Images, script: str, limits: Limits) -> s
     output, build = await build_in_sandbox(lab, images, BuildInSandbox(context="-", owner="ci"), limits)
     assert isinstance(build.exception(), Invalid)
     return "\n".join([*output, str(build.exception())])
-
-
-async def build_in_sandbox(
-    lab: Lab, images: Images, request: BuildInSandbox, limits: Limits, network_type=EmptyNetwork
-) -> tuple[list[str], asyncio.Future[Any]]:
-    """Return the output and the finished build. Its context has busybox and the lab's Dockerfile."""
-    context = io.BytesIO()
-    with tarfile.open(fileobj=context, mode="w") as archive:
-        archive.add(BUSYBOX, "busybox")
-        archive.add(lab.context / "Dockerfile", "Dockerfile")
-    layout, parent = cgroups.detect(), f"/{lab.directory.name}"
-    network = cast("Any", network_type(lab.paths))
-    lab.paths.state.mkdir(exist_ok=True)
-    builds = SandboxedBuilds(
-        lab.paths,
-        images.store.library,
-        images.transfer.archives,
-        images.collection.budget,
-        images.collection.directories,
-        network,
-        BuildCgroups(layout, parent, systemd=False),
-        limits,
-        images.builds.node,
-        SystemClock(),
-    )
-    exchange = Exchange(NodeCommand(data=context.getvalue(), eof=True), no_more_input())
-    build = asyncio.ensure_future(builds.handlers()[BuildInSandbox](request, exchange))
-    try:
-        output = [reply.text async for reply in exchange.replies(build)]
-        assert not [path for top in layout.directories(parent) for path in Path(top).glob("*/")]
-    finally:
-        assert cgroups.remove(layout, parent)
-    return output, build
 
 
 async def test_a_build_selects_files_of_a_pinned_image_whose_name_has_moved(lab: Lab, images: Images) -> None:

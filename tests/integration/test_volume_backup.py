@@ -18,7 +18,7 @@ from node_agent.volumes.backup import BackupJob, VolumeBackups
 from pyswarm.backups.restic import Repository, run_restic
 from pyswarm.backups.volume_rules import choose_group
 from pyswarm.errors import Invalid, NotFound
-from tests.integration.test_volume_copy import _describe_tree, _fill
+from tests.integration.volume_trees import describe_tree, fill_tree
 
 pytestmark = [
     pytest.mark.root,
@@ -38,7 +38,7 @@ async def _save(backups, repository, data, still, keep, provisional=False) -> st
 async def test_a_backup_restores_the_saved_data(tmp_path: Path) -> None:
     backups, data = VolumeBackups(tmp_path / "volumes"), tmp_path / "volumes" / "data" / "_data"
     data.mkdir(parents=True)
-    _fill(os.fsencode(data))
+    fill_tree(os.fsencode(data))
     for name in ("hole", "sym"):  # restic fills holes, and supports only symlinks with UTF-8 targets
         (data / name).unlink()
     repository = Repository(
@@ -49,7 +49,7 @@ async def test_a_backup_restores_the_saved_data(tmp_path: Path) -> None:
     @asynccontextmanager
     async def still() -> AsyncGenerator[None]:
         (data / "last").write_text(f"before {len(seen)}")
-        seen.append(_describe_tree(data))
+        seen.append(describe_tree(data))
         yield
         (data / "last").write_text("written after it")
 
@@ -57,7 +57,7 @@ async def test_a_backup_restores_the_saved_data(tmp_path: Path) -> None:
     assert await _save(backups, repository, data, still, {"last": "2"}) != first
     for snapshot, then in ((first, seen[0]), ("latest", seen[1])):
         await backups.load(repository, snapshot, tmp_path / "back")
-        assert _describe_tree(tmp_path / "back") == then
+        assert describe_tree(tmp_path / "back") == then
     for volume, snapshot in (("another", first), ("data", "--help")):
         with pytest.raises(NotFound, match="no backups match the id"):
             await backups.load(replace(repository, volume=volume), snapshot, tmp_path / "back")

@@ -1,14 +1,8 @@
 """Full and incremental volume copies preserve names, owners, times, links, holes and extended attributes."""
 
-# File names here are arbitrary bytes, which pathlib does not accept.
-# ruff: noqa: PTH101, PTH102, PTH103, PTH104, PTH108, PTH115, PTH118, PTH120, PTH211
-
 from __future__ import annotations
 
 import os
-import shutil
-import stat
-import struct
 import subprocess
 import threading
 from collections.abc import AsyncGenerator, Iterator
@@ -19,91 +13,24 @@ import pytest
 
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest, digest_of_list
 from pyswarm.errors import Invalid
+from tests.integration.volume_trees import change_tree, describe_tree, fill_tree
 
 pytestmark = pytest.mark.root
-
-CAPABILITY = struct.pack("<IIIII", 0x02000001, 1 << 10, 0, 0, 0)
-
-
-def _write(path: bytes, data: bytes = b"x", mode: int = 0o644) -> None:
-    os.makedirs(os.path.dirname(path), exist_ok=True)
-    with open(path, "wb") as file:
-        file.write(data)
-    os.chmod(path, mode)
-
-
-def _fill(root: bytes) -> None:
-    for name in (b"a", b"new\nline", b"\xff\xfe raw", b"-dash", b" space ", b"back\\slash\\n", b"x" * 255):
-        _write(root + b"/" + name)
-    _write(root + b"/d1/d2/f", mode=0o4755)
-    _write(root + b"/own", mode=0o6751)
-    os.chown(root + b"/own", 1234, 4321)
-    os.setxattr(root + b"/own", "security.capability", CAPABILITY)
-    os.utime(root + b"/own", ns=(10**18 + 123456789, 10**18 + 987654321))
-    os.link(root + b"/a", root + b"/hard")
-    os.symlink(b"/nowhere\xff", root + b"/sym")
-    os.lchown(root + b"/sym", 77, 88)
-    os.mkfifo(root + b"/fifo")
-    os.mknod(root + b"/null", 0o020666, os.makedev(1, 3))
-    _write(root + b"/hole", b"")
-    os.truncate(root + b"/hole", 1 << 30)
-    os.mkdir(root + b"/empty", 0o1777)
-    os.setxattr(root + b"/a", "user.k\u00e9", b"v\0\n=")
-    _write(root + b"/".join([b"", *([b"n" * 100] * 12), b"leaf"]))
-    os.chown(root, 999, 999)
-    os.chmod(root, 0o750)
-
-
-def _change(root: bytes) -> None:
-    """Make the changes that a service might make between two passes, such as files that become directories, and
-    symlinks that point outside."""
-    for name in (b"own", b"a", b"new\nline"):
-        os.unlink(root + b"/" + name)
-    shutil.rmtree(root + b"/d1")
-    os.symlink(b"/etc", root + b"/d1")
-    os.mkdir(root + b"/new\nline")
-    os.rename(root + b"/empty", root + b"/renamed")
-    os.rename(root + b"/" + b"n" * 100, root + b"/short")
-    os.link(root + b"/hard", root + b"/again")
-    os.setxattr(root + b"/-dash", "user.z", b"1")
-    _write(root + b"/ late/ x/\ty")
-
-
-def _describe_tree(root: Path) -> dict[bytes, object]:
-    """Return all content and metadata of a directory and the files below it."""
-    found: dict[bytes, object] = {}
-    top = os.fsencode(root)
-    for directory, directories, files in os.walk(top):
-        for name in [b"", *directories, *files] if directory == top else [*directories, *files]:
-            path = os.path.join(directory, name)
-            status = os.lstat(path)
-            plain = stat.S_ISREG(status.st_mode)
-            found[os.path.relpath(path, top)] = (
-                (status.st_mode, status.st_uid, status.st_gid, status.st_nlink, status.st_rdev),
-                (status.st_mtime_ns, status.st_size, status.st_blocks) if plain else status.st_mtime_ns,
-                os.readlink(path) if stat.S_ISLNK(status.st_mode) else b"",
-                Path(os.fsdecode(path)).read_bytes() if plain and status.st_size < 1 << 20 else b"",
-                {
-                    k: os.getxattr(path, k, follow_symlinks=False)
-                    for k in os.listxattr(path, follow_symlinks=False)
-                },
-            )
-    return found
 
 
 async def test_a_copy_in_passes_equals_the_volume(tmp_path: Path) -> None:
     here, there = tmp_path / "here", tmp_path / "there"
     here.mkdir()
-    _fill(os.fsencode(here))
+    fill_tree(os.fsencode(here))
     sender, receiver = VolumeSender(here, tmp_path / "sent"), VolumeReceiver(there, tmp_path / "receiving")
     await receiver.receive(sender.send("1"), whole=True)
-    assert _describe_tree(there) == _describe_tree(here)
+    assert describe_tree(there) == describe_tree(here)
     assert await digest(there) == await digest(here)
 
-    _change(os.fsencode(here))
+    change_tree(os.fsencode(here))
     assert await digest(there) != await digest(here)
     await receiver.receive(sender.send("2", "1"), whole=False)
-    assert _describe_tree(there) == _describe_tree(here)
+    assert describe_tree(there) == describe_tree(here)
     assert await digest(there) == await digest(here)
 
 
@@ -111,24 +38,24 @@ async def test_a_point_in_time_copy(tmp_path: Path) -> None:
     """Writes after the snapshot are not in the copy, although the copy is sent after them."""
     here, there = tmp_path / "here", tmp_path / "there"
     here.mkdir()
-    _fill(os.fsencode(here))
+    fill_tree(os.fsencode(here))
     sender, receiver = VolumeSender(here, tmp_path / "sent"), VolumeReceiver(there, tmp_path / "receiving")
     await receiver.receive(sender.send("1"), whole=True)
-    _change(os.fsencode(here))
+    change_tree(os.fsencode(here))
     seen: list[object] = []
 
     @asynccontextmanager
     async def still() -> AsyncGenerator[None]:
         yield
-        seen.append(_describe_tree(here))
+        seen.append(describe_tree(here))
         (here / "short" / "later").write_text("x")
         (here / "-dash").write_text("changed")
 
     await receiver.receive(sender.send("2", "1", still), whole=False)
-    assert _describe_tree(there) == seen[0]
+    assert describe_tree(there) == seen[0]
     assert await digest(there, links=False) == await digest_of_list(sender.list_of("2"))
     await receiver.receive(sender.send("3", "2"), whole=False)
-    assert _describe_tree(there) == _describe_tree(here)
+    assert describe_tree(there) == describe_tree(here)
     assert await digest(there, links=False) == await digest(here, links=False)
     assert not (tmp_path / "sent" / "still.tar").exists()
 
@@ -146,7 +73,7 @@ async def test_a_file_that_exists_only_between_two_listings_does_not_stay_in_the
         await receiver.prepare(whole=True)
         await receiver.extract(archive)
     await receiver.receive(sender.send("2", "1"), whole=False)
-    assert _describe_tree(there) == _describe_tree(here)
+    assert describe_tree(there) == describe_tree(here)
 
 
 async def test_changes_during_the_copy_arrive_with_the_next_pass(tmp_path: Path) -> None:
@@ -184,7 +111,7 @@ async def test_changes_during_the_copy_arrive_with_the_next_pass(tmp_path: Path)
         over.set()
         others.join()
     await receiver.receive(sender.send("20", "19"), whole=False)
-    assert _describe_tree(there) == _describe_tree(here)
+    assert describe_tree(there) == describe_tree(here)
 
 
 WRITE_FRAGMENTED = """

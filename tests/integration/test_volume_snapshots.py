@@ -19,8 +19,8 @@ from node_agent.volumes import LocalVolume, VolumeStore, disk
 from node_agent.volumes.copy import MIRROR, VolumeReceiver, VolumeSender, mirror
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from pyswarm.errors import Conflict, Invalid
-from tests.integration.test_volume_copy import CAPABILITY, _change, _describe_tree, _fill
-from tests.integration.test_volume_swap import Worker
+from tests.integration.volume_trees import CAPABILITY, change_tree, describe_tree, fill_tree
+from tests.integration.volume_worker import Worker
 from tests.volume_moves import volume_moves
 
 pytestmark = pytest.mark.root
@@ -76,7 +76,7 @@ def content(root: Path) -> object:
         name: (status[:3], times, *rest)
         if stat.S_ISDIR(status[0])
         else (status, times if isinstance(times, int) else times[:2], *rest)
-        for name, (status, times, *rest) in _describe_tree(root).items()
+        for name, (status, times, *rest) in describe_tree(root).items()
     }
     return seen, {path.name: path.read_bytes() for path in root.rglob("*.db") if path.is_file()}
 
@@ -109,7 +109,7 @@ async def test_a_snapshot_sends_only_changed_blocks_as_of_the_freeze(
     filesystem: Path, tmp_path: Path
 ) -> None:
     pair, rng = Pair(filesystem, tmp_path), random.Random(1)
-    _fill(os.fsencode(pair.here))
+    fill_tree(os.fsencode(pair.here))
     big = pair.here / "empty" / "big.db"
     big.write_bytes(rng.randbytes(16 * MIB + 5))
     os.chown(big, 12, 34)
@@ -130,7 +130,7 @@ async def test_a_snapshot_sends_only_changed_blocks_as_of_the_freeze(
     assert await pair.transfer(still) < 2 * 256 * 4096
     assert content(pair.there) == frozen[0]
     assert not list(filesystem.glob("sent/*.work"))
-    _change(os.fsencode(pair.here))
+    change_tree(os.fsencode(pair.here))
     await pair.transfer()
     assert content(pair.there) == content(pair.here)
 
@@ -139,14 +139,14 @@ async def test_a_mirror_is_the_volume_as_of_the_freeze(filesystem: Path) -> None
     data, scratch = filesystem / "data", filesystem / "scratch"
     for each in (data, scratch):
         each.mkdir()
-    _fill(os.fsencode(data))
+    fill_tree(os.fsencode(data))
     for name in ("empty/renamed.db", "patched.db", "removed.db"):
         (data / name).write_bytes(os.urandom(MIB))
     frozen = []
 
     @asynccontextmanager
     async def still():
-        _change(os.fsencode(data))
+        change_tree(os.fsencode(data))
         (data / "removed.db").unlink()
         overwrite(data / "patched.db", 5000, b"before the freeze")
         frozen.append(content(data))

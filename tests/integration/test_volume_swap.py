@@ -15,7 +15,7 @@ from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
 from pyswarm.objects import Task
-from pyswarm.specs import Hook
+from tests.integration.volume_worker import Worker
 from tests.volume_moves import volume_moves
 
 pytestmark = pytest.mark.root
@@ -140,29 +140,6 @@ def test_memory_use_does_not_grow_with_the_number_of_files(tmp_path: Path) -> No
         assert tracemalloc.get_traced_memory()[1] < 200_000
     finally:
         tracemalloc.stop()
-
-
-class Worker:
-    def __init__(self) -> None:
-        self.calls: list[str] = []
-        self.run_watchers = set()
-
-    async def freeze(self, task_id: str, frozen: bool) -> None:
-        if task_id == "gone":
-            raise NotFound(task_id)
-        self.calls.append(f"{'freeze' if frozen else 'let go'} {task_id}")
-
-    async def thaw(self, task_id: str) -> None:
-        self.calls.append(f"thaw {task_id}")
-
-    async def hook(self, task_id: str, hook: Hook, where: str) -> str:
-        if task_id == "gone":
-            raise NotFound(task_id)
-        self.calls.append(f"{hook.command[0]} in {task_id}")
-        return "task: before exited 1" if hook.command[0] == "false" else ""
-
-    def run_of(self, container: str) -> str:
-        return ""
 
 
 async def test_every_container_that_uses_the_volume_is_frozen(tmp_path: Path) -> None:

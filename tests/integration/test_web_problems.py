@@ -29,10 +29,10 @@ from pyswarm.objects import (
 from pyswarm.specs import ContainerSpec, EndpointSpec, PortConfig, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
-from tests.e2e.browser import check, open_web_ui
+from tests.e2e.browser import accessibility_violations, check, open_web_ui
 from tests.e2e.cluster import until
 from tests.integration.sample_cluster import FULL, NODES
-from tests.integration.test_web_ui import accessibility_violations, visit
+from tests.integration.web_pages import visit
 from tests.unit.cli_manager import CliManager, ScriptedStreams
 
 ATLAS, BOREA, CYGNUS = NODES

@@ -17,6 +17,7 @@ from pyswarm.api import LogMessage, MachineStats
 from pyswarm.objects import Service
 from tests.e2e.browser import HEIGHT, WIDTH, accessibility_violations, open_web_ui
 from tests.integration.sample_cluster import CLUSTER, GIB, NODES
+from tests.integration.web_pages import visit
 from tests.unit.cli_manager import CliManager
 
 VIEWS = (
@@ -41,12 +42,6 @@ def page(manager, tmp_path_factory):
     environment = {"PYSWARM_RUN_DIR": str(manager.run_dir)}
     with open_web_ui(environment, tmp_path_factory.mktemp("browser")) as page:
         yield page
-
-
-def visit(page: Page, path: str) -> None:
-    """Open the view by its URL, as from a shared link."""
-    page.goto(re.sub(r"^(\w+://[^/]+).*", r"\1", page.url) + path)
-    expect(page.locator("main section").first).to_be_attached()
 
 
 def test_problems_come_first(manager, page):

@@ -7,9 +7,7 @@ import re
 from playwright.sync_api import expect
 
 from tests.e2e.browser import check, open_web_ui, visit
-from tests.unit.stack_releases import history, project, settled, specs, swarm
-
-__all__ = ["project", "swarm"]
+from tests.unit.stack_releases import history, settled, specs
 
 FILE = """services:
   web:

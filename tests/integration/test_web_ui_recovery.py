@@ -12,7 +12,7 @@ from pyswarm.objects import Cluster, Node, Service, Volume
 from pyswarm.specs import ContainerSpec, Mount, ServiceSpec, TaskSpec, VolumeSpec
 from tests.e2e.browser import check, open_web_ui
 from tests.integration.sample_cluster import NODES
-from tests.integration.test_web_ui import visit
+from tests.integration.web_pages import visit
 from tests.unit.cli_manager import CliManager
 
 ATLAS, BOREA, CYGNUS = NODES

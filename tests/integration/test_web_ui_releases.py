@@ -10,15 +10,19 @@ from playwright.sync_api import Page, expect
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import Channel
-from tests.e2e.browser import HEIGHT, WIDTH, check, open_web_ui, visit
-from tests.unit.manager.git.test_git_deploys import compose, manager, repository, source, swarm
-from tests.unit.stack_releases import history, project, service, specs, write
-
-__all__ = ["manager", "project", "repository", "swarm"]
+from tests.e2e.browser import check, open_web_ui, visit
+from tests.integration.web_pages import MARKUP, check_on_phone, press
+from tests.unit.leader_parts import part
+from tests.unit.manager.git.git_stacks import compose, source
+from tests.unit.stack_releases import history, service, specs, write
 
 pytestmark = pytest.mark.needs("git")
 
-MARKUP = "<img src=x onerror=alert(1)>"
+
+@pytest.fixture
+def swarm(git_manager):
+    with part(git_manager, git_manager.parts.follower.run):
+        yield git_manager
 
 
 @pytest.fixture
@@ -30,17 +34,6 @@ def page(swarm, tmp_path):
 def run(swarm, *arguments: str) -> str:
     with ThreadPoolExecutor() as pool:  # Playwright occupies this thread's event loop
         return pool.submit(swarm, *arguments).result().output
-
-
-def press(scope, name: str) -> None:
-    scope.get_by_role("button", name=name, exact=True).click()
-
-
-def check_on_phone(page: Page, name: str) -> None:
-    page.set_viewport_size({"width": 360, "height": HEIGHT})
-    assert page.locator("html").evaluate("html => html.scrollWidth") <= 360
-    check(page, f"{name}-phone")
-    page.set_viewport_size({"width": WIDTH, "height": HEIGHT})
 
 
 def drop(page: Page, path) -> None:

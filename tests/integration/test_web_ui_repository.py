@@ -13,9 +13,7 @@ from pyswarm.api.node_commands import BuildImage
 from pyswarm.objects import BrokenCommit, Channel, GitSettings, GitSource, Notice
 from pyswarm.transport.rpc import Peer
 from tests.e2e.browser import check, open_web_ui, visit
-from tests.unit.stack_releases import NODES, project, service, settled, swarm, write
-
-__all__ = ["project", "swarm"]
+from tests.unit.stack_releases import NODES, service, settled, write
 
 ERROR = "compose.yml:2:1: <b>unexpected end</b>"
 SOURCE = GitSource(

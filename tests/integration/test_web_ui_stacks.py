@@ -8,10 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 from playwright.sync_api import expect
 
 from tests.e2e.browser import check, open_web_ui, visit
-from tests.integration.test_web_ui_releases import MARKUP, check_on_phone
-from tests.unit.stack_releases import project, service, swarm, write
-
-__all__ = ["project", "swarm"]
+from tests.integration.web_pages import MARKUP, check_on_phone
+from tests.unit.stack_releases import service, write
 
 
 def test_a_stack_leads_with_its_addresses_and_reports_a_failed_update_once(swarm, project, tmp_path):

@@ -5,10 +5,8 @@ from __future__ import annotations
 from playwright.sync_api import expect
 
 from tests.e2e.browser import check, open_web_ui, visit
-from tests.integration.test_web_ui_releases import check_on_phone, press
-from tests.unit.stack_releases import project, specs, swarm
-
-__all__ = ["project", "swarm"]
+from tests.integration.web_pages import check_on_phone, press
+from tests.unit.stack_releases import specs
 
 FILE = """services:
   web:

@@ -10,7 +10,7 @@ from typing import Any
 from hypothesis import Phase, find, settings
 
 from engine_api import structs
-from tests.property.test_engine_requests import LEFT_OUT, MOUNTS, ONLY, REFUSED, values
+from tests.property.engine_values import LEFT_OUT, MOUNTS, ONLY, REFUSED, values
 from tests.unit.docker_forms import FORMS
 from tests.unit.spec_effects import EFFECTIVE, ONLY_STORED
 

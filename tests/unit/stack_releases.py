@@ -10,12 +10,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-import pytest
-
-from manager.releases import supervisor
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster, Node, Task, TaskState, TaskStatus, alive
-from pyswarm.remote import releases
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from tests.unit import docker_engine
@@ -97,24 +93,6 @@ def running(run_dir: Path, *objects) -> Iterator[CliManager]:
             yield manager
 
 
-@pytest.fixture
-def project(tmp_path, monkeypatch):
-    """The working directory of the commands."""
-    directory = tmp_path / "project"
-    directory.mkdir()
-    monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.chdir(directory)
-    monkeypatch.setattr(supervisor, "PERIOD", 0.02)
-    monkeypatch.setattr(releases, "POLL", 0.02)
-    return directory
-
-
-@pytest.fixture
-def swarm(tmp_path, project):
-    with running(tmp_path / "run") as manager:
-        yield manager
-
-
 def history(manager: CliManager, stack: str = "shop"):
     return manager.objects(lambda view: view.revisions(stack))
 
@@ -135,3 +113,20 @@ def specs(manager: CliManager):
     return manager.objects(
         lambda view: {s.spec.name: s.spec for s in view.services() if not s.pending_delete}
     )
+
+
+FILES = {"secrets": {"key": {"file": "key.txt"}}, "configs": {"site": {"file": "conf/site.conf"}}}
+
+
+def with_files(project, version=1, secret="hunter2", config="listen 80\n", **more):
+    (project / "conf").mkdir(exist_ok=True)
+    (project / "key.txt").write_text(secret)
+    (project / "conf/site.conf").write_text(config)
+    write(project, {"web": service(version, secrets=["key"], configs=["site"], **more)}, **FILES)
+
+
+def hooked(version, command="migrate", **more):
+    return service(version, **{"x-pyswarm": {"pre_deploy": command}}, **more)
+
+
+CRASH = {"environment": ["CRASH=1"], "restart": "no"}

@@ -15,9 +15,6 @@ from pyswarm.one_off import one_off
 from pyswarm.rules import standalone
 from pyswarm.workloads import COMPOSE, ONE_OFF, RUN, STACK, SWARM, workload_of
 from tests.golden.stage import Stage
-from tests.unit.stack_releases import project, swarm
-
-__all__ = ["project", "swarm"]
 
 
 def stack_service(file, **form):

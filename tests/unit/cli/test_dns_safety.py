@@ -12,9 +12,7 @@ from pyswarm.specs import ClusterSpec, DnsSettings
 from tests.unit import dns_cluster
 from tests.unit.dns_cluster import ADDRESSES, CONNECT, NODES, TOKEN, flat, site, stored
 from tests.unit.leader_parts import call
-from tests.unit.stack_releases import project, write  # noqa: F401
-
-# ruff: noqa: F811 - the imported fixture
+from tests.unit.stack_releases import write
 
 SHOP, MAIL = "shop.example.com", Record("mail.example.com", "A", ADDRESSES[1], 300)
 OLD_VALUE = f"mail.example.com 300 A {ADDRESSES[1]}"

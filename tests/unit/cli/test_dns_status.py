@@ -21,10 +21,8 @@ from tests.unit import dns_cluster
 from tests.unit.cli_manager import CliManager
 from tests.unit.dns_cluster import ADDRESSES, CONNECT, NODES, TOKEN, flat, site, stored
 from tests.unit.leader_parts import call
-from tests.unit.manager.auth import test_rbac
-from tests.unit.stack_releases import project, write  # noqa: F401
-
-# ruff: noqa: F811 - the imported fixture
+from tests.unit.manager.auth import rbac_cluster
+from tests.unit.stack_releases import write
 
 BOTH = ", ".join(ADDRESSES)
 FAILURE = reason(Code.DNS_PROVIDER_FAILED, zone="example.com", detail="503")
@@ -91,12 +89,12 @@ def test_a_deploy_shows_its_records_after_the_pre_deploy_commands(swarm, project
 
 
 async def test_the_plan_of_a_commit_has_the_records():
-    async with test_rbac.cluster(DnsAddress(id=ADDRESSES[0])) as swarm:
+    async with rbac_cluster.cluster(DnsAddress(id=ADDRESSES[0])) as swarm:
         await swarm.leader.put(CONNECTED)
-        web = replace(test_rbac.service(), domains=(Route(host="shop.example.com", port=80),))
+        web = replace(rbac_cluster.service(), domains=(Route(host="shop.example.com", port=80),))
         request = DeployRequest(stack="shop", services=(web,), resolve_image="never", dry_run=True)
         request = replace(request, release=Release(git_attempt=PLAN_ATTEMPT))
-        (records,) = (await swarm.api.deploy(request, test_rbac.ROOT)).dns_records
+        (records,) = (await swarm.api.deploy(request, rbac_cluster.ROOT)).dns_records
     assert (records.host, records.addresses) == ("shop.example.com", ADDRESSES[:1])
 
 

@@ -24,11 +24,9 @@ from pyswarm.specs import ClusterSpec, DnsSettings, FileReference, Route, Secret
 from tests.unit import certificate_leader, dns_cluster
 from tests.unit.dns_cluster import ADDRESSES, CONNECT, NODES, TOKEN, flat, site, stored
 from tests.unit.leader_parts import call
-from tests.unit.manager.auth.test_rbac import ROOT, SHOP, cluster, service
+from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, service
 from tests.unit.rest_client import rest_over
-from tests.unit.stack_releases import project, write  # noqa: F401
-
-# ruff: noqa: F811 - the imported fixture
+from tests.unit.stack_releases import write
 
 SETTINGS = DnsSettings(provider="cloudflare", secret="dns-provider", zones=("example.com",))
 FOREIGN = Record("shop.example.com", "A", "192.0.2.7")

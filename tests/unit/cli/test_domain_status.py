@@ -11,8 +11,8 @@ from pyswarm.objects import Certificate, Grant
 from pyswarm.transport import pki
 from tests.unit.certificate_leader import NODE
 from tests.unit.cli_manager import CliManager
-from tests.unit.engine_api.test_rest_metrics import samples, value
-from tests.unit.manager.auth.test_rbac import ROOT, SHOP, cluster
+from tests.unit.engine_api.metric_samples import samples, value
+from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster
 from tests.unit.sample_domains import NOW, OBJECTS, REPORT
 
 

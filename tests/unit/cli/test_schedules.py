@@ -5,9 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
-from tests.unit.stack_releases import project, service, swarm, write
-
-__all__ = ["project", "swarm"]
+from tests.unit.stack_releases import service, write
 
 YEARLY = {"x-pyswarm": {"schedule": "0 3 1 7 *"}}
 

@@ -10,7 +10,7 @@ from pyswarm.api import EventMessage, InfoResponse, ObjectBox
 from pyswarm.objects import Node, NodeState, NodeStatus, Volume, VolumeBackups, VolumeCopy, VolumeMove
 from pyswarm.remote.volumes import Copy
 from pyswarm.specs import BackupSpec, VolumeSpec
-from tests.unit.engine_api.test_rest_metrics import samples, value
+from tests.unit.engine_api.metric_samples import samples, value
 from web.event_text import EventFormatter
 
 SPEC = VolumeSpec(name="data", copies=2, backup=BackupSpec(to="/b", secret="s"))

@@ -33,7 +33,7 @@ from compose.shapes import (
     Size,
 )
 from compose.support import SUPPORT
-from tests.e2e import test_container_fields
+from tests.e2e import container_fields
 
 SERVICE = Service.shape
 ROOT = Path(__file__).parents[3]
@@ -207,12 +207,10 @@ def test_no_field_is_dropped_silently(tmp_path: Path) -> None:
 
 def test_each_field_is_checked_from_inside_a_container() -> None:
     """A field that is not checked there must name the file that tests it instead."""
-    services = yaml.safe_load(test_container_fields.STACK)["services"].values()
+    services = yaml.safe_load(container_fields.STACK)["services"].values()
     seen = {field for service in services for field in service}
     refused = {f for f in SERVICE.fields if (s := SUPPORT.get(f"services.*.{f}")) and s.kind != "differs"}
-    elsewhere = {
-        field for fields in test_container_fields.TESTED_ELSEWHERE.values() for field in fields.split()
-    }
+    elsewhere = {field for fields in container_fields.TESTED_ELSEWHERE.values() for field in fields.split()}
     assert SERVICE.fields.keys() == seen | refused | elsewhere
     assert not seen & elsewhere
-    assert all((ROOT / place).exists() for place in test_container_fields.TESTED_ELSEWHERE)
+    assert all((ROOT / place).exists() for place in container_fields.TESTED_ELSEWHERE)

@@ -9,11 +9,9 @@ import pytest
 
 from pyswarm.client import Client
 from pyswarm.objects import Cluster, NodeState, NodeStatus
-from tests.unit import stack_releases
 from tests.unit.cli_manager import ScriptedStreams
 from tests.unit.stack_releases import NODES, QUICK, history, running, write
 
-project = stack_releases.project
 M1, M2 = (
     replace(
         NODES[0],

@@ -6,9 +6,7 @@ from cli.releases import deploy as stack_deploy
 from node_agent.task.replaced_binds import replaced_sources
 from pyswarm.api.node_commands import ReplacedBinds
 from pyswarm.specs import Mount
-from tests.unit.stack_releases import project, service, specs, swarm, write
-
-__all__ = ["project", "swarm"]
+from tests.unit.stack_releases import service, specs, write
 
 
 def deploy(swarm, project, mount, *flags, code=0):

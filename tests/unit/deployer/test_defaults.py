@@ -6,9 +6,6 @@ import pytest
 
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.objects import Service
-from tests.unit.stack_releases import project, swarm
-
-__all__ = ["project", "swarm"]
 
 
 @pytest.mark.parametrize(("form", "named"), [("-p shop", True), ("-c compose.yml shop", False)])

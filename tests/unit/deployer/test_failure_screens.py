@@ -20,8 +20,6 @@ from tests.unit import stack_releases
 from tests.unit.deployer.screens import SCREENS, assert_golden, deploy_on_terminal
 from tests.unit.stack_releases import NODES, service, write
 
-project, swarm = stack_releases.project, stack_releases.swarm
-
 UNKNOWN = "cannot pull image app:latest: reading manifest latest in registry.example/app: manifest unknown"
 DENIED = "cannot pull image app:latest: requested access to the resource is denied"
 UNREACHABLE = "cannot pull image app:latest: dial tcp 127.0.0.1:1: connect: connection refused"

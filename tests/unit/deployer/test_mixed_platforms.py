@@ -12,11 +12,9 @@ from pyswarm.api import NodeReply
 from pyswarm.client import Client
 from pyswarm.objects import Cluster, NodeState, NodeStatus, TaskState
 from pyswarm.specs import Platform
-from tests.unit import stack_releases
 from tests.unit.cli_manager import ScriptedStreams
 from tests.unit.stack_releases import NODES, QUICK, running, write
 
-project = stack_releases.project
 ARCHITECTURES = {"intel": "amd64", "intel2": "amd64", "pi": "arm64"}
 SKIPS_PI = "service shop_web does not run on pi (linux/arm64), because its image is only for linux/amd64"
 

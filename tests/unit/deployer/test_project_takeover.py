@@ -25,9 +25,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
 from tests.unit.docker_engine import NODE1
-from tests.unit.stack_releases import NODES, project, running, service, write
-
-__all__ = ["project"]
+from tests.unit.stack_releases import NODES, running, service, write
 
 
 @pytest.fixture

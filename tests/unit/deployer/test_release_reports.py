@@ -20,11 +20,8 @@ from pyswarm.logs.bounded import GAP
 from pyswarm.objects import GitSource, Grant, StackRevision
 from pyswarm.rules.up_to_date import Known
 from pyswarm.transport.rpc import Peer
-from tests.unit import stack_releases
 from tests.unit.leader_parts import call
 from tests.unit.stack_releases import NODES, history, service, states, write
-
-project, swarm = stack_releases.project, stack_releases.swarm
 
 
 def migrating(command: str, /, **more: object) -> dict[str, object]:

@@ -14,25 +14,18 @@ from pyswarm.objects import StackRevision
 from pyswarm.one_off import ONE_OFF_LABEL, one_off
 from pyswarm.rules.revisions import rollback_target
 from pyswarm.specs import with_container
-from tests.unit.manager.releases.test_stack_history import with_files
 from tests.unit.stack_releases import (
     history,
+    hooked,
     pinned,
-    project,
     running,
     service,
     settled,
     specs,
     states,
-    swarm,
+    with_files,
     write,
 )
-
-__all__ = ["project", "swarm"]
-
-
-def hooked(version, command="migrate", **more):
-    return service(version, **{"x-pyswarm": {"pre_deploy": command}}, **more)
 
 
 def starts(swarm):

@@ -9,11 +9,8 @@ import pytest
 from pyswarm.api import Domain
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster
-from tests.unit import stack_releases
 from tests.unit.deployer.screens import assert_golden, deploy_on_terminal
 from tests.unit.stack_releases import NODES, running, service, write
-
-project = stack_releases.project
 
 
 @pytest.fixture

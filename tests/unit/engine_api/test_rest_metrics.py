@@ -6,7 +6,6 @@ from pathlib import Path
 
 import aiohttp
 from aiohttp import web
-from prometheus_client.parser import text_string_to_metric_families
 
 from engine_api.http.request import Backend
 from engine_api.metrics import Scrape, exporting, exposition
@@ -17,19 +16,7 @@ from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import ContainerStats, Node, Service, Task, UsageCounters
 from tests.unit.cli_manager import CliManager
 from tests.unit.docker_engine import NODE1, world
-
-Samples = dict[tuple[str, frozenset[tuple[str, str]]], float]
-
-
-def samples(text: str) -> Samples:
-    families = text_string_to_metric_families(text)
-    return {(s.name, frozenset(s.labels.items())): s.value for family in families for s in family.samples}
-
-
-def value(found: Samples, metric: str, **labels: str) -> float:
-    """Return the value of the only sample that has this name and at least these labels."""
-    (hit,) = [v for (n, given), v in found.items() if n == metric and labels.items() <= dict(given).items()]
-    return hit
+from tests.unit.engine_api.metric_samples import samples, value
 
 
 def test_metrics_cover_the_cluster_its_services_and_containers() -> None:

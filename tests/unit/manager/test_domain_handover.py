@@ -18,13 +18,10 @@ from pyswarm.objects import Cluster, Grant, ProbeResult, ProxyReport, RouteTraff
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import UpdateConfig
 from tests.unit import rounds, stack_releases
-from tests.unit.manager.auth import test_rbac as rbac
-from tests.unit.manager.dispatcher.test_assignments import TrackedCluster
-from tests.unit.manager.releases.test_order_and_scope import CRASH, held, release
-from tests.unit.manager.test_domains import routed
-from tests.unit.stack_releases import project, service, specs
-
-__all__ = ["held", "project", "release"]
+from tests.unit.manager.auth import rbac_cluster
+from tests.unit.manager.dispatcher.tracked_cluster import TrackedCluster
+from tests.unit.manager.routed_specs import routed
+from tests.unit.stack_releases import CRASH, service, specs
 
 SITE = {"x-pyswarm": {"domains": [{"host": "a.test", "tls": "off"}]}}
 
@@ -97,17 +94,21 @@ def test_services_that_write_to_one_volume_do_not_overlap(swarm, release, held):
 
 
 async def test_another_stacks_domain_moves_only_by_name_and_with_rights_on_both():
-    async with rbac.cluster() as c:
-        await c.deploy(rbac.ROOT, "blog", routed(rbac.service("blog"), "a.test"))
+    async with rbac_cluster.cluster() as c:
+        await c.deploy(rbac_cluster.ROOT, "blog", routed(rbac_cluster.service("blog"), "a.test"))
         with pytest.raises(Invalid, match="take_from: blog_web"):
-            await c.deploy(rbac.ROOT, "shop", routed(rbac.service(), "a.test", take_from="blog_api"))
-        taking = routed(rbac.service(), "a.test", take_from="blog_web")
-        ann = await c.user("ann", rbac.SHOP)
+            await c.deploy(
+                rbac_cluster.ROOT, "shop", routed(rbac_cluster.service(), "a.test", take_from="blog_api")
+            )
+        taking = routed(rbac_cluster.service(), "a.test", take_from="blog_web")
+        ann = await c.user("ann", rbac_cluster.SHOP)
         with pytest.raises(PermissionDenied):
             await c.deploy(ann, "shop", taking)
         with pytest.raises(PermissionDenied):
             await c.create(ann, service=taking)
-        await c.deploy(await c.user("bob", rbac.SHOP, Grant(role="operator", stack="blog")), "shop", taking)
+        await c.deploy(
+            await c.user("bob", rbac_cluster.SHOP, Grant(role="operator", stack="blog")), "shop", taking
+        )
         old = c.leader.controller.state.view.service_named("blog_web")
         assert old.outgoing_routes and not old.spec.domains
 

@@ -35,9 +35,10 @@ from pyswarm.rules import route_ports
 from pyswarm.rules.up_to_date import same_work
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig, ProxySettings, Route, SecretSpec, ServiceSpec
 from tests.unit import rounds
-from tests.unit.engine_api.test_rest_metrics import samples, value
-from tests.unit.manager.auth.test_rbac import ROOT, SHOP, cluster, of, service
-from tests.unit.manager.dispatcher.test_assignments import TrackedCluster
+from tests.unit.engine_api.metric_samples import samples, value
+from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, of, service
+from tests.unit.manager.dispatcher.tracked_cluster import TrackedCluster
+from tests.unit.manager.routed_specs import routed
 
 USERS = "secrets: {users: {content: 'ann:$$6$$salt$$hash'}, md5: {content: 'ann:$$apr1$$salt$$hash'}}\n"
 
@@ -52,13 +53,6 @@ def stack(tmp_path):
         return convert_stack(load_project([file], environ={}, project_name="p"), "shop")
 
     return convert
-
-
-def routed(spec, *addresses, **options):
-    pairs = (address.partition("/") for address in addresses)
-    return replace(
-        spec, domains=tuple(Route(host=host, path=f"/{path}", **options) for host, _, path in pairs)
-    )
 
 
 # ------------------------------------------------------------------------------------------ what users write

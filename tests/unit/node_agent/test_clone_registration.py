@@ -10,7 +10,7 @@ from node_agent.session.registration import NodeRegistration
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Cloned, Contested
 from pyswarm.objects import NodeDescription
-from tests.unit.node_agent.test_identity import Ca
+from tests.unit.node_agent.signing_ca import Ca
 
 
 @pytest.mark.parametrize(("refusal", "is_clone"), [(Cloned, True), (Contested, False)])

@@ -14,9 +14,8 @@ import grpc.aio
 import pytest
 
 from manager.keys import identity as manager_identity
-from manager.keys.ca import Authority, CAService
+from manager.keys.ca import CAService
 from manager.keys.identity import follow_certificate, node_tls, served_certificate
-from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import trust_of
 from manager.leader.api import ca_handlers
 from manager.leader_proxy import LeaderProxy
@@ -29,10 +28,11 @@ from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.host.nodeconfig import NodeConfig, write_private
 from pyswarm.objects import ManagerStatus, Node, NodeDescription
 from pyswarm.rules.root_rotation import settled
-from pyswarm.specs import ClusterSpec, NodeSpec
+from pyswarm.specs import NodeSpec
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import FOR_KEY, FORWARDED_KEY, TLS, Peer, Stub, add_servicer, channel, identify_tls
 from tests.memory_store import MemoryStore
+from tests.unit.node_agent.signing_ca import Ca
 
 DAY = 86_400.0
 STATUS = ManagerStatus(raft_id="a")
@@ -53,32 +53,6 @@ def test_a_demoted_node_stays_a_manager_until_it_is_removed_from_raft(
     node = Node(id="n", spec=replace(NodeSpec(), role=spec), manager_status=status)  # type: ignore[arg-type]
     assert wanted_role(node, now) == wanted
     assert wanted_role(None, now) == now
-
-
-@dataclass
-class Ca:
-    """A cluster's CA, and one node of it."""
-
-    directory: Path
-    authority: Authority = field(default_factory=lambda: Authority(Sealer(new_key()), SystemClock()))
-
-    def __post_init__(self) -> None:
-        self.cluster = self.authority.create_cluster("c1", ClusterSpec())
-
-    def pair(self, role: pki.Role = "worker", age: float = 0.0, id: str = "n1") -> pki.KeyPair:
-        subject = pki.Subject(id, role, "c1")
-        return pki.issue(self.authority.root(self.cluster), subject, SystemClock().now() - age)
-
-    def tls(self, pair: pki.KeyPair) -> TLS:
-        return TLS(self.cluster.root_ca.cert.encode(), pair.cert, pair.key)
-
-    def config(self, pair: pki.KeyPair, **settings: str) -> NodeConfig:
-        config = NodeConfig(node_id="n1", cluster_id="c1", state_dir=str(self.directory), **settings)  # type: ignore[arg-type]
-        config.certs.mkdir(exist_ok=True)
-        for name, data in (("ca", self.cluster.root_ca.cert.encode()), ("node", pair.cert)):
-            write_private(config.certs / f"{name}.pem", data)
-        write_private(config.certs / "node.key", pair.key)
-        return config
 
 
 @pytest.fixture(autouse=True)

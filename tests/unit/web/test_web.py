@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing
 from dataclasses import replace
 
 import pytest
@@ -34,9 +34,10 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
-from tests.unit.pyswarm.status.test_cli_convergence import assess
-from tests.unit.pyswarm.status.test_cli_convergence import service as slot_service
-from tests.unit.pyswarm.status.test_cli_convergence import task as slot_task
+from tests.unit.pyswarm.status.sample_services import assess
+from tests.unit.pyswarm.status.sample_services import service as slot_service
+from tests.unit.pyswarm.status.sample_services import task as slot_task
+from tests.unit.web.state_stream import following_state
 from tests.unit.web_client import web_client_over
 from web import state
 
@@ -68,29 +69,6 @@ def _task(slot, state=TaskState.RUNNING, err=""):
         spec_version=3,
         status=TaskStatus(state=state, err=err, running_since=2.0 if state == TaskState.RUNNING else 0.0),
     )
-
-
-@asynccontextmanager
-async def following_state(ui):
-    """Follow the state stream as a browser does. The yielded function waits until the received state meets a
-    condition."""
-    async with ui.http.ws_connect("/api/state", origin=ui.origin) as socket:
-        known = {"objects": {}, "status": {}}
-
-        async def wait_for_state(condition):
-            async with asyncio.timeout(15):
-                while not condition(known):
-                    message = await socket.receive_json()
-                    known["last"] = message
-                    for kind, found in message.get("put", {}).items():
-                        known["objects"].update({(kind, each["id"]): each for each in found})
-                    for kind, ids in message.get("gone", {}).items():
-                        for id in ids:
-                            known["objects"].pop((kind, id), None)
-                    known["status"].update(message.get("status", {}))
-            return known
-
-        yield wait_for_state
 
 
 async def test_the_cluster_is_watched_for_an_invited_user_until_the_invitation_expires(tmp_path, monkeypatch):

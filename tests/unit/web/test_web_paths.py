@@ -6,7 +6,7 @@ from dataclasses import replace
 from pyswarm.objects import Cluster, EncryptionPolicy, EncryptionState
 from pyswarm.specs import ClusterSpec
 from tests.unit.rounds import node
-from tests.unit.web.test_web import following_state
+from tests.unit.web.state_stream import following_state
 from tests.unit.web_client import web_client_over
 from web import watch
 

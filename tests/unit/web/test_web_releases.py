@@ -5,10 +5,8 @@ from __future__ import annotations
 import asyncio
 
 from pyswarm.objects import GitSource
-from tests.unit.stack_releases import NODES, pinned, project, service, specs, write
+from tests.unit.stack_releases import NODES, pinned, service, specs, write
 from tests.unit.web_client import web_client_over
-
-__all__ = ["project"]
 
 
 async def test_the_files_of_a_revision_load_as_they_did_on_the_command_line(tmp_path, project, monkeypatch):

@@ -26,11 +26,7 @@ from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
 from pyswarm.host import daemons, nodeconfig
 from pyswarm.host.nodeconfig import NodeConfig, Ports, write_private
 from pyswarm.specs import ExternalCA
-
-
-def config(state: Path, **more: Any) -> NodeConfig:
-    fields: dict[str, Any] = {"node_id": "n1", "cluster_id": "c1", "role": "manager", **more}
-    return NodeConfig(state_dir=str(state), run_dir=str(state / "run"), **fields)
+from tests.unit.cli.machine.sample_config import config
 
 
 def nothing(*given: object, **named: object) -> None:

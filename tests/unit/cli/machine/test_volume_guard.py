@@ -18,7 +18,7 @@ from pyswarm.operations import draining
 from pyswarm.risks.data_loss import drain_notices
 from pyswarm.specs import VolumeSpec
 from tests.unit.cli_manager import CliManager
-from tests.unit.manager.orchestrator.test_volume_nodes import DATABASE, REPLICATED, home, staged
+from tests.unit.manager.orchestrator.staged_volumes import DATABASE, REPLICATED, home, staged
 
 MID_DRAIN = (*DATABASE, "freeze", "availability n1 drain")
 PINNED = ("node n1", "create db image=a:1 volume=data constraint=node.id==n1", "node n2")

@@ -17,8 +17,6 @@ from pyswarm.status.reasons import reason
 from tests.unit import stack_releases
 from tests.unit.stack_releases import service, write
 
-project, swarm = stack_releases.project, stack_releases.swarm
-
 NODES = [
     "ID  \tHOSTNAME\tSTATUS\tAVAILABILITY\tMANAGER STATUS",
     "2zn1cddex0pybys866qip25js *\tm1\tDown\tActive\tLeader",

@@ -9,9 +9,6 @@ import pytest
 
 from pyswarm.transport.rpc import Peer
 from tests.unit import cli_manager
-from tests.unit.stack_releases import project, swarm
-
-__all__ = ["project", "swarm"]
 
 WEB = "services: {web: {image: app}}\n"
 

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.stack_releases import project, service, specs, swarm, write
-
-__all__ = ["project", "swarm"]
+from tests.unit.stack_releases import service, specs, write
 
 
 @pytest.mark.parametrize(

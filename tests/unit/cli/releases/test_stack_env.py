@@ -18,9 +18,7 @@ from pyswarm.objects import GitSource, Grant
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from tests.unit.leader_parts import call
-from tests.unit.stack_releases import project, service, specs, swarm, write  # noqa: F401
-
-# ruff: noqa: F811
+from tests.unit.stack_releases import service, specs, write
 
 
 def environment(manager) -> list[str]:

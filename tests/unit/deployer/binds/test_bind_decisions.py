@@ -10,39 +10,8 @@ import pytest
 
 from deployer.binds import content, decisions, nodes
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
-from tests.unit.stack_releases import NODES, project, service, specs, swarm, write
-
-__all__ = ["project", "swarm"]
-
-
-@pytest.fixture(autouse=True)
-def on_nodes(monkeypatch):
-    """What the simulated nodes have on their disks, by path."""
-    paths = {}
-
-    async def probe(client, wanted, on_event):
-        return {path: paths[path] for path in wanted if path in paths}
-
-    monkeypatch.setattr(nodes, "probe", probe)
-    return paths
-
-
-def create(directory, *names, text="text"):
-    for name in names:
-        (directory / name).parent.mkdir(parents=True, exist_ok=True)
-        (directory / name).write_text(text)
-
-
-def bind(project, **volumes):
-    write(project, {name: service(volumes=mounts) for name, mounts in volumes.items()})
-
-
-def deploy(swarm, *arguments, code=0):
-    return swarm("stack", "deploy", "-d", "-p", "shop", *map(str, arguments), code=code).output
-
-
-def mounts(swarm, name="web"):
-    return {mount.target: mount for mount in specs(swarm)[f"shop_{name}"].task.container.mounts}
+from tests.unit.deployer.binds.bind_projects import bind, create, deploy, mounts
+from tests.unit.stack_releases import NODES, service, specs, write
 
 
 def git(project, script):

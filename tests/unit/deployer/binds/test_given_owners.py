@@ -9,10 +9,9 @@ import pytest
 
 from deployer.binds import owners
 from pyswarm.specs import FileOwner
-from tests.unit.deployer.binds.test_bind_decisions import bind, create, deploy, mounts, on_nodes
-from tests.unit.stack_releases import project, service, specs, swarm, write
+from tests.unit.deployer.binds.bind_projects import bind, create, deploy, mounts
+from tests.unit.stack_releases import service, specs, write
 
-__all__ = ["on_nodes", "project", "swarm"]
 pytestmark = pytest.mark.root
 
 

@@ -18,7 +18,7 @@ from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Grant, Service, TaskState, TaskStatus
 from pyswarm.specs import STACK_LABEL, Autoscale, ConfigSpec, PortConfig, ServiceMode
 from pyswarm.transport.wire import to_bytes
-from tests.unit.manager.auth.test_rbac import ROOT, SHOP, cluster, service
+from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, service
 
 
 def config(stack, name, size=100_000):

@@ -5,9 +5,8 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import json
-from collections.abc import AsyncIterator
-from contextlib import aclosing, asynccontextmanager
-from dataclasses import dataclass, replace
+from contextlib import aclosing
+from dataclasses import replace
 
 import pytest
 
@@ -15,11 +14,8 @@ from manager.auth import command_permissions, passwords, privileges, visibility
 from manager.auth.login_rate_limit import LoginRateLimiter
 from manager.auth.rbac import Access, access_of
 from manager.control import users
-from manager.control.authorization import Authorizer
 from pyswarm.api import (
     METHODS,
-    CreateRequest,
-    DeployRequest,
     Empty,
     EventsRequest,
     ExecInputMessage,
@@ -35,7 +31,6 @@ from pyswarm.api import (
     RemoveUserRequest,
     SaveUserRequest,
     SetPasswordRequest,
-    SignInRequest,
     SpecBox,
     StatsRequest,
     UpdateRequest,
@@ -61,70 +56,15 @@ from pyswarm.specs import (
     PortConfig,
     SecretSpec,
     ServiceMode,
-    ServiceSpec,
     TaskSpec,
     VolumeSpec,
 )
 from pyswarm.transport import wire
 from pyswarm.transport.rpc import Peer, snake
-from tests.servicers import Calls
-from tests.unit.leader import Leader, leading, node, task
+from tests.unit.leader import node, task
+from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, messages, of, service
 
-ROOT = Peer("admin", by="root")
-
-
-@pytest.fixture(autouse=True)
-def cheap_hashing(monkeypatch):
-    """Make password hashing cheap; it normally takes a quarter of a second."""
-    monkeypatch.setattr(passwords, "COST", 2)
-
-
-IMAGE = "web@sha256:" + "0" * 64
-
-
-def of(stack, name, cls=ServiceSpec, **more):
-    return cls(name=f"{stack}_{name}", labels={STACK_LABEL: stack}, **more)
-
-
-def service(stack="shop", name="web", replicas=1, networks=(), **container):
-    spec = TaskSpec(container=ContainerSpec(**{"image": IMAGE, **container}), networks=networks)
-    return of(stack, name, task=spec, mode=ServiceMode(replicas=replicas))
-
-
-@dataclass
-class Cluster:
-    leader: Leader
-    api: Calls
-
-    async def user(self, name, *grants, password="") -> Peer:
-        request = SaveUserRequest(name=name, grants=grants, password=password, create=True)
-        return Peer("user", (await self.api.save_user(request, ROOT)).id, "c1")
-
-    async def create(self, peer, **spec):
-        request = CreateRequest(spec=SpecBox(**spec), resolve_image="never")
-        return getattr(await self.api.create(request, peer), next(iter(spec)))
-
-    async def update(self, peer, obj, spec=None, **more):
-        request = UpdateRequest(
-            kind="service", id=obj.id, spec=SpecBox(service=spec or obj.spec), resolve_image="never", **more
-        )
-        return (await self.api.update(request, peer)).service
-
-    async def deploy(self, peer, stack, *services, **more):
-        request = DeployRequest(stack=stack, services=services, resolve_image="never", **more)
-        return await self.api.deploy(request, peer)
-
-    async def sign_in(self, name, password, source="192.0.2.1"):
-        return await self.api.sign_in(SignInRequest(name=name, password=password, source=source), ROOT)
-
-
-@asynccontextmanager
-async def cluster(*objects):
-    async with leading(objects=objects) as leader:
-        yield Cluster(leader, Calls(Authorizer(leader.control.servicer, leader.controller, SystemClock())))
-
-
-SHOP = Grant(role="operator", stack="shop")
+pytestmark = pytest.mark.usefixtures("cheap_hashing")
 
 
 async def try_call(api, method, peer):
@@ -143,11 +83,6 @@ async def try_call(api, method, peer):
                     return None
     except (PyswarmError, TimeoutError) as error:
         return error
-
-
-async def messages(*given) -> AsyncIterator:
-    for each in given:
-        yield each
 
 
 CONTROL = [method for method in METHODS if method.service == "Control"]

@@ -22,7 +22,7 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 from tests.unit.leader import node, task
-from tests.unit.manager.auth.test_rbac import ROOT, SHOP, cluster, of, service
+from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, of, service
 
 
 @pytest.fixture

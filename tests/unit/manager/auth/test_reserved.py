@@ -27,8 +27,10 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 from tests.unit.leader import task
-from tests.unit.manager.auth.test_rbac import ROOT, SHOP, cheap_hashing, cluster, of, service  # noqa: F401
-from tests.unit.manager.test_domains import routed
+from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, of, service
+from tests.unit.manager.routed_specs import routed
+
+pytestmark = pytest.mark.usefixtures("cheap_hashing")
 
 OPERATOR = Grant(role="operator")
 KEY = SecretSpec(name="key", data=b"value")

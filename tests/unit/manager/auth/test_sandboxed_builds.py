@@ -19,7 +19,7 @@ from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import Grant, Service
-from tests.unit.manager.auth.test_rbac import service
+from tests.unit.manager.auth.rbac_cluster import service
 
 CI = Access(name="ci", user_id="u1", grants=(Grant(role="operator", stack="shop"),))
 SERVICES = (

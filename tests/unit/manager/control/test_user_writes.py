@@ -27,8 +27,10 @@ from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from tests.unit.cli_manager import CliManager
 from tests.unit.leader import task
-from tests.unit.manager.auth.test_rbac import ROOT, SHOP, cheap_hashing, cluster  # noqa: F401
+from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster
 from web.event_text import EventFormatter
+
+pytestmark = pytest.mark.usefixtures("cheap_hashing")
 
 
 async def past(stream, peer, **options):

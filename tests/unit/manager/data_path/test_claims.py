@@ -14,10 +14,9 @@ from pyswarm.errors import Taken
 from pyswarm.objects import Cluster, NodeState, PeerEntry, PeerTable
 from tests.unit.cli_manager import CliManager
 from tests.unit.leader import leading, peer
-from tests.unit.manager.data_path.test_data_path import (
+from tests.unit.manager.data_path.peer_agents import (
     HOME,
     KEY,
-    NODE,
     NODES,
     ROUTER,
     Agent,
@@ -25,6 +24,7 @@ from tests.unit.manager.data_path.test_data_path import (
     set_mode,
     settled,
 )
+from tests.unit.node_agent.network.sample_tables import NODE
 
 M, A, B = (f"203.0.113.{number}" for number in (1, 2, 3))
 SAME_KEY = KEY[:42] + "B="

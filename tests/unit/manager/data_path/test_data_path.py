@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import base64
 from dataclasses import replace
 from functools import partial
 from itertools import product
@@ -19,22 +18,17 @@ from manager.raft.role_manager import RoleManager
 from manager.scheduler.filters import request_of, static_reason
 from node_agent.network.plan.data_path import plan_data_path
 from pyswarm.api import (
-    AssignmentsRequest,
     Empty,
     JoinRaftRequest,
     PathsRequest,
-    SessionRequest,
-    UpdateStatusRequest,
 )
 from pyswarm.clock import SystemClock
 from pyswarm.data_path import needs_tunnel
 from pyswarm.errors import Conflict, Contested, Invalid, NotAdmitted, Unavailable
 from pyswarm.objects import (
     AllocatedPool,
-    Assignments,
     Cluster,
     EncryptionPolicy,
-    EncryptionState,
     ManagerStatus,
     Network,
     NetworkAttachment,
@@ -42,72 +36,31 @@ from pyswarm.objects import (
     NodeDescription,
     NodeState,
     NodeStatus,
-    PathReport,
     PeerPath,
 )
 from pyswarm.operations.upgrades.rolling import check_keeps_encryption
 from pyswarm.risks.encryption import plain_text_warnings
 from pyswarm.specs import ENCRYPTION_MODES, NetworkSpec, NodeSpec
 from pyswarm.status.codes import Code
-from pyswarm.transport import wire
 from pyswarm.transport.rpc import Peer, source_address
 from tests.unit.cli_manager import CliManager
-from tests.unit.leader import leading, node, peer, task
-from tests.unit.node_agent.network.test_network_plan import NODE
+from tests.unit.leader import leading, peer, task
+from tests.unit.manager.data_path.peer_agents import (
+    HOME,
+    KEY,
+    NODES,
+    OTHER_SERVER,
+    ROUTER,
+    SERVER,
+    Agent,
+    set_mode,
+    settled,
+)
+from tests.unit.node_agent.network.sample_tables import NODE
 
-KEY = "A" * 43 + "="
-HOME, ROUTER, SERVER, OTHER_SERVER = "192.168.1.10", "198.51.100.7", "203.0.113.1", "203.0.113.2"
-NODES = [Node(id="m", role="manager", spec=NodeSpec(role="manager")), node("a"), node("b")]
 NETWORK = Network(
     id="net", spec=NetworkSpec(name="net"), vni=4097, pools=(AllocatedPool(subnet="10.9.0.0/24", gateway=""),)
 )
-
-
-def key_of(name):
-    return base64.b64encode(name.encode().ljust(32)).decode()
-
-
-def settled(mode):
-    return EncryptionPolicy(prepare=mode, send=mode, require=mode)
-
-
-async def set_mode(leader, mode, *, at_once=True):
-    cluster = leader.controller.state.view.cluster
-    state = EncryptionState(policy=settled(mode)) if at_once else cluster.encryption
-    await leader.put(
-        replace(cluster, spec=replace(cluster.spec, data_path_encryption=mode), encryption=state)
-    )
-
-
-class Agent:
-    """One registration with the real dispatcher."""
-
-    def __init__(self, leader, name):
-        self.leader, self.name = leader, name
-
-    async def register(self, local, source="", advertised="", more=(), *, old=False, key=None, boot_id=""):
-        key = key_of(self.name) if key is None else key
-        request = SessionRequest(
-            description=NodeDescription(hostname=self.name, wireguard_key=key, project_files=not old),
-            data_path_addr=local,
-            addr=advertised or local,
-            local_addrs=() if old else (local, *more),
-            boot_id=boot_id,
-        )
-        dispatcher = self.leader.dispatcher
-        self.session = dispatcher.session(request, replace(peer(self.name), address=source or local))
-        first = await anext(self.session)
-        self.id, self.node = first.session_id, first.node
-        self.stream = dispatcher.watch_assignments(AssignmentsRequest(session_id=self.id), peer(self.name))
-        return self
-
-    async def receive(self):
-        return wire.from_bytes(Assignments, wire.to_bytes(await anext(self.stream)))
-
-    async def report(self, *paths):
-        report = PathReport(paths=paths, applied=self.leader.controller.state.view.encryption.serial)
-        request = UpdateStatusRequest(session_id=self.id, paths=report)
-        await self.leader.dispatcher.update_status(request, peer(self.name))
 
 
 def attached(node_id, host):

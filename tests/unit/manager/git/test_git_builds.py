@@ -17,7 +17,7 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import GitSettings, GitSource, Grant
 from tests.unit.leader import node
-from tests.unit.manager.auth.test_rbac import ROOT, SHOP, cluster, messages, service
+from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, messages, service
 
 BUILD = BuildImage(context="-", tags=("example.test/shop:1",), stack="shop")
 OUTPUT = ("STEP 1/2: FROM scratch", "copying", "STEP 2/2: RUN make", "cc main.c", "")

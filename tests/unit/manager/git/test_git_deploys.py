@@ -38,10 +38,10 @@ from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Channel, GitSettings, GitSource, Grant, Secret
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.git import check_settings
-from tests import git_server
 from tests.unit import cli_manager
 from tests.unit.leader_parts import call, eventually, part
-from tests.unit.stack_releases import history, pinned, project, running, service, specs  # noqa: F401
+from tests.unit.manager.git.git_stacks import compose, connect, source
+from tests.unit.stack_releases import history, pinned, service, specs
 from web import git_webhook
 from web.app import application
 from web.password_auth import PasswordAuth
@@ -52,60 +52,30 @@ ROOT = Peer("admin")
 
 
 @pytest.fixture
-def repository(tmp_path):
-    with git_server.serving(tmp_path / "shop") as served:
-        yield served
+def swarm(git_manager):
+    with part(git_manager, git_manager.parts.follower.run):
+        yield git_manager
 
 
-@pytest.fixture
-def manager(tmp_path, project, monkeypatch):  # noqa: F811
-    """A manager whose follower is not running."""
-    facts, run = cli_manager._facts, tmp_path / "run"
-    places = {"state_dir": str(project), "run_dir": str(run), "inner_socket": str(run / "pyswarm.sock")}
-    monkeypatch.setattr(cli_manager, "_facts", lambda node: replace(facts(node), **places))
-    monkeypatch.setattr(follower, "RETRY_DELAY", 0.01)
-    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[4]))
-    with running(run) as found:
-        yield found
+def image(git_manager) -> str:
+    return specs(git_manager)["shop_web"].task.container.image
 
 
-@pytest.fixture
-def swarm(manager):
-    with part(manager, manager.parts.follower.run):
-        yield manager
+def announce(git_manager) -> None:
+    git_manager.objects(lambda view: git_manager.parts.follower.check_soon("shop"))
 
 
-def compose(version: int, **more) -> dict[str, str]:
-    return {"compose.yml": json.dumps({"services": {"web": service(version, **more)}})}
+def wait_for_commit(git_manager, commit: str) -> GitSource:
+    eventually(lambda: source(git_manager).commit == commit)
+    eventually(lambda: all(each.finished_at for each in history(git_manager)))
+    return source(git_manager)
 
 
-def source(manager) -> GitSource:
-    return manager.objects(lambda view: view.get(GitSource, "shop"))
-
-
-def image(manager) -> str:
-    return specs(manager)["shop_web"].task.container.image
-
-
-def connect(manager, repository, *more: str, code: int = 0):
-    return manager("stack", "deploy", "--git", repository.url, "--follow", *more, "shop", code=code)
-
-
-def announce(manager) -> None:
-    manager.objects(lambda view: manager.parts.follower.check_soon("shop"))
-
-
-def wait_for_commit(manager, commit: str) -> GitSource:
-    eventually(lambda: source(manager).commit == commit)
-    eventually(lambda: all(each.finished_at for each in history(manager)))
-    return source(manager)
-
-
-def checked_again(manager, repository) -> None:
+def checked_again(git_manager, repository) -> None:
     """Wait until one whole check has run. The second begins only after the first has ended."""
     for _ in range(3):
         before = repository.requests
-        announce(manager)
+        announce(git_manager)
         eventually(lambda before=before: repository.requests >= before + 2)
 
 
@@ -199,24 +169,24 @@ def test_a_rollback_pauses_following_and_resuming_does_not_repeat_the_commit(swa
     assert source(swarm) is None
 
 
-def test_a_new_leader_finishes_an_attempt_and_the_old_one_is_refused(manager, repository):
+def test_a_new_leader_finishes_an_attempt_and_the_old_one_is_refused(git_manager, repository):
     commit = repository.push("First", compose(1))
-    connect(manager, repository, "-d")
-    with part(manager, manager.parts.follower.run):
-        old = eventually(lambda: source(manager).attempt)
-    control, parts = manager.control, manager.parts
+    connect(git_manager, repository, "-d")
+    with part(git_manager, git_manager.parts.follower.run):
+        old = eventually(lambda: source(git_manager).attempt)
+    control, parts = git_manager.control, git_manager.parts
     new = follower.GitFollower(parts.controller, parts.factory, SystemClock(), parts.follower._workspace)
-    with part(manager, new.run):
-        wait_for_commit(manager, commit)
+    with part(git_manager, new.run):
+        wait_for_commit(git_manager, commit)
     late = DeployRequest(
-        stack="shop", services=(specs(manager)["shop_web"],), release=Release(git_attempt=old)
+        stack="shop", services=(specs(git_manager)["shop_web"],), release=Release(git_attempt=old)
     )
     with pytest.raises(Conflict, match="cancelled"):
-        call(manager, control.deploy(late, ROOT))
-    assert [each.commit for each in history(manager)] == [commit]
+        call(git_manager, control.deploy(late, ROOT))
+    assert [each.commit for each in history(git_manager)] == [commit]
 
 
-def test_path_tag_variables_and_credentials(swarm, repository, project):  # noqa: F811
+def test_path_tag_variables_and_credentials(swarm, repository, project):
     repository.login = "ann:p@ss/w:rd"
     repository.push("First", {"deploy/prod.yml": compose(1, environment=["KEY=${KEY}"])["compose.yml"]})
     repository.git("tag", "-a", "-m", "Release", "v1")
@@ -323,12 +293,12 @@ def test_a_commit_past_the_size_limit_is_refused(swarm, repository, monkeypatch)
     assert "more than 2 files" in connect(swarm, repository, code=1).stderr
 
 
-async def test_only_a_signed_webhook_starts_a_check(manager, monkeypatch):
+async def test_only_a_signed_webhook_starts_a_check(git_manager, monkeypatch):
     checked: list[str] = []
-    monkeypatch.setattr(manager.parts.follower, "check_soon", checked.append)
-    manager._call(lambda tx: tx.put(GitSource(id="shop", webhook_key=b"key")))
+    monkeypatch.setattr(git_manager.parts.follower, "check_soon", checked.append)
+    git_manager._call(lambda tx: tx.put(GitSource(id="shop", webhook_key=b"key")))
     signature = "sha256=" + hmac.new(b"key", b"{}", "sha256").hexdigest()
-    async with Client.local(manager.run_dir / "pyswarm.sock") as client:
+    async with Client.local(git_manager.run_dir / "pyswarm.sock") as client:
         app = application(PasswordAuth(client, SystemClock()), SystemClock())
         git_webhook.add_route(app, client)
         async with TestClient(TestServer(app)) as http:

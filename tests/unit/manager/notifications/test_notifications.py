@@ -34,9 +34,7 @@ from pyswarm.transport.wire import to_bytes
 from tests import inbox
 from tests.unit import stack_releases
 from tests.unit.leader_parts import call, eventually, part
-from tests.unit.stack_releases import NODES, QUICK, project, service, swarm, write  # noqa: F401
-
-# ruff: noqa: F811 - the imported fixtures
+from tests.unit.stack_releases import NODES, QUICK, service, write
 
 
 @pytest.fixture(autouse=True)

@@ -10,10 +10,7 @@ from pyswarm.diagnosis import explanations as diagnosis
 from pyswarm.objects import Volume
 from pyswarm.objects.anonymous_volumes import generated_name
 from pyswarm.rules.up_to_date import Known
-from tests.unit.manager.orchestrator import test_replicas
-from tests.unit.manager.orchestrator.test_replicas import mounted, play, running, write
-
-stage = test_replicas.stage
+from tests.unit.manager.orchestrator.replica_steps import mounted, play, running, write
 
 
 def why(stage):

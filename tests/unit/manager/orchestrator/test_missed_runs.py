@@ -11,7 +11,7 @@ from manager.notifications import problems
 from pyswarm.objects import TaskState
 from pyswarm.specs import ServiceMode
 from tests.memory_store import MemoryStore
-from tests.unit.manager.test_clock_skew import HOUR, HOURLY, NODE, WallClock, iteration, leading
+from tests.unit.manager.skewed_leader import HOUR, HOURLY, NODE, WallClock, iteration, leading
 
 
 @asynccontextmanager

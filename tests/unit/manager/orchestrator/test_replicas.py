@@ -25,41 +25,12 @@ from pyswarm.objects.anonymous_volumes import (
     OWNER_REPLICA_LABEL,
     OWNER_SERVICE_LABEL,
     PATH_LABEL,
-    generated_name,
 )
 from pyswarm.risks.data_loss import drain_notices
 from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import STACK_LABEL, VolumeSpec, with_container
-from pyswarm.validation.templating import expand_container
-from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden import stage as stages
-
-
-@pytest.fixture
-def stage(monkeypatch):
-    """Services are those of a Compose-style stack, unless they are called `swarm`."""
-    changed = stages.changed
-
-    def in_stack(spec, options):
-        labels = {} if spec.name == "swarm" else {DEFAULTS_LABEL: "compose", STACK_LABEL: "shop"}
-        return replace(changed(spec, options), labels=labels)
-
-    monkeypatch.setattr(stages, "changed", in_stack)
-    stage = stages.Stage()
-    stage.do("node n1 n2 n3")
-    return stage
-
-
-def play(stage, *lines):
-    for line in lines:
-        stage.do(line)
-        stage.tick(60)
-
-
-def running(stage):
-    tasks = (t for t in stage.view.tasks() if t.status.state == t.desired_state == TaskState.RUNNING)
-    return sorted(tasks, key=lambda task: task.slot)
-
+from tests.unit.manager.orchestrator.replica_steps import mounted, play, running, write
 
 CHANGES = [
     ["fail db.1"],
@@ -91,18 +62,6 @@ def test_a_task_of_an_earlier_release_passes_on_its_host_name(stage):
 def test_a_swarm_task_is_named_after_its_id(stage):
     play(stage, "create swarm image=a:1")
     assert running(stage)[0].default_hostname == running(stage)[0].short_id
-
-
-def write(stage, task, paths=("/data",), **changes):
-    """Report, as the task's agent, that it has written to its image's volume. Returns the volume's name."""
-    status = replace(task.status, image_volumes=paths, written_volumes=paths, **changes)
-    update = TaskStatusUpdate(task_id=task.id, status=status)
-    stage._change(lambda tx: report(tx, [update], SimpleNamespace(node_id=task.node_id)))
-    return generated_name(task.id, paths[0])
-
-
-def mounted(task):
-    return [(mount.source, mount.target) for mount in expand_container(task, Node(id="n")).mounts]
 
 
 def update(stage, monkeypatch, change):

@@ -14,17 +14,7 @@ from pyswarm.risks.data_loss import drain_notices, removal_warnings, second_writ
 from pyswarm.status.reasons import task_error
 from pyswarm.status.wording import advice
 from tests.golden.stage import Stage
-
-
-def staged(*lines: str) -> Stage:
-    stage = Stage()
-    for line in lines:
-        stage.do(line)
-    return stage
-
-
-def home(stage: Stage, name: str = "data") -> str:
-    return stage.view.by_name(Volume, name).node_id
+from tests.unit.manager.orchestrator.staged_volumes import DATABASE, REPLICATED, home, staged
 
 
 def running_on(stage: Stage) -> list[str]:
@@ -45,10 +35,6 @@ def join_again(stage: Stage, **description) -> None:
 
 def remove_node(stage: Stage, ref: str) -> None:
     stage._change(lambda tx: remove(tx, "node", ref, force=True))
-
-
-DATABASE = ("node n1", "create db image=a:1 volume=data", "node n2 n3")
-REPLICATED = ("volume data copies=2 failover=10m", *DATABASE, "copied data n2")
 
 
 @pytest.mark.parametrize("phase", ["copying", "stopping", "finishing"])

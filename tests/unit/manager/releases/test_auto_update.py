@@ -11,9 +11,7 @@ from manager.releases.auto_update import ImageUpdater
 from pyswarm.objects import ImageWatch
 from tests.unit import stack_releases
 from tests.unit.leader_parts import call, eventually, part
-from tests.unit.stack_releases import history, pinned, project, service, specs, swarm, write  # noqa: F401
-
-# ruff: noqa: F811 - the imported fixtures
+from tests.unit.stack_releases import history, pinned, service, specs, write
 
 BAD = 9
 """The tasks of this version crash."""

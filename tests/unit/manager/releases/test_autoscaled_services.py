@@ -10,9 +10,7 @@ import pytest
 
 from pyswarm.client import Client
 from pyswarm.objects import AutoscaleStatus, Service
-from tests.unit.stack_releases import QUICK, pinned, project, service, swarm, write
-
-__all__ = ["project", "swarm"]
+from tests.unit.stack_releases import QUICK, pinned, service, write
 
 AUTOSCALE = {"min": 1, "max": 6, "metric": "pids", "target": 2}
 ONE_PER_NODE = {"max_replicas_per_node": 1}

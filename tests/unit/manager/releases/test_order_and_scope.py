@@ -17,36 +17,9 @@ from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import TaskState
 from pyswarm.rules.revisions import in_progress, live_commit
 from pyswarm.status.codes import Code
-from tests.unit import stack_releases
-from tests.unit.deployer.test_stack_rollback import hooked
-from tests.unit.manager.releases.test_stack_history import with_files
-from tests.unit.stack_releases import QUICK, history, project, service, specs, swarm, write
+from tests.unit.stack_releases import CRASH, QUICK, history, hooked, service, specs, with_files, write
 
-__all__ = ["project", "swarm"]
-
-CRASH = {"environment": ["CRASH=1"], "restart": "no"}
 HANG = {"environment": ["HANG=1"]}
-
-
-@pytest.fixture
-def release(swarm, project):
-    def run(*flags, code=0, **services):
-        write(project, services, volumes={"data": {}})
-        return swarm("stack", "deploy", *flags, "shop", code=code).stderr
-
-    return run
-
-
-@pytest.fixture
-def held(monkeypatch):
-    """The names of the services whose tasks stay in their state."""
-    names, advance = set(), stack_releases._next_status
-    monkeypatch.setattr(
-        stack_releases,
-        "_next_status",
-        lambda task, now: None if task.service_name in names else advance(task, now),
-    )
-    return names
 
 
 def connect(swarm):

@@ -19,9 +19,7 @@ from pyswarm.status.reasons import reason, with_error
 from pyswarm.transport.rpc import Peer
 from tests.unit import rounds
 from tests.unit.leader_parts import call, eventually, part
-from tests.unit.stack_releases import NODES, history, pinned, project, service, specs, swarm, write  # noqa: F401
-
-# ruff: noqa: F811 - the imported fixtures
+from tests.unit.stack_releases import NODES, history, pinned, service, specs, write
 
 
 def release(swarm, project, *versions: int) -> None:

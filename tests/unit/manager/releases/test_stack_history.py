@@ -23,26 +23,14 @@ from pyswarm.specs import STACK_LABEL
 from tests.unit.stack_releases import (
     history,
     pinned,
-    project,
     running,
     service,
     settled,
     specs,
     states,
-    swarm,
+    with_files,
     write,
 )
-
-__all__ = ["project", "swarm"]
-
-FILES = {"secrets": {"key": {"file": "key.txt"}}, "configs": {"site": {"file": "conf/site.conf"}}}
-
-
-def with_files(project, version=1, secret="hunter2", config="listen 80\n", **more):
-    (project / "conf").mkdir(exist_ok=True)
-    (project / "key.txt").write_text(secret)
-    (project / "conf/site.conf").write_text(config)
-    write(project, {"web": service(version, secrets=["key"], configs=["site"], **more)}, **FILES)
 
 
 def payloads(swarm):

@@ -28,7 +28,7 @@ from pyswarm.one_off import one_off
 from pyswarm.specs import FileReference, SecretSpec
 from pyswarm.transport.wire import to_bytes
 from tests.unit.leader import SEAL
-from tests.unit.manager.auth.test_rbac import IMAGE, ROOT, SHOP, cluster, of, service
+from tests.unit.manager.auth.rbac_cluster import IMAGE, ROOT, SHOP, cluster, of, service
 
 FILES = (
     SourceFile(name=".env", data=b"PASSWORD=from-env"),

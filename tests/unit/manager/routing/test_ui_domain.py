@@ -17,8 +17,8 @@ from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import Cluster, Grant, ManagerStatus, NodeDescription, ProbeResult, ProxyReport, UiLink
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig
 from tests.unit.certificate_leader import NODE
-from tests.unit.manager.auth.test_rbac import ROOT, cluster, service
-from tests.unit.manager.test_domains import routed
+from tests.unit.manager.auth.rbac_cluster import ROOT, cluster, service
+from tests.unit.manager.routed_specs import routed
 from tests.unit.rounds import Rounds
 
 HOST = "ui.example.com"

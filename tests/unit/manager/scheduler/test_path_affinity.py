@@ -12,7 +12,7 @@ from pyswarm.specs import STACK_LABEL, Driver, Mount, with_container
 from pyswarm.status import wording
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.golden import stage as stages
-from tests.unit.manager.orchestrator.test_replicas import play, running
+from tests.unit.manager.orchestrator.replica_steps import play, running
 
 BIND = Mount(type="bind", source="/srv/db", target="/db")
 DEVICE = Mount(

@@ -17,7 +17,7 @@ from node_agent.commands.settings import Settings, _validate, visible_settings
 from pyswarm.errors import Invalid, Locked, Unavailable
 from pyswarm.host import nodeconfig
 from pyswarm.images.access import RegistryAccess
-from tests.unit.cli.machine.test_daemon import config
+from tests.unit.cli.machine.sample_config import config
 from tests.unit.leader import node
 
 PRESENT = {

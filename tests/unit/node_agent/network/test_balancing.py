@@ -11,8 +11,8 @@ from node_agent.network.plan.balancing import UnreachableNodes
 from node_agent.network.plan.data_path import plan_data_path
 from pyswarm.objects import EncryptionPolicy, IngressPort, IngressTarget, Member, PeerTable
 from pyswarm.specs import Driver, PortConfig
-from tests.unit.node_agent.network.test_data_path_plan import AUTO, OWN, PUBLIC
-from tests.unit.node_agent.network.test_network_plan import LOCAL, NODE, REMOTE, THERE, WEB, table
+from tests.unit.node_agent.network.sample_peers import AUTO, OWN, PUBLIC
+from tests.unit.node_agent.network.sample_tables import LOCAL, NODE, REMOTE, THERE, WEB, table
 
 
 @pytest.mark.parametrize(

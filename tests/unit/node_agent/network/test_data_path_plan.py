@@ -14,11 +14,9 @@ from node_agent.network.vxlan_devices import forwarding_changes
 from node_agent.tables import Tables
 from pyswarm.objects import Assignments, EncryptionPolicy, PeerEntry, PeerTable
 from pyswarm.specs import Driver
-from tests.unit.node_agent.network.test_network_plan import HERE, NODE, REMOTE, THERE, table
+from tests.unit.node_agent.network.sample_peers import AUTO, OWN, PUBLIC
+from tests.unit.node_agent.network.sample_tables import NODE, REMOTE, THERE, table
 
-AUTO = EncryptionPolicy(prepare="auto", send="auto", require="auto")
-OWN = PeerEntry(node_id="here", node_addr=HERE, local_addr=HERE, private=True, mtu=9001)
-PUBLIC = PeerEntry(node_id="there", node_addr=THERE, local_addr=THERE, mtu=9001)
 PRIVATE = replace(PUBLIC, private=True)
 
 

@@ -20,7 +20,7 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
 )
-from tests.unit.node_agent.runtime.test_oci_spec import build, launch_of
+from tests.unit.node_agent.runtime.oci_configs import build, launch_of
 
 WANTED = ResourceRequirements(
     limits=Resources(nano_cpus=10**9, memory=1 << 28, pids=9),

@@ -18,7 +18,7 @@ from pyswarm.errors import Invalid
 from pyswarm.message import own_fields
 from pyswarm.objects import Node, Task
 from pyswarm.specs import ContainerSpec, Healthcheck, TaskSpec, Ulimit
-from tests.unit.node_agent.runtime.test_oci_spec import V1
+from tests.unit.node_agent.runtime.oci_configs import V1
 from tests.unit.spec_effects import EFFECTIVE, REFUSED, SAMPLES, TESTED_IN
 
 BASE = TaskSpec(

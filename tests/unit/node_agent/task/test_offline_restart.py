@@ -10,7 +10,7 @@ from node_agent.task import offline_restart
 from node_agent.task.offline_restart import ManagerLink, restart_delay
 from pyswarm.objects import TaskState, TaskStatus
 from pyswarm.specs import RestartPolicy
-from tests.unit.node_agent.task.test_worker import Bench, full, task
+from tests.unit.node_agent.task.worker_bench import Bench, full, task
 
 S = TaskState
 

@@ -16,7 +16,7 @@ from pyswarm.specs import Mount
 from pyswarm.status.codes import Code
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.agent_fakes import FakeStorage
-from tests.unit.node_agent.task.test_worker import Bench, delta, full, task
+from tests.unit.node_agent.task.worker_bench import Bench, delta, full, task
 
 MOUNT = Mount(source="site", target="/site", project_path="./site", bundle="b")
 

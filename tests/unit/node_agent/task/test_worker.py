@@ -6,15 +6,14 @@ from __future__ import annotations
 import asyncio
 import errno
 import socket
-from collections.abc import AsyncGenerator, Callable, Iterator
-from contextlib import asynccontextmanager
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from node_agent.interfaces import Paths, PortInUse
+from node_agent.interfaces import PortInUse
 from node_agent.logs import forwarding
 from node_agent.logs.log_files import Logs
 from node_agent.task import lifecycle
@@ -22,7 +21,7 @@ from node_agent.task.context import WorkerOptions
 from node_agent.task.lifecycle import StopOverrides
 from node_agent.task.preparation import generic_resources
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
-from node_agent.worker import CLEANUP_TIMEOUT, Worker
+from node_agent.worker import CLEANUP_TIMEOUT
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import (
@@ -35,18 +34,15 @@ from pyswarm.objects import (
     NetworkAttachment,
     NetworkTable,
     Node,
-    NodeDescription,
     PreflightResult,
     Secret,
     Task,
     TaskState,
     TaskStatus,
     TaskStatusUpdate,
-    terminal,
 )
 from pyswarm.rules.restarts import IMPLICIT_LABEL
 from pyswarm.specs import (
-    ContainerSpec,
     Driver,
     EndpointSpec,
     FileReference,
@@ -57,104 +53,16 @@ from pyswarm.specs import (
     PortConfig,
     RestartPolicy,
     SecretSpec,
-    TaskSpec,
 )
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.agent_fakes import (
-    FakeImages,
-    FakeNetwork,
-    FakeProxy,
     FakeRuntime,
     FakeStorage,
-    Machine,
-    offline_bundles,
-    reachable_managers,
 )
-from tests.inline_executor import InlineExecutor
-
-S = TaskState
-DEADLINE = 5.0
-
-
-class Bench:
-    """A worker over a fake machine, and what it reported."""
-
-    def __init__(self, directory: Path) -> None:
-        self.paths = Paths(state=directory / "state", run=directory / "run")
-        self.machine = Machine()
-        self.options = WorkerOptions(drain_delay=0.05, hook_timeout=1.0)
-        self.reports: dict[str, list[TaskStatus]] = {}
-        self.left_at_end: dict[str, tuple[bool, bool]] = {}
-        """Whether container and namespace were still there when a task's end was reported."""
-        self._changed = asyncio.Event()
-        self.managers = reachable_managers()
-        self.disk_stalled = False
-        self.worker = self.make()
-
-    def make(self) -> Worker:
-        machine = self.machine
-        self.worker = Worker(
-            paths=self.paths,
-            node=Node(id="node1", description=NodeDescription(hostname="host1")),
-            runtime=FakeRuntime(machine),
-            images=FakeImages(machine),
-            storage=FakeStorage(machine, self.paths),
-            bundles=offline_bundles(self.paths.state / "bundles"),
-            network=FakeNetwork(machine),
-            clock=SystemClock(),
-            report=self._report,
-            options=self.options,
-            managers=self.managers,
-            proxy=FakeProxy(),
-            disk_stalled=lambda _: asyncio.sleep(0, self.disk_stalled),
-        )
-        return self.worker
-
-    @asynccontextmanager
-    async def agent(self) -> AsyncGenerator[Worker]:
-        """Run a new agent on the same machine. Leaving the block is like kill -9: nothing is cleaned up."""
-        asyncio.get_running_loop().set_default_executor(InlineExecutor())
-        async with self.make() as worker:
-            yield worker
-
-    def _report(self, update: TaskStatusUpdate) -> None:
-        self.reports.setdefault(update.task_id, []).append(update.status)
-        if terminal(update.status.state):
-            machine = self.machine
-            left = (update.task_id in machine.containers, update.task_id in machine.namespaces)
-            self.left_at_end[update.task_id] = left
-        self._changed.set()
-
-    def last(self, task_id: str) -> TaskStatus:
-        return self.reports[task_id][-1]
-
-    def states(self, task_id: str) -> list[TaskState]:
-        """States in the order of their first report."""
-        return list(dict.fromkeys(status.state for status in self.reports[task_id]))
-
-    async def until(self, condition: Callable[[], bool], what: str = "") -> None:
-        try:
-            async with asyncio.timeout(DEADLINE):
-                while not condition():
-                    self._changed.clear()
-                    with_timer = asyncio.create_task(self._changed.wait())
-                    await asyncio.wait((with_timer,), timeout=0.01)
-                    with_timer.cancel()
-        except TimeoutError:
-            pytest.fail(f"never {what}: {self.reports} {self.machine.journal}")
-
-    async def reaches(self, task_id: str, state: TaskState) -> TaskStatus:
-        await self.until(
-            lambda: bool(self.reports.get(task_id)) and self.last(task_id).state == state,
-            f"{task_id} {state.name}",
-        )
-        return self.last(task_id)
-
-    def happened(self, what: str) -> bool:
-        return what in self.machine.journal
+from tests.unit.node_agent.task.worker_bench import DEADLINE, Bench, S, delta, full, task
 
 
 @pytest.fixture
@@ -164,27 +72,6 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
     for task_id, statuses in bench.reports.items():
         states = [status.state for status in statuses]
         assert states == sorted(states), f"{task_id} went back: {states}"
-
-
-def task(task_id: str = "t1", image: str = "web", desired: TaskState = S.RUNNING, **container: Any) -> Task:
-    return Task(
-        id=task_id,
-        service_id=f"s-{task_id}",
-        service_name=f"shop_{task_id}",
-        slot=1,
-        node_id="node1",
-        spec=TaskSpec(container=ContainerSpec(image=image, **container)),
-        status=TaskStatus(state=S.ASSIGNED),
-        desired_state=desired,
-    )
-
-
-def full(*tasks: Task, **rest: Any) -> Assignments:
-    return Assignments(tasks=tasks, **rest)
-
-
-def delta(*tasks: Task, **rest: Any) -> Assignments:
-    return Assignments(complete=False, tasks=tasks, **rest)
 
 
 async def test_a_task_walks_all_states_up_to_running(bench: Bench) -> None:

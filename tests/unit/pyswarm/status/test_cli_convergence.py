@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from io import StringIO
 from typing import Any
@@ -14,22 +14,18 @@ from cli.output.progress import _Lines, bar, block
 from pyswarm.api import EventMessage, ObjectBox
 from pyswarm.clock import SystemClock
 from pyswarm.diagnosis.convergence.progress import Progress, monitor
-from pyswarm.diagnosis.convergence.progress import assess as assess_service
 from pyswarm.errors import Unavailable
 from pyswarm.objects import (
     JobStatus,
     Node,
-    NodeDescription,
     NodeState,
     NodeStatus,
     Service,
     Task,
     TaskState,
-    TaskStatus,
     UpdateStatus,
 )
 from pyswarm.remote.wait import NotConverged, Wait, converged
-from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import (
     ContainerSpec,
     CronSchedule,
@@ -42,60 +38,13 @@ from pyswarm.specs import (
     TaskSpec,
     UpdateConfig,
 )
-
-READY = NodeStatus(state=NodeState.READY)
-NODES = {id: Node(id=id, description=NodeDescription(hostname=id), status=READY) for id in ("n1", "n2")}
-
-
-def assess(
-    of: Service, tasks: Sequence[Task], now: float, nodes: Mapping[str, Node] = NODES, **more: Any
-) -> Progress:
-    return assess_service(of, tasks, now, Known(dict(nodes), {of.id: of}), **more)
+from tests.unit.pyswarm.status.sample_services import COMPLETE, FAILED, NODES, RUNNING, assess, service, task
 
 
 def moved(node: str, state: NodeState = NodeState.READY, availability: Any = "active") -> dict[str, Node]:
     """Return the nodes, with one of them changed to another state."""
     changed = replace(NODES[node], status=NodeStatus(state=state), spec=NodeSpec(availability=availability))
     return {**NODES, node: changed}
-
-
-RUNNING, COMPLETE, FAILED = TaskState.RUNNING, TaskState.COMPLETE, TaskState.FAILED
-
-
-def service(mode: ServiceMode | None = None, *, restart: RestartPolicy | None = None, **more: Any) -> Service:
-    spec = ServiceSpec(
-        name="web",
-        mode=mode or ServiceMode(replicas=2),
-        task=TaskSpec(container=ContainerSpec(image="a"), restart=restart or RestartPolicy()),
-    )
-    return Service(id="s", spec=spec, **more)
-
-
-def task(
-    slot: int,
-    state: TaskState,
-    desired: TaskState = RUNNING,
-    *,
-    of: Service | None = None,
-    age: int = 0,
-    version: int = 1,
-    node: str = "",
-    **more: Any,
-) -> Task:
-    own = ("restarts", "window_restarts", "waiting_for", "job_iteration", "not_before", "backoff")
-    return Task(
-        id=f"t{slot}{age}{node}",
-        meta=(of or service()).meta.__class__(created_at=100.0 - age),
-        service_id="s",
-        service_name="web",
-        slot=slot,
-        node_id=node,
-        spec=(of or service()).spec.task,
-        spec_version=version,
-        status=TaskStatus(state=state, **{k: v for k, v in more.items() if k not in own}),
-        desired_state=desired,
-        **{k: v for k, v in more.items() if k in own},
-    )
 
 
 def verdict(found: Progress) -> tuple[str, int, int]:

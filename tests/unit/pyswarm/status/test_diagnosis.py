@@ -37,7 +37,7 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
-from tests.unit.pyswarm.status.test_cli_convergence import COMPLETE, FAILED, NODES, RUNNING, service, task
+from tests.unit.pyswarm.status.sample_services import COMPLETE, FAILED, NODES, RUNNING, service, task
 
 ONE = service(ServiceMode(replicas=1))
 

@@ -11,7 +11,7 @@ from pyswarm.diagnosis.convergence.deadline import FAILS, ProgressDeadline
 from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.objects import Service
 from pyswarm.rules.tasks import live, running
-from tests.unit.pyswarm.status.test_reasons import played, snapshot
+from tests.unit.pyswarm.status.staged_diagnosis import played, snapshot
 
 DISRUPTIONS = ["availability n1 drain", "down n1", "shutdown n1", "forget-node n1"]
 

@@ -16,12 +16,10 @@ from node_agent.task.lifecycle import Health, pull_error, start_error, unhealthy
 from pyswarm.api import InfoResponse
 from pyswarm.diagnosis import explanations as diagnosis
 from pyswarm.diagnosis.convergence.progress import assess
-from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.errors import Invalid, reworded
 from pyswarm.objects import Reason, Service, Task, TaskState, TaskStatus, UpdateStatus, Volume
 from pyswarm.rules.pending_reasons import change_key, pending_reason
 from pyswarm.rules.tasks import held_up
-from pyswarm.rules.up_to_date import Known
 from pyswarm.status import external, released, wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import (
@@ -34,19 +32,14 @@ from pyswarm.status.reasons import (
     with_error,
 )
 from pyswarm.transport import wire
+from tests.golden.scenario_files import blocks
 from tests.golden.stage import Stage
-from tests.golden.test_scenarios import blocks
+from tests.unit.pyswarm.status.staged_diagnosis import played, snapshot
 
 SCENARIOS = sorted((Path(__file__).parents[3] / "golden").glob("*.txt"))
 TEXT_FIELDS = re.compile(
     r"""\b(text|err|message|waiting_for|trouble|copy_trouble)=('([^'\\]|\\.)*'|"([^"\\]|\\.)*")"""
 )
-
-
-def snapshot(stage: Stage) -> Snapshot:
-    view = stage.view
-    known = Known({node.id: node for node in view.nodes()}, {each.id: each for each in view.services()})
-    return Snapshot(known=known, tasks=list(view.tasks()), now=stage.now, volumes=list(view.volumes()))
 
 
 def decisions(scenario: str) -> list[object]:
@@ -187,13 +180,6 @@ def test_a_missing_bind_source_is_named_in_the_advice() -> None:
 def test_a_deeply_nested_reason_from_an_agent_is_not_stored() -> None:
     nested = reason(Code.ERROR, reason(Code.ERROR, reason(Code.ERROR)), detail="x")
     assert sanitized(TaskStatus(err="x", reason=nested)) == TaskStatus(err="x")
-
-
-def played(*commands: str) -> tuple[Stage, Answer]:
-    stage = Stage()
-    for command in ("node n1", *commands):
-        stage.do(command)
-    return stage, diagnosis.service(stage.view.by_name(Service, "web"), snapshot(stage))
 
 
 def test_a_missing_label_is_named_in_the_advice() -> None:

@@ -1,0 +1,30 @@
+"""The example stacks, their base image's build context, and free ports for them."""
+
+from __future__ import annotations
+
+import shutil
+import socket
+import subprocess
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+STACKS = ROOT / "examples" / "stacks"
+CACHE = ROOT / "build" / "examples" / "base"
+
+
+def base_context() -> Path:
+    """The build context of debian-base; its root file system is made once and kept under build/."""
+    script = ROOT / "examples" / "base" / "rootfs.sh"
+    # The lock makes a second worker wait for the first one's result.
+    made = subprocess.run(
+        ["flock", "--close", script, script, CACHE], capture_output=True, text=True, check=False
+    )
+    assert made.returncode == 0, made.stderr
+    shutil.copy(ROOT / "examples" / "base" / "Dockerfile", CACHE)
+    return CACHE
+
+
+def free_port() -> int:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return int(probe.getsockname()[1])

@@ -1,0 +1,55 @@
+"""The two ends of a direct transfer between nodes."""
+
+from __future__ import annotations
+
+import socket
+import ssl
+from pathlib import Path
+
+from node_agent.volumes.copy import VolumeReceiver, VolumeSender
+from node_agent.volumes.peer_transfer import ExpectedTransfer, PeerTransfers, Target
+from pyswarm.clock import SystemClock
+from pyswarm.concurrency import run_concurrently
+from pyswarm.transport import pki
+
+CLOCK = SystemClock()
+
+
+class Pair:
+    """Two nodes of one cluster, and a third node that neither expects."""
+
+    def __init__(self, directory: Path) -> None:
+        root = pki.create_root(CLOCK.now())
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            self.port = free.getsockname()[1]
+        self.ends = {name: self._end(directory / name, root, name) for name in ("one", "two", "three")}
+        self.here, self.there = directory / "here", directory / "there"
+        (self.here / "sub").mkdir(parents=True)
+        (self.here / "sub" / "file").write_bytes(b"x" * 3_000_000)
+        (self.here / "gone").write_text("x")
+        self.sender = VolumeSender(self.here, directory / "sent")
+        self.receiver = VolumeReceiver(self.there, directory / "receiving")
+
+    def _end(self, certs: Path, root: pki.KeyPair, node: str) -> PeerTransfers:
+        certs.mkdir()
+        own = pki.issue(root, pki.Subject(node, "worker", "cluster"), CLOCK.now())
+        for name, content in (("node.key", own.key), ("node.pem", own.cert), ("ca.pem", root.cert)):
+            (certs / name).write_bytes(content)
+        return PeerTransfers(certs, lambda: ("127.0.0.1", self.port), CLOCK)
+
+    async def reach(self, sender: str = "one", node: str = "two") -> ssl.SSLSocket | None:
+        to = Target(node=node, at=f"127.0.0.1:{self.port}")
+        return await self.ends[sender].connect(to, "data", "1")
+
+    async def take(self, *, whole: bool = True) -> None:
+        async with self.ends["two"].expect(ExpectedTransfer(node="one", name="data", number="1")) as arrival:
+            await self.receiver.prepare(whole=whole)
+            await self.ends["two"].receive(await arrival, self.receiver)
+
+    async def bring(self, number: str, since: str = "") -> None:
+        async with run_concurrently(self.take(whole=not since)) as (taking,):
+            connection = await self.reach()
+            assert connection is not None
+            async with self.sender.prepare_pass(number, since) as made:
+                await self.ends["one"].send(connection, self.sender, made)
+            await taking

@@ -1,0 +1,22 @@
+"""Diagnoses a service after commands on a stage."""
+
+from __future__ import annotations
+
+from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis.explanations import Answer, Snapshot
+from pyswarm.objects import Service
+from pyswarm.rules.up_to_date import Known
+from tests.golden.stage import Stage
+
+
+def snapshot(stage: Stage) -> Snapshot:
+    view = stage.view
+    known = Known({node.id: node for node in view.nodes()}, {each.id: each for each in view.services()})
+    return Snapshot(known=known, tasks=list(view.tasks()), now=stage.now, volumes=list(view.volumes()))
+
+
+def played(*commands: str) -> tuple[Stage, Answer]:
+    stage = Stage()
+    for command in ("node n1", *commands):
+        stage.do(command)
+    return stage, diagnosis.service(stage.view.by_name(Service, "web"), snapshot(stage))
