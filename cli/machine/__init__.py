@@ -1,1 +1,1 @@
-"""Commands that change this machine: creating, joining and leaving a cluster, and running a multi-node lab."""
+"""Changes this machine: creating, joining and leaving a cluster, and running a multi-node lab."""

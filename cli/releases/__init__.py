@@ -1,1 +1,1 @@
-"""The commands about a stack's releases: its history, rollbacks and one-off commands."""
+"""The commands about a stack's releases: its deploys, history, rollbacks and one-off commands."""

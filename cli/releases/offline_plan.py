@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 from dataclasses import replace
 
+from cli import empty_cluster
 from cli.app import current_app
 from cli.compose.files import Sources
 from cli.output.deploy import deploy_display
 from cli.output.stack_outline import outline
-from cli.releases import empty_cluster, project
+from cli.releases import project
 from deployer.deployment import Deployment, Options
 from deployer.events import BindDecided, Event
 from deployer.loading import Stack

@@ -815,8 +815,7 @@ OFFERED = {
 """The completions that are expected after each partial command line."""
 TABS = """
 import contextlib, os, sys
-from cli import main
-from cli import completers
+from cli import completers, main
 
 completers.TIMEOUT = 60
 for words in sys.argv[1:]:

@@ -2,7 +2,6 @@
 
 import click
 
-from cli.releases import deploy as stack_deploy
 from node_agent.task.replaced_binds import replaced_sources
 from pyswarm.api.node_commands import ReplacedBinds
 from pyswarm.specs import Mount
@@ -31,7 +30,7 @@ def test_declining_changes_nothing(swarm, project, monkeypatch):
     def decline(warnings):
         raise click.Abort
 
-    monkeypatch.setattr(stack_deploy, "confirm_left_data", decline)
+    monkeypatch.setattr("cli.releases.deploy.confirm_left_data", decline)
     deploy(swarm, project, "./data:/db")
     before = specs(swarm)
     deploy(swarm, project, "./pg:/db", code=None)
