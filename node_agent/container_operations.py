@@ -61,16 +61,16 @@ class Containers:
 
     async def pause(self, task: str, paused: bool) -> None:
         """Pause or unpause the container. Raises NotFound or Conflict."""
-        await self._worker.pause(task, paused)
+        await self._worker.controls.pause(task, paused)
 
     def resize(self, task: str, rows: int, cols: int) -> None:
         """Resize the container's terminal. Raises NotFound."""
-        if self._worker.started(task).task.spec.container.tty:
+        if self._worker.controls.started(task).task.spec.container.tty:
             self._runtime.resize(task, rows, cols)
 
     async def open_socket(self, task: str, family: socket.AddressFamily) -> socket.socket:
         """Open a TCP socket in the container's network namespace. Raises NotFound or OSError."""
-        namespace = Path(f"/proc/{self._worker.started(task).status.pid}/ns/net")
+        namespace = Path(f"/proc/{self._worker.controls.started(task).status.pid}/ns/net")
         opened = await asyncio.to_thread(namespaces.run_in, namespace, lambda: socket.socket(family))
         if not await self._runtime.running(task):  # its pid may belong to one of the node's processes by now
             opened.close()
@@ -83,14 +83,14 @@ class Containers:
             raise Invalid(
                 "this container belongs to a service: change its limits with `pyswarm service update`"
             )
-        await self._worker.limit(target.container)
+        await self._worker.controls.limit(target.container)
 
     async def connected(self, container: str, networks: Collection[str]) -> None:
         """Wait until a running standalone container is connected to exactly these networks.
 
         Raises Unavailable on timeout.
         """
-        await self._worker.connected(container, networks)
+        await self._worker.network_sync.connected(container, networks)
 
     async def removal(self, owners: Collection[str]) -> None:
         """Wait, for a limited time, until these removed tasks or standalone containers have been cleaned up."""
@@ -108,20 +108,20 @@ class Containers:
         Raises NotFound if the task is not running on this node.
         """
         try:
-            users.of_process(self._worker.started(task).status.pid, user)
+            users.of_process(self._worker.controls.started(task).status.pid, user)
         except Invalid as error:
             return str(error)
         return ""
 
     async def replaced_binds(self, task: str) -> list[str]:
         """Return the bind sources that were replaced after the container started. Raises NotFound."""
-        started = self._worker.started(task)
+        started = self._worker.controls.started(task)
         root = Path(f"/proc/{started.status.pid}/root")
         return await asyncio.to_thread(replaced_sources, root, started.task.spec.container.mounts)
 
     def health(self, task: str) -> Mapping[str, Any]:
         """Return Docker's `FailingStreak` and `Log` fields for the health checks so far."""
-        probes = self._worker.started(task).monitor.health.probes
+        probes = self._worker.controls.started(task).monitor.health.probes
         log = [
             {
                 "Start": rfc3339(probe.began),
@@ -135,12 +135,12 @@ class Containers:
 
     async def processes(self, task: str) -> list[list[str]]:
         """Return a row in the format of `ps -ef` for each of the container's processes, with the host's pids."""
-        self._worker.started(task)
+        self._worker.controls.started(task)
         return await asyncio.to_thread(process_rows, self._runtime.processes(task))
 
     async def top(self, task: str, arguments: str) -> Mapping[str, Any]:
         """Return the container's processes as `titles` and `rows`, from the host's `ps` run with these arguments."""
-        self._worker.started(task)
+        self._worker.controls.started(task)
         return await ps_table(arguments, self._runtime.processes(task))
 
     async def commit(self, target: Target, image: node_commands.Commit) -> str:
@@ -165,14 +165,14 @@ class Containers:
         try:
             if task:
                 try:
-                    await self._worker.pause(task, True)
+                    await self._worker.controls.pause(task, True)
                 except Conflict:
                     frozen = False
             yield
         finally:
             if frozen:
                 with suppress(Conflict, NotFound):
-                    await self._worker.pause(task, False)
+                    await self._worker.controls.pause(task, False)
 
     async def changes(self, target: Target) -> Sequence[Mapping[str, Any]]:
         """Return the paths that differ from the image, as Docker's `Path` and `Kind`. Mounts are left out."""

@@ -55,6 +55,7 @@ from node_agent.session.reports import path_reports, proxy_reports, usage_report
 from node_agent.session.requests import RequestServer
 from node_agent.session.tasks import Outbox, TaskSync
 from node_agent.stream_handlers import StreamHandlers
+from node_agent.task.context import NodeParts
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.task_storage.storage import Storage
 from node_agent.threads import ThreadPool, in_thread
@@ -178,18 +179,20 @@ class Agent:
             lambda task_id: self._fence.forbids(task_id) or clones.is_clone(config.run),
         )
         self._worker = Worker(
-            paths=self._paths,
-            node=node,
-            runtime=timed(self._runtime, SPANS),
-            images=timed(self._images.for_tasks, SPANS),
-            storage=timed(self._storage, SPANS),
-            bundles=BundleCache(self._paths.state / "bundles", self._connection.fetch_bundle),
-            network=timed(self._network, SPANS),
-            clock=self._clock,
-            report=self._on_task_status,
-            managers=self._manager_link,
-            proxy=self._proxy,
-            disk_stalled=self._stalls.excuses,
+            NodeParts(
+                paths=self._paths,
+                node=node,
+                runtime=timed(self._runtime, SPANS),
+                images=timed(self._images.for_tasks, SPANS),
+                storage=timed(self._storage, SPANS),
+                bundles=BundleCache(self._paths.state / "bundles", self._connection.fetch_bundle),
+                network=timed(self._network, SPANS),
+                clock=self._clock,
+                report=self._on_task_status,
+                managers=self._manager_link,
+                proxy=self._proxy,
+                disk_stalled=self._stalls.excuses,
+            )
         )
         forwarder = Forwarder(self._paths, self._logs, node)
         self._worker.before_removal.append(forwarder.flush)
@@ -299,7 +302,7 @@ class Agent:
     async def _recover_volumes(self) -> VolumeMoves:
         """Finish the snapshots and moves that the previous agent left, and return the component for new ones."""
         users = self._storage.uses.users_of
-        freezer = VolumeFreezer(self._paths.run / "still", users, self._worker)
+        freezer = VolumeFreezer(self._paths.run / "still", users, self._worker.controls)
         moves = VolumeMoves(
             self._paths.state / "volumes",
             users,
@@ -329,7 +332,7 @@ class Agent:
             stalls=self._stalls,
             clock=self._clock,
         )
-        streams = StreamHandlers(self._runtime, self._logs, commands, self._worker.added_groups)
+        streams = StreamHandlers(self._runtime, self._logs, commands, self._worker.controls.added_groups)
         local_control = LocalControl(
             config=self._config,
             node=self._node,

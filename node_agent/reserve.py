@@ -108,7 +108,7 @@ class Reserve:
         while True:
             async with self._turn:
                 if await self.disk_is_full():
-                    await self._worker.release_lost_tasks()
+                    await self._worker.leftovers.release_lost_tasks()
                 else:
                     with suppress(OSError):
                         await asyncio.to_thread(self.files.top_up, SIZES[self._role()])
@@ -120,7 +120,7 @@ class Reserve:
                 await asyncio.to_thread(self.files.take, SIZES[self._role()])
                 for task_id in self._record.read_text().split():
                     with suppress(PyswarmError):
-                        await self._worker.thaw(task_id)
+                        await self._worker.controls.thaw(task_id)
                 self._record.unlink()
 
     def lend_to(self, handlers: Handlers) -> Handlers:
@@ -159,11 +159,11 @@ class Reserve:
             for task_id in sorted(running.difference(self._frozen)):
                 await self._freeze(task_id)
             self._lent_bytes = max(self._lent_bytes, await asyncio.to_thread(self.files.release, keep))
-            self._worker.run_watchers.add(self._before_run)
+            self._worker.controls.run_watchers.add(self._before_run)
 
     async def _freeze(self, task_id: str) -> None:
         with suppress(PyswarmError):  # it has exited
-            await self._worker.freeze(task_id, True)
+            await self._worker.controls.freeze(task_id, True)
             self._frozen.append(task_id)
 
     def _before_run(self, container: str) -> None:
@@ -177,9 +177,9 @@ class Reserve:
             if self._borrowers or not self.is_lent:
                 return
             await asyncio.to_thread(self.files.take, self._lent_bytes)
-            self._worker.run_watchers.discard(self._before_run)
+            self._worker.controls.run_watchers.discard(self._before_run)
             while self._frozen:
                 with suppress(PyswarmError, OSError):  # the others must still resume
-                    await self._worker.freeze(self._frozen.pop(), False)
+                    await self._worker.controls.freeze(self._frozen.pop(), False)
             self._record.unlink(missing_ok=True)
             self.is_lent, self._lent_bytes = False, 0

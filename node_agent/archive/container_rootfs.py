@@ -85,7 +85,7 @@ class ContainerFiles:
         Raises NotFound unless the container is running on this node or is a standalone container.
         """
         container = reference.container
-        task = self._worker.run_of(container.layer) if container is not None else reference.task
+        task = self._worker.controls.run_of(container.layer) if container is not None else reference.task
         if task:
             yield self._running_paths(task)
         elif container is not None:
@@ -93,7 +93,7 @@ class ContainerFiles:
                 yield paths
 
     def _running_paths(self, task: str) -> RootPaths:
-        supervisor = self._worker.started(task)
+        supervisor = self._worker.controls.started(task)
         pid = supervisor.status.pid
         layer = self._paths.task_state(supervisor.task.layer or task)
         return RootPaths(

@@ -86,8 +86,8 @@ def node_commands(
             Files(container_files, paths.engine_socket),
             containers,
             runtime.kill,
-            worker.restart,
-            worker.set_stop_options,
+            worker.controls.restart,
+            worker.controls.set_stop_options,
         ).handlers(),
     )
     with_reserve = map(reserve.lend_to, handlers)

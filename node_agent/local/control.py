@@ -96,7 +96,7 @@ class LocalControl:
     # ------------------------------------------------------------------------------ objects
 
     async def _tasks(self) -> Sequence[Task]:
-        leftovers = [objects.leftover(id, self.node.id) for id in await self.worker.unassigned()]
+        leftovers = [objects.leftover(id, self.node.id) for id in await self.worker.leftovers.unassigned()]
         return [*self.worker.tasks().values(), *leftovers]
 
     async def _objects(self, kind: str) -> Sequence[objects.LocalObject]:
@@ -108,7 +108,7 @@ class LocalControl:
             case "node":
                 return [replace(self.node, status=NodeStatus(state=NodeState.READY))]
             case "network":
-                return self.worker.networks()
+                return self.worker.network_sync.networks()
             case "volume":
                 volumes = (use.volume for use in await asyncio.to_thread(self.storage.uses.list))
                 specs = (VolumeSpec(name=volume.name, labels=volume.labels) for volume in volumes)
@@ -210,7 +210,9 @@ class LocalControl:
                 yield reply
 
     async def _describe_paths(self, request: DescribePaths, exchange: Exchange) -> PathsDescription:
-        return describe_paths(self.node.id, self.worker.peers(), await anext(self.path_reports()))
+        return describe_paths(
+            self.node.id, self.worker.network_sync.peers(), await anext(self.path_reports())
+        )
 
     async def _stop(self, request: StopContainer, exchange: Exchange) -> ask.Nothing:
         task = objects.find(await self._tasks(), "container", request.name)

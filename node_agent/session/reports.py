@@ -50,7 +50,7 @@ async def _container_stats(
     for task_id, layer in layers.items():
         with suppress(PyswarmError):
             use = await runtime.stats(task_id)
-            probes, failed = worker.outcomes(task_id)
+            probes, failed = worker.controls.outcomes(task_id)
             stats.append(replace(use, probes=probes, failed_probes=failed, layer_size=sizes.get(layer)))
     return tuple(stats)
 

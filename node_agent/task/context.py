@@ -11,7 +11,15 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from node_agent.bundles.cache import BundleCache
-from node_agent.interfaces import ImageConfig, ImagePort, NetworkPort, Paths, RuntimePort, StoragePort
+from node_agent.interfaces import (
+    ImageConfig,
+    ImagePort,
+    NetworkPort,
+    Paths,
+    ProxyPort,
+    RuntimePort,
+    StoragePort,
+)
 from node_agent.tables import Tables, update
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.records import Records
@@ -107,9 +115,9 @@ class Dependencies:
         )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class NodeContext:
-    """The components and state that are shared by all `Supervisor` objects on a node. Each supervisor runs one task."""
+@dataclass(frozen=True, kw_only=True)
+class NodeParts:
+    """The agent's components with which a worker runs tasks."""
 
     paths: Paths
     node: Node
@@ -118,17 +126,24 @@ class NodeContext:
     storage: StoragePort
     bundles: BundleCache
     network: NetworkPort
+    proxy: ProxyPort
     clock: Clock
     report: Callable[[TaskStatusUpdate], None]
-    """Called on each change of a task's status. Must not block."""
-    options: WorkerOptions
+    """Called on each change of a task's status. Must not block. `Worker.statuses` returns all statuses."""
+    options: WorkerOptions = field(default_factory=WorkerOptions)
+    disk_stalled: Callable[[float], Awaitable[bool]]
+    """Returns whether a stalled disk may have failed a health check that began at this monotonic time."""
+    managers: ManagerLink
+    """Reports whether the managers are reachable, so that the node can restart containers itself when they are not."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeContext(NodeParts):
+    """The components and state that are shared by all `Supervisor` objects on a node. Each supervisor runs one task."""
+
     records: Records
     slots: asyncio.Semaphore
     """Limits how many containers are prepared or started at the same time."""
     dependencies: Dependencies
     run_watchers: Collection[Callable[[str], None]]
     """Called before a container's processes start or resume, with the id of its task or standalone container."""
-    disk_stalled: Callable[[float], Awaitable[bool]]
-    """Returns whether a stalled disk may have failed a health check that began at this monotonic time."""
-    managers: ManagerLink
-    """Reports whether the managers are reachable, so that the node can restart containers itself when they are not."""

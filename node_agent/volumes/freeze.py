@@ -27,8 +27,8 @@ MAX_PAUSE = 60.0
 """The longest time that containers may be paused for a snapshot, in seconds."""
 
 
-class Worker(Protocol):
-    """The worker methods that the freezer uses.
+class TaskControls(Protocol):
+    """The operations on tasks that the freezer uses.
 
     Each raises NotFound for a task that is not running on this node.
     """
@@ -57,14 +57,16 @@ class FreezeHooks:
 class VolumeFreezer:
     """Freezes the containers that use a volume."""
 
-    def __init__(self, directory: Path, users: Callable[[str], Sequence[str]], worker: Worker) -> None:
+    def __init__(
+        self, directory: Path, users: Callable[[str], Sequence[str]], controls: TaskControls
+    ) -> None:
         """Create the freezer. `directory` is the directory for the lists of frozen tasks.
 
         `users` returns the tasks and standalone containers that use a volume.
         """
         self._marks = directory
         self._users = users
-        self._worker = worker
+        self._controls = controls
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
         """One lock per task, so that freezes which involve the same container run one at a time."""
 
@@ -74,7 +76,7 @@ class VolumeFreezer:
             with suppress(ValueError):
                 for task in json.loads(mark.read_bytes()):
                     with suppress(NotFound):
-                        await self._worker.thaw(str(task))
+                        await self._controls.thaw(str(task))
             mark.unlink()
 
     @asynccontextmanager
@@ -116,13 +118,13 @@ class VolumeFreezer:
 
     async def _tasks(self, name: str) -> tuple[str, ...]:
         users = await asyncio.to_thread(self._users, name)
-        return tuple(self._worker.run_of(user) or user for user in users)
+        return tuple(self._controls.run_of(user) or user for user in users)
 
     async def _run(self, tasks: Sequence[str], command: Sequence[str], where: str) -> None:
         """Run a hook in the first task that is running. If none is, there is no data to flush."""
         for task in tasks if command else ():
             with suppress(NotFound):
-                if error := await self._worker.hook(task, Hook(command=tuple(command)), where):
+                if error := await self._controls.hook(task, Hook(command=tuple(command)), where):
                     raise Invalid(error)
                 return
 
@@ -136,7 +138,7 @@ class VolumeFreezer:
             frozen.append(task)
             mark.write_text(json.dumps(frozen))
             try:
-                await self._worker.freeze(task, True)
+                await self._controls.freeze(task, True)
             except (Conflict, NotFound):  # a user has paused it, or it is not running
                 frozen.remove(task)
                 mark.write_text(json.dumps(frozen))
@@ -150,7 +152,7 @@ class VolumeFreezer:
         def note_run(user: str) -> None:
             runs.append(asyncio.get_running_loop().run_in_executor(None, uses_volumes, user))
 
-        self._worker.run_watchers.add(note_run)
+        self._controls.run_watchers.add(note_run)
         try:
             # Freezing waits for another snapshot of the same container, so a fixed order prevents deadlocks.
             for task in sorted(tasks):
@@ -164,7 +166,7 @@ class VolumeFreezer:
                     "a container started, stopped or resumed during the snapshot, and may have written to the volume"
                 )
         finally:
-            self._worker.run_watchers.remove(note_run)
+            self._controls.run_watchers.remove(note_run)
             await unbroken(self._unpause(frozen))
             mark.unlink(missing_ok=True)
 
@@ -173,4 +175,4 @@ class VolumeFreezer:
         async with AsyncExitStack() as stack:
             for task in reversed(tasks):
                 stack.enter_context(suppress(NotFound))
-                stack.push_async_callback(self._worker.freeze, task, False)
+                stack.push_async_callback(self._controls.freeze, task, False)

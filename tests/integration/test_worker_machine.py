@@ -19,6 +19,7 @@ from node_agent.interfaces import LogSelection, Paths
 from node_agent.logs.log_files import Logs
 from node_agent.network.manager import NetworkManager
 from node_agent.runtime.oci import Conmon
+from node_agent.task.context import NodeParts
 from node_agent.task_storage.storage import Storage
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
@@ -92,18 +93,20 @@ class Agent:
         runtime = Conmon(self.paths)
         self.network = self._network()
         worker = Worker(
-            paths=self.paths,
-            node=NODE,
-            runtime=runtime,
-            images=open_images(self.paths).for_tasks,
-            storage=Storage(self.paths, NODE),
-            bundles=offline_bundles(self.paths.state / "bundles"),
-            network=self.network,
-            clock=SystemClock(),
-            report=self._report,
-            managers=reachable_managers(),
-            proxy=FakeProxy(),
-            disk_stalled=never_stalled,
+            NodeParts(
+                paths=self.paths,
+                node=NODE,
+                runtime=runtime,
+                images=open_images(self.paths).for_tasks,
+                storage=Storage(self.paths, NODE),
+                bundles=offline_bundles(self.paths.state / "bundles"),
+                network=self.network,
+                clock=SystemClock(),
+                report=self._report,
+                managers=reachable_managers(),
+                proxy=FakeProxy(),
+                disk_stalled=never_stalled,
+            )
         )
         try:
             async with worker:

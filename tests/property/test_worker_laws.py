@@ -13,7 +13,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from node_agent.interfaces import Paths
-from node_agent.task.context import WorkerOptions
+from node_agent.task.context import NodeParts, WorkerOptions
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
 from pyswarm.objects import Assignments, Node, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
@@ -83,19 +83,21 @@ class History:
 
     def agent(self) -> Worker:
         return Worker(
-            paths=self.paths,
-            node=Node(id="n"),
-            runtime=FakeRuntime(self.machine),
-            images=FakeImages(self.machine),
-            storage=FakeStorage(self.machine, self.paths),
-            bundles=offline_bundles(self.paths.state / "bundles"),
-            network=FakeNetwork(self.machine),
-            clock=SystemClock(),
-            report=self.report,
-            managers=reachable_managers(),
-            proxy=FakeProxy(),
-            disk_stalled=never_stalled,
-            options=WorkerOptions(drain_delay=0.0),
+            NodeParts(
+                paths=self.paths,
+                node=Node(id="n"),
+                runtime=FakeRuntime(self.machine),
+                images=FakeImages(self.machine),
+                storage=FakeStorage(self.machine, self.paths),
+                bundles=offline_bundles(self.paths.state / "bundles"),
+                network=FakeNetwork(self.machine),
+                clock=SystemClock(),
+                report=self.report,
+                managers=reachable_managers(),
+                proxy=FakeProxy(),
+                disk_stalled=never_stalled,
+                options=WorkerOptions(drain_delay=0.0),
+            )
         )
 
     def full(self) -> Assignments:

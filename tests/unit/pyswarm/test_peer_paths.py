@@ -64,7 +64,7 @@ async def test_join_waits_for_its_tunnels(tmp_path):
         yield pending.pop(0)
 
     config, unused = Mock(run=tmp_path), dict.fromkeys(("storage", "reserve", "streams", "commands"))
-    worker = Mock(peers=lambda: table)
+    worker = Mock(network_sync=Mock(peers=lambda: table))
     agent = LocalControl(config=config, node=node("w1"), worker=worker, path_reports=reports, **unused)
     async with asyncio.TaskGroup() as group:
         serving = group.create_task(agent.serve())

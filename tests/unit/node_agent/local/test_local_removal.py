@@ -15,6 +15,8 @@ from node_agent.commands.run import Commands
 from node_agent.interfaces import Paths
 from node_agent.local.control import LocalControl
 from node_agent.reserve import Reserve
+from node_agent.task.controls import TaskControls
+from node_agent.task.leftovers import Leftovers
 from node_agent.task_storage.storage import Storage
 from node_agent.volumes import LocalVolume
 from node_agent.worker import Worker
@@ -41,7 +43,9 @@ async def test_anonymous_volumes_are_removed_on_request(
     storage.uses.note("task", ["own", "named"])
     mounts = Mount(source="own", target="/a", volume_labels=anonymous), Mount(source="named", target="/b")
     worker = create_autospec(Worker, instance=True)
-    worker.unassigned.return_value = []
+    worker.leftovers = create_autospec(Leftovers, instance=True)
+    worker.controls = TaskControls({})
+    worker.leftovers.unassigned.return_value = []
     worker.tasks.return_value = {
         "task": Task(id="task", spec=TaskSpec(container=ContainerSpec(mounts=mounts)))
     }

@@ -37,6 +37,7 @@ class LockingWorker:
     """Holds a task's lock throughout its freeze, as a supervisor does."""
 
     def __init__(self) -> None:
+        self.controls = self
         self.locks = {"a": asyncio.Lock(), "b": asyncio.Lock()}
         self.run_watchers: set[Callable[[str], None]] = set()
         self.asked = asyncio.Event()

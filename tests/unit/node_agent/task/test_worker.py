@@ -409,7 +409,7 @@ async def test_failed_checks_count_only_after_a_disk_stall(bench: Bench) -> None
     bench.machine.probes["t1"] = [(0, "ok"), (124, "timeout")]
     async with bench.agent() as worker:
         await worker.apply(full(task(healthcheck=Healthcheck(test=("CMD", "x"), interval=0.01, retries=2))))
-        await bench.until(lambda: worker.outcomes("t1")[1] > 4)
+        await bench.until(lambda: worker.controls.outcomes("t1")[1] > 4)
         assert bench.last("t1").health == "healthy"
         bench.disk_stalled = False
         await bench.reaches("t1", S.FAILED)
@@ -794,7 +794,7 @@ async def test_a_restart_in_place_keeps_the_task(bench: Bench) -> None:
         await worker.apply(full(task()))
         first = await bench.reaches("t1", S.RUNNING)
         bench.machine.journal.clear()
-        await worker.restart("t1", StopOverrides(grace=0.01))
+        await worker.controls.restart("t1", StopOverrides(grace=0.01))
         assert bench.machine.journal == ["kill t1 SIGTERM", "delete t1", "create t1", "start t1"]
         again = bench.last("t1")
         assert again.state == S.RUNNING and again.message == "restarted"
@@ -803,7 +803,7 @@ async def test_a_restart_in_place_keeps_the_task(bench: Bench) -> None:
         bench.machine.exit("t1", 3)
         assert (await bench.reaches("t1", S.FAILED)).exit_code == 3
         with pytest.raises(NotFound, match="does not run on this node"):
-            await worker.restart("t1")
+            await worker.controls.restart("t1")
 
 
 async def test_no_log_line_is_older_than_the_containers_start_time(bench: Bench, monkeypatch) -> None:
@@ -818,7 +818,7 @@ async def test_no_log_line_is_older_than_the_containers_start_time(bench: Bench,
     async with bench.agent() as worker:
         await worker.apply(full(task()))
         first = await bench.reaches("t1", S.RUNNING)
-        await worker.restart("t1", StopOverrides(grace=0.01))
+        await worker.controls.restart("t1", StopOverrides(grace=0.01))
         assert first.started_at <= first_words[0] < bench.last("t1").started_at <= first_words[1]
 
 
@@ -828,22 +828,22 @@ async def test_a_standalone_container_can_change_its_networks(bench: Bench) -> N
     async with bench.agent() as worker:
         await worker.apply(full(made))
         await bench.reaches("t1", S.RUNNING)
-        assert worker.run_of("c1") == "t1" and worker.started("t1").task.layer == "c1"
-        await worker.connected("c1", ["one"])
-        waiting = asyncio.create_task(worker.connected("c1", ["one", "two"]))
+        assert worker.controls.run_of("c1") == "t1" and worker.controls.started("t1").task.layer == "c1"
+        await worker.network_sync.connected("c1", ["one"])
+        waiting = asyncio.create_task(worker.network_sync.connected("c1", ["one", "two"]))
         await worker.apply(delta(replace(made, networks=(one, two))))
         await waiting
         assert bench.happened("reconnect t1 one two")
         bench.machine.exit("t1", 0)
         await bench.reaches("t1", S.COMPLETE)
-        assert worker.run_of("c1") == ""
+        assert worker.controls.run_of("c1") == ""
 
 
 async def test_a_stop_during_a_restart_waits_for_the_restart(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task(image="deaf", stop_grace_period=0.05)))
         await bench.reaches("t1", S.RUNNING)
-        restarting = asyncio.create_task(worker.restart("t1", StopOverrides(grace=0.2)))
+        restarting = asyncio.create_task(worker.controls.restart("t1", StopOverrides(grace=0.2)))
         await bench.until(lambda: bench.happened("kill t1 SIGTERM"))
         await worker.apply(
             delta(replace(task(image="deaf", stop_grace_period=0.05), desired_state=S.SHUTDOWN))
@@ -857,7 +857,7 @@ async def test_a_restart_that_races_with_an_exit_is_refused_or_completed(bench: 
     async with bench.agent() as worker:
         await worker.apply(full(task()))
         await bench.reaches("t1", S.RUNNING)
-        restarting = asyncio.create_task(worker.restart("t1", StopOverrides(grace=0.2)))
+        restarting = asyncio.create_task(worker.controls.restart("t1", StopOverrides(grace=0.2)))
         bench.machine.exit("t1", 1)
         with pytest.raises(NotFound, match="has ended"):
             await restarting
@@ -878,7 +878,7 @@ async def test_a_pause_completes_even_if_its_caller_is_cancelled(
         await worker.apply(full(task()))
         await bench.reaches("t1", S.RUNNING)
         monkeypatch.setattr(FakeRuntime, "pause", slow)
-        pausing = asyncio.create_task(worker.pause("t1", True))
+        pausing = asyncio.create_task(worker.controls.pause("t1", True))
         await frozen.wait()
         pausing.cancel()
         await asyncio.sleep(0)
@@ -895,10 +895,10 @@ async def test_a_paused_container_is_not_probed_and_is_resumed_before_it_is_stop
     async with bench.agent() as worker:
         await worker.apply(full(task(healthcheck=check)))
         since = (await bench.reaches("t1", S.RUNNING)).timestamp
-        await worker.pause("t1", True)
+        await worker.controls.pause("t1", True)
         assert bench.last("t1").paused and bench.last("t1").timestamp == since
         with pytest.raises(Conflict, match="already paused"):
-            await worker.pause("t1", True)
+            await worker.controls.pause("t1", True)
         bench.machine.probes["t1"] = [(1, "frozen")]
         await asyncio.sleep(0.1)
         assert bench.last("t1").health == "healthy"
@@ -912,8 +912,10 @@ async def test_a_freeze_is_not_reported_and_a_users_pause_waits_for_it(bench: Be
     async with bench.agent() as worker:
         await worker.apply(full(task()))
         await bench.reaches("t1", S.RUNNING)
-        async with VolumeFreezer(tmp_path, lambda name: ["t1"], worker).hold({"data": FreezeHooks()}):
-            pausing = asyncio.create_task(worker.pause("t1", True))
+        async with VolumeFreezer(tmp_path, lambda name: ["t1"], worker.controls).hold(
+            {"data": FreezeHooks()}
+        ):
+            pausing = asyncio.create_task(worker.controls.pause("t1", True))
             await asyncio.sleep(0.01)
             assert not bench.last("t1").paused and not pausing.done()
         await pausing
@@ -927,7 +929,7 @@ async def test_a_snapshot_fails_if_a_container_of_its_volume_runs_meanwhile(
 ) -> None:
     users = ["t1"]
     async with bench.agent() as worker:
-        freezer = VolumeFreezer(tmp_path / "frozen", lambda name: users, worker)
+        freezer = VolumeFreezer(tmp_path / "frozen", lambda name: users, worker.controls)
         await worker.apply(full(task()))
         await bench.reaches("t1", S.RUNNING)
         async with freezer.hold({"data": FreezeHooks()}):
@@ -935,11 +937,11 @@ async def test_a_snapshot_fails_if_a_container_of_its_volume_runs_meanwhile(
             await bench.reaches("unrelated", S.RUNNING)
 
         if change == "unpause":
-            await worker.pause("t1", True)
+            await worker.controls.pause("t1", True)
         with pytest.raises(Conflict, match="during the snapshot"):
             async with freezer.hold({"data": FreezeHooks()}):
                 if change == "unpause":
-                    await worker.pause("t1", False)
+                    await worker.controls.pause("t1", False)
                 else:
                     stopped = "t1" if change == "stop" else "t2"
                     if stopped == "t2":

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from node_agent.interfaces import Paths
-from node_agent.task.context import WorkerOptions
+from node_agent.task.context import NodeParts, WorkerOptions
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
 from pyswarm.objects import (
@@ -59,19 +59,21 @@ class Bench:
     def make(self) -> Worker:
         machine = self.machine
         self.worker = Worker(
-            paths=self.paths,
-            node=Node(id="node1", description=NodeDescription(hostname="host1")),
-            runtime=FakeRuntime(machine),
-            images=FakeImages(machine),
-            storage=FakeStorage(machine, self.paths),
-            bundles=offline_bundles(self.paths.state / "bundles"),
-            network=FakeNetwork(machine),
-            clock=SystemClock(),
-            report=self._report,
-            options=self.options,
-            managers=self.managers,
-            proxy=FakeProxy(),
-            disk_stalled=lambda _: asyncio.sleep(0, self.disk_stalled),
+            NodeParts(
+                paths=self.paths,
+                node=Node(id="node1", description=NodeDescription(hostname="host1")),
+                runtime=FakeRuntime(machine),
+                images=FakeImages(machine),
+                storage=FakeStorage(machine, self.paths),
+                bundles=offline_bundles(self.paths.state / "bundles"),
+                network=FakeNetwork(machine),
+                clock=SystemClock(),
+                report=self._report,
+                options=self.options,
+                managers=self.managers,
+                proxy=FakeProxy(),
+                disk_stalled=lambda _: asyncio.sleep(0, self.disk_stalled),
+            )
         )
         return self.worker
 
