@@ -21,7 +21,7 @@ _HARM_OF_ADDRESSES = {
     ),
     "godaddy": "adding an address to the zone's own name can replace the addresses of all other names",
 }
-_LIMITS = dict.fromkeys(("azure", "vultr"), "the zone's own name cannot fail over")
+_LIMITS: dict[str, str] = dict.fromkeys(("azure", "vultr"), "the zone's own name cannot fail over")
 """Faults that cost no other record, and that show as the name's error."""
 
 
