@@ -34,9 +34,9 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
-from tests.unit.pyswarm.status.sample_services import assess
-from tests.unit.pyswarm.status.sample_services import service as slot_service
-from tests.unit.pyswarm.status.sample_services import task as slot_task
+from tests.unit.pyswarm.diagnosis.sample_services import assess
+from tests.unit.pyswarm.diagnosis.sample_services import service as slot_service
+from tests.unit.pyswarm.diagnosis.sample_services import task as slot_task
 from tests.unit.web.state_stream import following_state
 from tests.unit.web_client import web_client_over
 from web import state

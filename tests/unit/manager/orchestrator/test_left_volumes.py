@@ -6,7 +6,7 @@ from cli.commands.events import event_attributes
 from manager.auth.redaction import box
 from manager.notifications import problems
 from pyswarm.api import EventMessage
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.objects import Volume
 from pyswarm.objects.anonymous_volumes import generated_name
 from pyswarm.rules.up_to_date import Known
@@ -16,10 +16,10 @@ from tests.unit.manager.orchestrator.replica_steps import mounted, play, running
 def why(stage):
     view = stage.view
     known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
-    cluster = diagnosis.Snapshot(
+    cluster = explanations.Snapshot(
         known=known, tasks=list(view.tasks()), now=stage.now, volumes=list(view.volumes())
     )
-    return " ".join(text for answer in diagnosis.stack("shop", cluster) for text in answer.said)
+    return " ".join(text for answer in explanations.stack("shop", cluster) for text in answer.said)
 
 
 def reports(stage, name):

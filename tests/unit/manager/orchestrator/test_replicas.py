@@ -17,7 +17,7 @@ from manager.dispatcher.records import merged, report
 from manager.orchestrator.volume_replication import consistency_group, replica_shortfall
 from manager.replica_volumes import new_records, of_replica
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, TaskStatus, TaskStatusUpdate, Volume
 from pyswarm.objects.anonymous_volumes import (
@@ -301,10 +301,10 @@ def reconnect_after_write(stage, task):
 def diagnosis_of(stage):
     view = stage.view
     known = Known({node.id: node for node in view.nodes()}, {s.id: s for s in view.services()})
-    cluster = diagnosis.Snapshot(
+    cluster = explanations.Snapshot(
         known=known, tasks=list(view.tasks()), now=stage.now, volumes=list(view.volumes())
     )
-    return diagnosis.service(view.by_name(Service, "db"), cluster)
+    return explanations.service(view.by_name(Service, "db"), cluster)
 
 
 @pytest.mark.parametrize("options", ["replicas=2", "mode=global", "volume=rows"])

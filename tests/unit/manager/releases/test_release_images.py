@@ -9,7 +9,7 @@ import pytest
 from manager.release_images import keeper
 from pyswarm.api import CancelReleaseRequest
 from pyswarm.api.node_commands import CollectImages, EnsureImage
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Finding, NodeState, TaskState
 from pyswarm.rules.up_to_date import Known
@@ -98,5 +98,7 @@ def test_why_advises_rebuilding_a_lost_image():
     web = rounds.service("web", container=ContainerSpec(image=pinned(1), pull_policy="build"))
     (task,) = rounds.tasks_of(web, 1, state=TaskState.REJECTED)
     task = replace(task, status=with_error(task.status, reason(Code.IMAGE_UNAVAILABLE, detail="gone"), 1.0))
-    (advice,) = diagnosis.service(web, diagnosis.Snapshot(known=Known({}, {}), tasks=[task], now=2.0)).todo
+    (advice,) = explanations.service(
+        web, explanations.Snapshot(known=Known({}, {}), tasks=[task], now=2.0)
+    ).todo
     assert "deploy again to rebuild it" in advice

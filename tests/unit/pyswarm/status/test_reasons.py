@@ -14,7 +14,7 @@ from manager.scheduler import filters
 from node_agent.interfaces import BindSourceMissing
 from node_agent.task.lifecycle import Health, pull_error, start_error, unhealthy_error
 from pyswarm.api import InfoResponse
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.errors import Invalid, reworded
 from pyswarm.objects import Reason, Service, Task, TaskState, TaskStatus, UpdateStatus, Volume
@@ -34,7 +34,7 @@ from pyswarm.status.reasons import (
 from pyswarm.transport import wire
 from tests.golden.scenario_files import blocks
 from tests.golden.stage import Stage
-from tests.unit.pyswarm.status.staged_diagnosis import played, snapshot
+from tests.unit.pyswarm.diagnosis.staged_diagnosis import played, snapshot
 
 SCENARIOS = sorted((Path(__file__).parents[3] / "golden").glob("*.txt"))
 TEXT_FIELDS = re.compile(
@@ -55,7 +55,7 @@ def decisions(scenario: str) -> list[object]:
             for service in services:
                 progress = assess(service, cluster.tasks, cluster.now, cluster.known)
                 found.append((progress.verdict, [(lag.needs, lag.troubled) for lag in progress.lagging]))
-            for answer in diagnosis.everything(cluster):
+            for answer in explanations.everything(cluster):
                 found.append((answer.about, answer.health.level, answer.health.since, answer.todo))
     return found
 

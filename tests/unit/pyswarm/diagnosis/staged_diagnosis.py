@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.objects import Service
 from pyswarm.rules.up_to_date import Known
@@ -19,4 +19,4 @@ def played(*commands: str) -> tuple[Stage, Answer]:
     stage = Stage()
     for command in ("node n1", *commands):
         stage.do(command)
-    return stage, diagnosis.service(stage.view.by_name(Service, "web"), snapshot(stage))
+    return stage, explanations.service(stage.view.by_name(Service, "web"), snapshot(stage))

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.convergence.deadline import FAILS, ProgressDeadline
 from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.objects import Service
 from pyswarm.rules.tasks import live, running
-from tests.unit.pyswarm.status.staged_diagnosis import played, snapshot
+from tests.unit.pyswarm.diagnosis.staged_diagnosis import played, snapshot
 
 DISRUPTIONS = ["availability n1 drain", "down n1", "shutdown n1", "forget-node n1"]
 
@@ -39,9 +39,9 @@ def test_a_restart_loop_names_the_fix_and_ends_the_wait():
     for command in ["complete web.1", "tick 6"] * 7:
         stage.do(command)
         service, cluster = stage.view.by_name(Service, "web"), snapshot(stage)
-        assert " ".join(diagnosis.service(service, cluster).said).count("`restart: on-failure`") == 1
+        assert " ".join(explanations.service(service, cluster).said).count("`restart: on-failure`") == 1
         advice.append(
             deadline.over([assess(service, cluster.tasks, stage.now, cluster.known)], [service], stage.now)
         )
     assert not advice[0] and FAILS in advice
-    assert len(diagnosis.service(service, replace(cluster, now=stage.now + 100)).said) == 1
+    assert len(explanations.service(service, replace(cluster, now=stage.now + 100)).said) == 1

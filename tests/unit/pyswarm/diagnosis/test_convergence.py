@@ -38,7 +38,15 @@ from pyswarm.specs import (
     TaskSpec,
     UpdateConfig,
 )
-from tests.unit.pyswarm.status.sample_services import COMPLETE, FAILED, NODES, RUNNING, assess, service, task
+from tests.unit.pyswarm.diagnosis.sample_services import (
+    COMPLETE,
+    FAILED,
+    NODES,
+    RUNNING,
+    assess,
+    service,
+    task,
+)
 
 
 def moved(node: str, state: NodeState = NodeState.READY, availability: Any = "active") -> dict[str, Node]:

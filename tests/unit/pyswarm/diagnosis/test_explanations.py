@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import (
@@ -37,7 +37,7 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
-from tests.unit.pyswarm.status.sample_services import COMPLETE, FAILED, NODES, RUNNING, service, task
+from tests.unit.pyswarm.diagnosis.sample_services import COMPLETE, FAILED, NODES, RUNNING, service, task
 
 ONE = service(ServiceMode(replicas=1))
 
@@ -47,7 +47,7 @@ def cluster(tasks: Sequence[Task] = (), of: Service = ONE, **nodes: object) -> S
 
 
 def explained(*tasks: Task, of: Service = ONE) -> Answer:
-    return diagnosis.service(of, cluster(tasks, of))
+    return explanations.service(of, cluster(tasks, of))
 
 
 def test_a_running_service_is_healthy_and_lists_earlier_failures() -> None:
@@ -125,32 +125,32 @@ def test_each_problem_has_its_advice(problem: str, way: str) -> None:
 
 
 def test_nodes() -> None:
-    healthy = diagnosis.node(NODES["n1"], cluster([task(1, RUNNING, node="n1")]))
+    healthy = explanations.node(NODES["n1"], cluster([task(1, RUNNING, node="n1")]))
     assert (healthy.well, healthy.said) == (True, ("Healthy: it has 1 task.",))
     down = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=100.0, message="no heartbeat"))
-    found = diagnosis.node(down, cluster())
+    found = explanations.node(down, cluster())
     assert found.said[0] == "Down for about a minute: no heartbeat."
     finding = Finding(check="disk", text="the disk is full", remedy="pyswarm system prune", severe=True)
     full = replace(NODES["n1"], description=replace(NODES["n1"].description, findings=(finding,)))
-    found = diagnosis.node(full, cluster())
+    found = explanations.node(full, cluster())
     assert (found.well, found.said[0], found.todo) == (False, "The disk is full.", ("pyswarm system prune",))
 
 
 def test_tasks() -> None:
-    found = diagnosis.task(task(1, COMPLETE, node="n1", timestamp=100.0), cluster())
+    found = explanations.task(task(1, COMPLETE, node="n1", timestamp=100.0), cluster())
     assert (found.well, found.said) == (True, ("Complete on n1, for about a minute.",))
     lost = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=100.0))
-    found = diagnosis.task(task(1, RUNNING, node="n1"), cluster(n1=lost))
+    found = explanations.task(task(1, RUNNING, node="n1"), cluster(n1=lost))
     assert (found.well, found.todo) == (False, ("Run `pyswarm why n1`.",))
 
 
 def test_a_stack_lists_only_its_unhealthy_services() -> None:
     one = replace(ONE, spec=replace(ONE.spec, labels={STACK_LABEL: "shop"}))
-    (found,) = diagnosis.stack("shop", cluster([task(1, RUNNING, running_since=1.0)], one))
+    (found,) = explanations.stack("shop", cluster([task(1, RUNNING, running_since=1.0)], one))
     assert (found.about, found.well) == ("shop", True)
-    (found,) = diagnosis.stack("shop", cluster([], one))
+    (found,) = explanations.stack("shop", cluster([], one))
     assert (found.about, found.well) == ("web", False)
-    assert [each.about for each in diagnosis.everything(cluster([], one))] == ["web"]
+    assert [each.about for each in explanations.everything(cluster([], one))] == ["web"]
 
 
 def test_a_volume_on_a_down_node_suggests_failover_instead_of_a_move() -> None:
@@ -163,14 +163,14 @@ def test_a_volume_on_a_down_node_suggests_failover_instead_of_a_move() -> None:
 def test_a_failed_backup_is_unhealthy() -> None:
     good = Volume(id="v", spec=VolumeSpec(name="data", backup=BackupSpec(to="/b", secret="s")))
     volumes = [good, replace(good, backups=VolumeBackups(trouble="full"))]
-    (found,) = diagnosis.everything(replace(cluster([task(1, RUNNING)]), volumes=volumes))
+    (found,) = explanations.everything(replace(cluster([task(1, RUNNING)]), volumes=volumes))
     assert not found.well and "failed: full" in found.said[0]
 
 
 def test_a_volume_is_told_apart_from_a_service_of_the_same_name() -> None:
     spec = VolumeSpec(name="web", backup=BackupSpec(to="/b", secret="s"))
     volume = Volume(id="v", spec=spec, backups=VolumeBackups(trouble="full"))
-    answers = diagnosis.everything(replace(cluster(), volumes=[volume]))
+    answers = explanations.everything(replace(cluster(), volumes=[volume]))
     assert [answer.about for answer in answers] == ["web", "volume web"]
 
 
@@ -190,17 +190,17 @@ def test_a_service_shows_when_its_home_node_was_lost_and_the_age_of_the_replica(
     data = Volume(id="v", spec=spec, node_id="n1", copies=(VolumeCopy(node_id="n2", at=115.0),))
     down = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=130.0))
     tasks = [task(1, RUNNING, TaskState.SHUTDOWN, age=50, node="n1"), task(1, TaskState.PENDING)]
-    assert diagnosis.service(db, replace(cluster(tasks, db, n1=down), volumes=[data])).said == (
+    assert explanations.service(db, replace(cluster(tasks, db, n1=down), volumes=[data])).said == (
         "0 of 1 running, for 30 seconds.",
         "The volume data has a copy from 45 seconds ago. Failover starts in 20 seconds.",
     )
     held = [tasks[0], task(1, TaskState.PENDING, err="no suitable node"), task(1, FAILED, age=90, err="boom")]
-    found = diagnosis.service(db, replace(cluster(held, db, n1=down), volumes=[data]))
+    found = explanations.service(db, replace(cluster(held, db, n1=down), volumes=[data]))
     assert (found.summary, len(found.said)) == (" ".join(found.said[:3]), 4) and "The volume" in found.said[2]
     saved = replace(cluster(tasks, db, n1=down), volumes=[replace(data, backups=VolumeBackups(at=110.0))])
-    assert "volume restore --node NODE data" in diagnosis.service(db, saved).todo[-1]
+    assert "volume restore --node NODE data" in explanations.service(db, saved).todo[-1]
     after = replace(cluster([task(1, RUNNING)], db), volumes=[replace(data, copies=(), started_from=115.0)])
-    assert "failed over to a copy from 1970-01-01 00:01:55" in diagnosis.service(db, after).said[-1]
+    assert "failed over to a copy from 1970-01-01 00:01:55" in explanations.service(db, after).said[-1]
 
 
 def test_failures_are_counted_beyond_the_task_history() -> None:
@@ -217,7 +217,7 @@ def test_a_one_shot_service_is_reported_as_completed() -> None:
 
 def test_a_node_with_a_duplicate_name_is_referred_to_by_id() -> None:
     previous = replace(NODES["n1"], id="former", status=NodeStatus(state=NodeState.DOWN))
-    assert "node rm --force former" in diagnosis.node(previous, cluster(former=previous)).todo[0]
+    assert "node rm --force former" in explanations.node(previous, cluster(former=previous)).todo[0]
 
 
 def test_a_stuck_update_counts_the_old_task() -> None:
@@ -236,7 +236,7 @@ def test_a_volume_on_an_unhealthy_node_suggests_repairing_the_node() -> None:
 def test_old_findings_are_not_given_as_the_cause_of_a_lost_node() -> None:
     description = replace(NODES["n1"].description, findings=(Finding(check="dns", text="no DNS"),))
     down = replace(NODES["n1"], description=description, status=NodeStatus(state=NodeState.DOWN))
-    assert diagnosis.node(down, cluster()).said[1] == "Earlier, it reported: no DNS."
+    assert explanations.node(down, cluster()).said[1] == "Earlier, it reported: no DNS."
 
 
 @pytest.mark.parametrize(
@@ -248,13 +248,13 @@ def test_a_service_on_a_node_that_is_cut_off_is_not_healthy(host: str, encrypted
         {name: name for name in ("n1", "n2", "n3")}, [PathReport(node_id="n1", paths=down)]
     )
     running = task(1, RUNNING, node=host, running_since=100.0)
-    answer = diagnosis.service(ONE, replace(cluster([running]), paths=paths))
+    answer = explanations.service(ONE, replace(cluster([running]), paths=paths))
     assert (answer.well, answer.todo) == (well, () if well else ("Run `pyswarm why n1`.",))
 
 
 def test_a_service_that_runs_between_crashes_is_listed_as_restarting() -> None:
     failed = task(1, FAILED, TaskState.SHUTDOWN, age=50, node="n1", timestamp=150.0, err="boom")
     crashing = cluster([replace(task(1, RUNNING, node="n1", running_since=155.0), backoff=3), failed])
-    (found,) = diagnosis.everything(crashing)
+    (found,) = explanations.everything(crashing)
     assert found.said[0] == "Restarting: it runs now, after 3 failures in a row." and "boom" in found.said[1]
-    assert diagnosis.everything(replace(crashing, now=300.0))[0].about == "cluster"
+    assert explanations.everything(replace(crashing, now=300.0))[0].about == "cluster"

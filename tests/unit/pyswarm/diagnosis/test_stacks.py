@@ -13,7 +13,7 @@ from pyswarm.objects import NodeState, NodeStatus, TaskState, UpdateStatus, Volu
 from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import STACK_LABEL, BackupSpec, EndpointSpec, PortConfig, ServiceMode, VolumeSpec
 from pyswarm.volume_owners import inherited_volume
-from tests.unit.pyswarm.status.sample_services import FAILED, NODES, RUNNING, service, task
+from tests.unit.pyswarm.diagnosis.sample_services import FAILED, NODES, RUNNING, service, task
 
 LABELS = {STACK_LABEL: "shop"}
 NODE = replace(NODES["n1"], status=NodeStatus(state=NodeState.READY, addr="10.0.0.1"))

@@ -7,7 +7,7 @@ from cli.machine.tunnels import own_paths
 from cli.output.peer_paths import overview
 from manager.notifications import problems
 from node_agent.local.control import LocalControl
-from pyswarm.diagnosis import explanations as diagnosis
+from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.objects import EncryptionPolicy, NodeState, PathReport, PeerEntry, PeerPath, PeerTable
 from pyswarm.rules.up_to_date import Known
@@ -41,7 +41,7 @@ def test_paths_to_a_node_that_is_down_are_no_further_problem():
 def test_why_reports_a_path_that_only_the_other_end_sees_as_down():
     paths = PathMap.of_nodes(NODES, [report("m1", home="down")])
     known = Known({member.id: member for member in NODES}, {})
-    answers = diagnosis.everything(diagnosis.Snapshot(known=known, tasks=(), now=NOW, paths=paths))
+    answers = explanations.everything(explanations.Snapshot(known=known, tasks=(), now=NOW, paths=paths))
     assert [(answer.about, answer.well) for answer in answers] == [("home", False), ("m1", False)]
     assert "Path to m1: down." in answers[0].said
 
