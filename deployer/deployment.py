@@ -29,6 +29,7 @@ from pyswarm.remote import releases
 from pyswarm.remote.volume_warnings import anonymous_volume_warnings, other_warnings, reporting_left_data
 from pyswarm.rules.revisions import in_progress
 from pyswarm.specs import STACK_LABEL
+from pyswarm.status.reasons import unresolved_image
 from pyswarm.workloads import ONE_OFF, workload_of
 
 if TYPE_CHECKING:
@@ -202,7 +203,7 @@ class Deployment:
         response = replace(response, warnings=(*response.warnings, *replaced))
         self.on_event(Accepted(self.stack.name, response.actions))
         for text in other_warnings(response) if self.options.wait else response.warnings:
-            self.on_event(Notice(text))
+            self.on_event(Notice(text, unresolved_image=unresolved_image(text, response.image_warnings)))
         await self._rollout.announce(self.stack.name, response)
         return response
 

@@ -19,6 +19,8 @@ class Notice:
 
     text: str
     level: Literal["note", "warning"] = "warning"
+    unresolved_image: str = ""
+    """The image, if the warning is that its tag could not be pinned to a digest."""
 
 
 @dataclass(frozen=True, slots=True)

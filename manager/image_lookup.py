@@ -17,9 +17,10 @@ from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import Answer, InspectImage, NodeRequest, Resolved, ResolveImage
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
-from pyswarm.objects import Node, Service, TaskState
-from pyswarm.risks.unresolved_images import unresolved_warning
+from pyswarm.objects import Node, Reason, Service, TaskState
 from pyswarm.specs import Platform, ServiceSpec, with_container
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.constraints import has_platform, node_matches, platform_name
 
@@ -56,7 +57,7 @@ class Images:
         *,
         keep: bool = False,
         to_build: Collection[str] = (),
-    ) -> tuple[list[ServiceSpec], list[str]]:
+    ) -> tuple[list[ServiceSpec], list[Reason]]:
         """Pin each spec's image to a digest, and record the platforms that the image supports. Returns the new specs
         and a list of warnings.
 
@@ -79,8 +80,13 @@ class Images:
         failures = {key: error for key in needed if isinstance(error := answers[key], PyswarmError)}
         kept_pins = pinned_before if keep or resolve == "changed" else {}
         await self._refuse_missing([spec for spec in specs if not kept_pins.get(spec.name)], failures)
-        warnings = [unresolved_warning(image, answer) for (image, _), answer in failures.items()]
-        warnings += filter(None, (answer.get("warning") for answer in found.values()))
+        warnings = [
+            reason(Code.IMAGE_UNRESOLVED, image=image, detail=answer)
+            for (image, _), answer in failures.items()
+        ]
+        warnings += [
+            reason(Code.ERROR, detail=text) for answer in found.values() if (text := answer.get("warning"))
+        ]
         results: list[ServiceSpec] = []
         for spec in specs:
             answer = found.get(_key(spec))

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from pyswarm.api import Domain
-from pyswarm.diagnosis.convergence.progress import Progress
+from pyswarm.diagnosis.convergence.progress import Progress, Verb
 from pyswarm.diagnosis.health import Health
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState
 from pyswarm.rules.tasks import lost, running
@@ -45,7 +45,7 @@ def for_service(
         return Fingerprint(_count_codes(health.reasons), health.since if succeeded else 0.0)
     # The reasons are left out because they alternate during a crash loop.
     causes = {"not converged": progress.desired - progress.running}
-    if progress.verb != "completed":
+    if progress.verb != Verb.COMPLETED:
         # Unlike `progress.running`, this includes the tasks of the previous spec, which serve during a failed update.
         serving = sum(running(task) and not lost(known.node(task.node_id)) for task in tasks)
         if not serving:

@@ -18,7 +18,6 @@ from deployer import events
 from pyswarm.concurrency import run_concurrently
 from pyswarm.diagnosis.dns import records_line
 from pyswarm.remote.wait import closing_lines, notes
-from pyswarm.risks.unresolved_images import unresolved_image
 from pyswarm.validation.stacks import action_line
 
 if TYPE_CHECKING:
@@ -67,7 +66,7 @@ class _Display:
 
     def show(self, event: events.Event) -> None:
         match event:
-            case events.Notice(text) if not self._verify_lines and (image := unresolved_image(text)):
+            case events.Notice(text, unresolved_image=image) if image and not self._verify_lines:
                 self._unresolved[image] = f"warning: {text}"
             case events.Notice(text, level):
                 if level == "warning":

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, TextIO
 from cli.output.terminal import control
 from cli.output.wrap import paragraph
 from pyswarm.clock import Clock
-from pyswarm.diagnosis.convergence.progress import Lagging, Progress
+from pyswarm.diagnosis.convergence.progress import Lagging, Progress, Verb
+from pyswarm.objects import TaskState
 from pyswarm.printable import plain
 from pyswarm.remote.wait import (
     MOST_REASONS,
@@ -175,7 +176,7 @@ def open_view(out: TextIO, quiet: bool) -> View:
 
 def _counts(progress: Progress) -> str:
     done = f"{progress.running}/{progress.desired}"
-    if progress.outdated and progress.verb == "running":
+    if progress.outdated and progress.verb == Verb.RUNNING:
         return f"{done} updated, {progress.running + progress.outdated} running"
     return f"{done} {progress.verb}"
 
@@ -184,7 +185,7 @@ def _state(lag: Lagging, progress: Progress) -> str:
     """Return a replica's line below its bar, without a cause that stands above the bars."""
     if lag.cause is not None and lag.cause.code == Code.RESTART_DELAY:
         return f"{lag.name}: {wording.text(replace(lag.cause, causes=()))}"
-    explained = progress.causes and (lag.troubled or lag.state == "starting")
+    explained = progress.causes and (lag.troubled or lag.task_state == TaskState.STARTING)
     return f"{lag.name}: {lag.state}" if explained else reason_of(lag)
 
 

@@ -59,7 +59,8 @@ class DeployService:
         )
         return replace(
             response,
-            warnings=(*warnings, *response.warnings, *existing),
+            warnings=(*(warning.text for warning in warnings), *response.warnings, *existing),
+            image_warnings=tuple(warnings),
             keeps_revisions=True,
             revision=self.controller.state.revision,
         )

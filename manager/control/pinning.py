@@ -12,6 +12,7 @@ from manager.controller import Controller
 from manager.image_lookup import Images, marked_as_built
 from manager.state import View
 from pyswarm.api import DeployRequest
+from pyswarm.objects import Reason
 from pyswarm.specs import ServiceSpec
 from pyswarm.transport.rpc import Peer
 
@@ -30,7 +31,7 @@ class ImagePinning:
         *,
         keep: bool = False,
         to_build: Collection[str] = (),
-    ) -> tuple[list[ServiceSpec], list[str]]:
+    ) -> tuple[list[ServiceSpec], list[Reason]]:
         """Look up the specs' images in their registries, and pin them to digests (see `Images.pinned`).
 
         For a service that already exists, the lookup uses the service's stored registry credentials. To protect these
@@ -47,7 +48,7 @@ class ImagePinning:
 
     async def pinned_for_deploy(
         self, peer: Peer, request: DeployRequest
-    ) -> tuple[list[ServiceSpec], list[str]]:
+    ) -> tuple[list[ServiceSpec], list[Reason]]:
         """Pin the stack's images to digests, as the request's `resolve_image` option specifies. An image that this
         deploy has just built is pinned regardless of that option, because without a digest other nodes would look for
         the image in a registry. A dry run may come before the builds, so it asks no registry for their images."""

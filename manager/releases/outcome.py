@@ -9,7 +9,7 @@ from manager.releases.scope import Health
 from manager.releases.views import RevisionProgress, RevisionScope, views
 from manager.state import View
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
-from pyswarm.diagnosis.convergence.progress import Progress, assess, monitor
+from pyswarm.diagnosis.convergence.progress import Progress, Verb, assess, monitor
 from pyswarm.objects import Reason, Service, StackRevision
 from pyswarm.rules import startup
 from pyswarm.rules.restarts import STABLE
@@ -169,7 +169,7 @@ def _failure(progress: Progress, cause: Reason) -> Outcome:
 def _monitored(progress: Progress, service: Service, now: float) -> bool:
     """Return whether the service's newest task is still within the update's `monitor` period, and so does not count as
     stable yet."""
-    return progress.verb == "running" and bool(progress.since) and now < progress.since + monitor(service)
+    return progress.verb == Verb.RUNNING and bool(progress.since) and now < progress.since + monitor(service)
 
 
 def _progress(view: View, revision: StackRevision, services: Sequence[Service], now: float) -> list[Progress]:

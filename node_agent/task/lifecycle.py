@@ -353,3 +353,10 @@ def waiting_message(policy: HealthPolicy, health: Health) -> str:
         if policy.first_start_deadline == math.inf:
             failed = "health check fails, but the task is left running so that it can finish its start"
     return f"starting container, {failed}: {excerpt}" if excerpt else f"starting container, {failed}"
+
+
+def failed_check(policy: HealthPolicy, health: Health) -> Reason | None:
+    """Return the failure that `waiting_message` reports, if any."""
+    if not health.probes or not health.streak:
+        return None
+    return replace(unhealthy_error(health), text=waiting_message(policy, health))

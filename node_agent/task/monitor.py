@@ -135,21 +135,24 @@ class Monitor:
         if self._starting and FAILS_DEPLOY_WITHOUT_CHECK.holds(self._assigned.task):
             self._show_missing_program(lifecycle.missing_program_error(policy, health))
         status = self._assigned.status
-        message = status.message
+        message, failed_check = status.message, None
         if health.state == "healthy" and self.awaits_ports:
             self._passed_check.set()
             message = "starting container"
         elif health.state == "healthy" and self._starting:
             now = self._clock.now()
             self._assigned.set_status(
-                TaskState.RUNNING, message="started", health="healthy", running_since=now
+                TaskState.RUNNING, message="started", health="healthy", running_since=now, failed_check=None
             )
             return
         elif self._starting:
             message = lifecycle.waiting_message(policy, health)
+            failed_check = lifecycle.failed_check(policy, health)
         elif health.state != status.health and self._is_left_unhealthy:
             error = lifecycle.unhealthy_error(health) if health.state == "unhealthy" else None
             self._assigned.set_status_and_error(status.state, error, health=health.state)
             return
         if health.state != status.health or message != status.message:
-            self._assigned.set_status(status.state, message=message, health=health.state)
+            self._assigned.set_status(
+                status.state, message=message, health=health.state, failed_check=failed_check
+            )

@@ -293,6 +293,8 @@ class DeployResponse(Message):
     """The records of the stack's hosts in the DNS provider's zones."""
     left_data: tuple[Reason, ...] = ()
     """The data that services no longer have at its path after this change. `warnings` has the texts too."""
+    image_warnings: tuple[Reason, ...] = ()
+    """The warnings from pinning the images. `warnings` has the texts too. Managers before 0.6.0 send only those."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -22,7 +22,7 @@ from pyswarm.backups.volume_state import (
 )
 from pyswarm.diagnosis import dns, domains, health
 from pyswarm.diagnosis.convergence.causes import obstacles
-from pyswarm.diagnosis.convergence.progress import Progress
+from pyswarm.diagnosis.convergence.progress import Progress, Verb
 from pyswarm.diagnosis.failed_releases import advice_for, rollback_command
 from pyswarm.diagnosis.health import Health
 from pyswarm.diagnosis.peer_paths import PathMap
@@ -282,7 +282,7 @@ def _shortfall(found: Service, progress: Progress, state: Health, cluster: Snaps
         yield from map(_sentence, state.reasons)
         return
     done = f"{progress.running} of {progress.desired}"
-    if progress.outdated and progress.verb == "running":
+    if progress.outdated and progress.verb == Verb.RUNNING:
         yield f"{done} updated{duration}; {progress.outdated} still running an earlier version."
     else:
         yield f"{done} {progress.verb}{duration}."

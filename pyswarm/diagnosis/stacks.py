@@ -22,6 +22,7 @@ from pyswarm.diagnosis.health import Level
 from pyswarm.diagnosis.schedule_summary import ScheduleSummary, summarize_schedule
 from pyswarm.docker import human
 from pyswarm.objects import Reason, Service, StackRevision, Task, Volume
+from pyswarm.objects.releases import RevisionState
 from pyswarm.rules import revisions
 from pyswarm.rules.pending_reasons import end_reason
 from pyswarm.rules.replica_counts import count_tasks
@@ -121,8 +122,7 @@ class VolumeSummary:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RevisionSummary:
     number: int
-    state: str
-    """See `RevisionState`."""
+    state: RevisionState
     at: float
     """When the deploy began."""
     description: str

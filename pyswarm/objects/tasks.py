@@ -110,6 +110,8 @@ class TaskStatus(Message):
     """The names of the single-file project volumes whose file differs from the shipped one on this task's node."""
     lost_at: float = 0.0
     """When the task's node went down, or 0. The other fields are older. The node's next report clears it."""
+    failed_check: Reason | None = None
+    """A starting task's last failed health check after its start period. It holds while `message` is its text."""
 
 
 @cache

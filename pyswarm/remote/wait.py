@@ -12,7 +12,7 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.diagnosis.convergence.causes import LOG_LINES, Cause, cause_of, obstacles, reported_as
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline, outlook
-from pyswarm.diagnosis.convergence.progress import Lagging, Progress, assess, monitor
+from pyswarm.diagnosis.convergence.progress import Lagging, Progress, Verb, assess, monitor
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Node, Reason, Service, Task, TaskState, alive
 from pyswarm.printable import plain_lines
@@ -262,7 +262,7 @@ def _monitor_time_left(
         since = stable_since.setdefault(each.name, clock.now())
         if each.since:
             since = min(since, each.since)
-        if each.desired and each.verb == "running" and each.since:
+        if each.desired and each.verb == Verb.RUNNING and each.since:
             longest = max(longest, since + monitor(by_name[each.name]) - clock.now())
     return longest
 

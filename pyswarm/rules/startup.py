@@ -5,22 +5,16 @@ a data directory, skips the import and serves what is there."""
 
 from __future__ import annotations
 
-import re
-
 from pyswarm.objects import Reason, Task, TaskState
 from pyswarm.objects.anonymous_volumes import uncovered_paths
 from pyswarm.rules.node_paths import is_system_path
 from pyswarm.rules.restarts import is_last_attempt, is_step, may_be_step
 from pyswarm.rules.tasks import running, wanted
 from pyswarm.specs import Mount
+from pyswarm.status import released
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_error
 from pyswarm.workloads import DEPENDS_ON_HEALTH, FINISHES_START_WITH_DATA, OUTLIVES_FAILED_CHECKS
-
-_FAILED_CHECK = re.compile(
-    r"starting container, (?:\d+/\d+ failed checks|health check fails[^:]*)(?:: (.*))?"
-)
-"""The status message in which agents of every release report a failed check after the start period."""
 
 
 def starting(task: Task) -> bool:
@@ -75,8 +69,11 @@ def blocks_rollback(task: Task) -> bool:
 
 def failing_check(task: Task) -> Reason | None:
     """Return the last failure of a starting task's health check, unless the task is still in its start period."""
-    failed = _FAILED_CHECK.fullmatch(task.status.message) if starting(task) else None
-    return reason(Code.UNHEALTHY, output=failed[1] or "") if failed else None
+    if not starting(task):
+        return None
+    check = released.current(task.status.failed_check, task.status.message, released.failed_check)
+    failed = check and check.find(Code.UNHEALTHY)
+    return failed and reason(Code.UNHEALTHY, output=failed.argument("output"))
 
 
 def missing_check(task: Task) -> Reason | None:

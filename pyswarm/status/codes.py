@@ -82,6 +82,7 @@ class Code(StrEnum):
     LISTENS_ON_OTHER_PORT = auto()
     NOT_SERVING_TLS = auto()
     EXITED_BEFORE_SERVING = auto()
+    IMAGE_UNRESOLVED = auto()
     IMAGE_UNAVAILABLE = auto()
     REGISTRY_DENIED = auto()
     COMMAND_NOT_FOUND = auto()

@@ -1,4 +1,4 @@
-"""Convert the plain text status messages of pyswarm 0.1.0 and 0.2.0 to structured `Reason` values. THIS IS THE ONLY
+"""Convert the plain text status messages of earlier releases to structured `Reason` values. THIS IS THE ONLY
 CODE THAT MATCHES ON PYSWARM'S OWN TEXT.
 
 Those releases record only text, without a reason code. Their records survive in the store and in backups, and their
@@ -168,6 +168,21 @@ def update(status: UpdateStatus) -> tuple[Reason | None, Reason | None]:
     text, mark, note = status.message.partition(_STOP_FIRST)
     stop_first = _reason(Code.STOP_FIRST, mark + note, task_error(note.removesuffix(")"))) if mark else None
     return current(status.reason, text, _update), stop_first
+
+
+# ---------------------------------------------------------------------------------------------- deploys
+
+
+def deploy_warning(text: str) -> Reason:
+    """Managers before 0.6.0 send no `DeployResponse.image_warnings`."""
+    unresolved = r"image (?P<image>\S+) could not be resolved to a digest: .*"
+    return _match(text, ((Code.IMAGE_UNRESOLVED, unresolved),)) or other(text)
+
+
+def failed_check(message: str) -> Reason:
+    """Agents before 0.6.0 send no `TaskStatus.failed_check`."""
+    failed = r"starting container, (?:\d+/\d+ failed checks|health check fails[^:]*)(?:: (?P<output>.*))?"
+    return _match(message, ((Code.UNHEALTHY, failed),)) or other(message)
 
 
 # ---------------------------------------------------------------------------------------------- volumes

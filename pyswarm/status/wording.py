@@ -180,6 +180,8 @@ TEXT: dict[str, Template] = {
     Code.NOT_SERVING_TLS: "does not serve HTTPS on port {port}",
     Code.EXITED_BEFORE_SERVING: "task: exited with 0 before it served its domain",
     Code.HOOK_FAILED: "task: {detail}",
+    Code.IMAGE_UNRESOLVED: "image {image} could not be resolved to a digest: services that already use it keep their "
+    "digest, and for other services each node will use its local image or pull the tag ({detail})",
     Code.IMAGE_UNAVAILABLE: "{detail}",
     Code.REGISTRY_DENIED: "{detail}",
     Code.COMMAND_NOT_FOUND: "{detail}",

@@ -280,7 +280,7 @@ class DeployAction(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., action: _Optional[str] = ..., image: _Optional[str] = ..., retry: _Optional[bool] = ...) -> None: ...
 
 class DeployResponse(_message.Message):
-    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records", "left_data")
+    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records", "left_data", "image_warnings")
     ACTIONS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -289,6 +289,7 @@ class DeployResponse(_message.Message):
     RESTORED_FIELD_NUMBER: _ClassVar[int]
     DNS_RECORDS_FIELD_NUMBER: _ClassVar[int]
     LEFT_DATA_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     actions: _containers.RepeatedCompositeFieldContainer[DeployAction]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     revision: int
@@ -297,7 +298,8 @@ class DeployResponse(_message.Message):
     restored: RevisionContent
     dns_records: _containers.RepeatedCompositeFieldContainer[PlannedRecords]
     left_data: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
-    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ..., left_data: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
+    image_warnings: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ..., left_data: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., image_warnings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
 
 class RemoveStackRequest(_message.Message):
     __slots__ = ("stack",)

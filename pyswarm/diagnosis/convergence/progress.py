@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
+from enum import StrEnum
 from typing import Literal
 
 from pyswarm.diagnosis.convergence.causes import Cause
@@ -59,6 +60,16 @@ DEADLINE = 600.0
 """The default `progress_deadline`, in seconds."""
 
 
+class Verb(StrEnum):
+    """What a service's converged slots do."""
+
+    RUNNING = "running"
+    COMPLETED = "completed"
+    """For jobs, and for services whose tasks run only once and have finished."""
+    SCHEDULED = "running, scheduled"
+    """For cron jobs."""
+
+
 @dataclass(frozen=True, slots=True)
 class Lagging:
     """A slot (replica) of a service that is not yet running the current spec."""
@@ -76,6 +87,8 @@ class Lagging:
     """Why the slot has not converged; `reason` is its text."""
     held_down: bool = False
     """Whether another service keeps the slot down: it has run before, or has waited past its progress deadline."""
+    task_state: TaskState = TaskState.NEW
+    """The state of the slot's task; `state` is its text."""
 
     @property
     def keeps_completing(self) -> bool:
@@ -99,9 +112,8 @@ class Progress:
     has passed since then."""
     failing_task: str = ""
     """Id of a task whose log explains the failure; "" if there is none."""
-    verb: str = "running"
-    """The word that is shown next to the number of converged slots. It is `completed` for jobs, and for services whose
-    tasks run only once and have finished. It is `running, scheduled` for cron jobs, and otherwise `running`."""
+    verb: Verb = Verb.RUNNING
+    """The word that is shown next to the number of converged slots."""
     notes: tuple[str, ...] = ()
     """Notes on what the deploy skipped: a node (`w2 is down: ...`), or the test of a canary."""
     failure: Reason | None = None
@@ -122,7 +134,9 @@ class Progress:
     def works(self) -> bool:
         """Return whether the service is a job with a task that is still running. CLI commands do not time out while
         they wait for such a job."""
-        return self.verb == "completed" and any(lag.state == "running" for lag in self.lagging)
+        return self.verb == Verb.COMPLETED and any(
+            lag.task_state == TaskState.RUNNING for lag in self.lagging
+        )
 
 
 def monitor(service: Service) -> float:
@@ -167,9 +181,7 @@ def _scheduled(service: Service, tasks: Sequence[Task]) -> Progress:
     """Return the progress of a cron job. It has converged as soon as it exists, because its next run may be a month
     away."""
     up = sum(running(task) and wanted(task) for task in tasks)
-    return Progress(
-        name=service.spec.name, running=up, desired=up, verdict="stable", verb="running, scheduled"
-    )
+    return Progress(name=service.spec.name, running=up, desired=up, verdict="stable", verb=Verb.SCHEDULED)
 
 
 class _Snapshot:
@@ -299,7 +311,7 @@ def _progress(snapshot: _Snapshot, every_replica: bool) -> Progress:
         lagging=lagging,
         since=max((running_since(task) for task in done if running(task)), default=0.0),
         failing_task=max(failed, key=lambda t: (t.status.timestamp, t.id)).id if failed else "",
-        verb="completed" if is_job(snapshot.service) or completed else "running",
+        verb=Verb.COMPLETED if is_job(snapshot.service) or completed else Verb.RUNNING,
         notes=(*_notes(snapshot), *_autoscaling_notes(snapshot.service, len(excused))),
         excused=len(excused),
         outdated=sum(map(snapshot.runs_outdated, rest)),
@@ -397,6 +409,7 @@ def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
         troubled,
         cause,
         held_down,
+        task.status.state,
     )
 
 

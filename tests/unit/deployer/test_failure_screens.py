@@ -14,6 +14,7 @@ from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.errors import Invalid
 from pyswarm.objects import TaskState, TaskStatus
 from pyswarm.rules.up_to_date import Known
+from pyswarm.status import wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from tests.unit import stack_releases
@@ -150,9 +151,20 @@ def test_the_cause_is_shown_although_the_watch_never_reports(swarm, project, mon
     ("arguments", "pull_fails", "warnings"),
     [((), True, 0), ((), False, 1), (("-d",), False, 1), (("-c", "compose.yml"), True, 1)],
 )
+@pytest.mark.parametrize("older_leader", [False, True])
 def test_a_failed_pull_replaces_the_warning_about_its_digest(
-    swarm, project, monkeypatch, arguments, pull_fails, warnings
+    swarm, project, monkeypatch, arguments, pull_fails, warnings, older_leader
 ):
+    def without_reasons(message, image_warnings=(), **changes):
+        return replace(message, **changes)
+
+    if older_leader:
+        monkeypatch.setattr("manager.control.deploys.replace", without_reasons)
+    else:
+        monkeypatch.setitem(
+            wording.TEXT, Code.IMAGE_UNRESOLVED, "image {image} could not be resolved, in new words"
+        )
+
     async def unknown(*_):
         return Invalid("manifest unknown")
 

@@ -57,7 +57,7 @@ def ready(id: str) -> Any:
 
 async def pinned(leader: Leader, nodes: Nodes, image: str, *, keep: bool = False) -> tuple[str, list[str]]:
     specs, warnings = await Images(leader.controller, nodes).pinned([web(image)], "always", keep=keep)
-    return specs[0].task.container.image, warnings
+    return specs[0].task.container.image, [warning.text for warning in warnings]
 
 
 def running(state: TaskState = TaskState.RUNNING) -> Task:

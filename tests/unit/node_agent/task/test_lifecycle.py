@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from node_agent.interfaces import Exit
@@ -12,6 +14,7 @@ from node_agent.task.lifecycle import (
     advance,
     exit_error,
     exit_state,
+    failed_check,
     failure_state,
     health_policy,
     health_start,
@@ -25,6 +28,7 @@ from node_agent.task.lifecycle import (
 )
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task, TaskState, TaskStatus
+from pyswarm.rules.startup import failing_check
 from pyswarm.specs import Healthcheck
 
 S = TaskState
@@ -191,3 +195,10 @@ def test_messages_while_waiting() -> None:
     assert waiting_message(policy, health) == "starting container, not healthy yet: connection refused"
     health = observe(policy, health, 7, "", 1.0, 1.0)
     assert waiting_message(policy, health) == "starting container, 1/3 failed checks"
+    check = failed_check(policy, health)
+    assert check is not None
+    older = TaskStatus(state=TaskState.STARTING, started_at=1.0, message=check.text)
+    reworded = replace(older, message="new words", failed_check=replace(check, text="new words"))
+    stale = replace(reworded, message="starting container")
+    failing = [bool(failing_check(Task(id="t", status=status))) for status in (older, reworded, stale)]
+    assert failing == [True, True, False]

@@ -11,16 +11,16 @@ from pyswarm.diagnosis.convergence.deadline import (
     NOT_THERE,
     ProgressDeadline,
 )
-from pyswarm.diagnosis.convergence.progress import Lagging, Progress
-from pyswarm.objects import Service
+from pyswarm.diagnosis.convergence.progress import Lagging, Progress, Verb
+from pyswarm.objects import Service, TaskState
 from pyswarm.specs import ServiceSpec, UpdateConfig
 
 WEB = Service(id="s", spec=ServiceSpec(name="web", update=UpdateConfig(progress_deadline=100.0, monitor=0.0)))
 
 
 def left(needs: str, running: int = 1, state: str = "pending", verb: str = "running") -> Progress:
-    lagging = (Lagging("web.2", state, needs=needs),)  # type: ignore[arg-type]
-    return Progress(name="web", running=running, desired=2, verdict="going", lagging=lagging, verb=verb)
+    lagging = (Lagging("web.2", state, needs=needs, task_state=TaskState[state.upper()]),)  # type: ignore[arg-type]
+    return Progress(name="web", running=running, desired=2, verdict="going", lagging=lagging, verb=Verb(verb))
 
 
 @pytest.mark.parametrize(
