@@ -226,7 +226,8 @@ def test_the_documentation_says_which_fields_take_effect() -> None:
     for struct in ("ContainerConfig", "HostConfig"):
         for name, (form, _) in FORMS[struct].items():
             names.setdefault(_outcome(name, form, host=struct == "HostConfig"), []).append(name)
-    table = "\n".join(
-        f"| {outcome} | {', '.join(sorted(names[outcome]))} |" for outcome in sorted(names, reverse=True)
+    listing = "\n".join(
+        f"- **Fields that {outcome}:** {', '.join(sorted(names[outcome]))}"
+        for outcome in sorted(names, reverse=True)
     )
-    assert table in PAGE.read_text(), f"write into {PAGE.name}:\n{table}"
+    assert listing in PAGE.read_text(), f"write into {PAGE.name}:\n{listing}"
