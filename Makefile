@@ -189,7 +189,7 @@ test-fast: .venv/installed-test ## Run the tests that need no root
 check: static test-fast ## Check formatting, lint, types, imports and generated files, then run `test-fast`
 
 # Check formatting, lint, types, import contracts and generated files
-static: .venv/installed-dev $(JS_TOOLS)
+static: .venv/installed-dev $(JS_TOOLS) site
 	$(BIN)/ruff format --check $(SOURCES)
 	$(BIN)/ruff check $(SOURCES)
 	$(BIN)/pyright
@@ -215,6 +215,9 @@ proto: .venv/installed-dev ## Regenerate proto/ and the compiled messages from t
 
 docs: .venv/installed-dev ## Regenerate the reference pages from the code
 	$(BIN)/python scripts/generate_docs.py
+
+site: .venv/installed-dev $(JS_TOOLS) ## Build the manual in build/site (`.venv/bin/mkdocs serve` then shows it)
+	$(BIN)/mkdocs build
 
 # Redraw the README's terminal picture from a real deploy (needs tmux; as root)
 readme-picture: deps-dev .venv/installed-dev
