@@ -1,6 +1,6 @@
 """The web UI in a browser, over a sample cluster: accessibility, forms and buttons.
 
-`SCREENSHOT=docs/ui.png pytest tests/integration/test_web_ui.py` updates the README's screenshot.
+`SCREENSHOT=docs/ui.png pytest tests/integration/test_web_ui.py` updates the manual's screenshot.
 """
 
 from __future__ import annotations
