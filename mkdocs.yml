@@ -60,6 +60,7 @@ nav:
           - guides/operations.md
           - guides/high-availability.md
           - guides/backups.md
+          - guides/restore.md
           - guides/database-dumps.md
           - guides/upgrades.md
           - guides/monitoring.md
@@ -72,6 +73,7 @@ nav:
       - concepts/security.md
   - Reference:
       - Commands and files:
+          - reference/installation.md
           - reference/cli.md
           - reference/names.md
           - reference/compose-file.md
@@ -84,6 +86,7 @@ nav:
           - reference/domains.md
           - reference/releases.md
           - reference/volumes.md
+          - reference/backups.md
           - reference/builds.md
           - reference/nodes.md
           - reference/labels.md
