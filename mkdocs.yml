@@ -5,6 +5,7 @@ site_url: !ENV SITE_URL
 site_dir: build/site
 strict: true
 hooks: [scripts/site_hooks.py]
+extra_css: [site.css]
 
 validation:
   omitted_files: warn

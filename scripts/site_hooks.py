@@ -21,6 +21,9 @@ OUTSIDE_DOCS = {
     "contributing/security-policy.md": "SECURITY.md",
     MERMAID: ".venv/javascript/node_modules/@mermaid-js/tiny/dist/mermaid.tiny.js",
 }
+# Search puts the pages for users before these.
+RANKED_LOW = ("adr/", "contributing/", "changelog.md")
+TABLE_CELL = re.compile(r"<td.*?</td>")
 RELATIVE_LINK = re.compile(r"(?<=\]\()[^):#\s]+(?=[)#])")
 
 
@@ -30,6 +33,12 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
 
 
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
+    if page.file.src_uri.startswith(RANKED_LOW):
+        page.meta["search"] = {"boost": 0.1}
+    return translate_links(markdown, page, config, files)
+
+
+def translate_links(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
     """Translate the page's relative links. A broken link stays as it is, for MkDocs to report."""
     site_paths = {file.abs_src_path: file.src_uri for file in files}
     repository = f"{config.extra['repository']}/blob/main" if config.extra["repository"] else ROOT.as_uri()
@@ -44,7 +53,9 @@ def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Fil
 
 
 def on_page_content(html: str, page: Page, config: MkDocsConfig, files: Files) -> str:
-    """Give a page with diagrams our copy of Mermaid, which the theme would otherwise fetch from a CDN."""
+    # Forges need `\|` in a table even within code, where Python-Markdown keeps the backslash.
+    html = TABLE_CELL.sub(lambda cell: cell[0].replace(r"\|", "|"), html)
     if 'class="mermaid"' not in html:
         return html
+    # Without our copy of Mermaid, the theme would fetch it from a CDN.
     return f'{html}<script src="{files.src_uris[MERMAID].url_relative_to(page.file)}"></script>'
