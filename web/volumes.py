@@ -9,6 +9,7 @@ from aiohttp import web
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Volume
 from pyswarm.operations.backups.fetch_protection import fetch_protection
+from pyswarm.operations.backups.on_request import back_up_volume
 from pyswarm.remote.node_client import ready
 from pyswarm.remote.volume_deletion import remove_volume
 from pyswarm.remote.volumes import Copy, all_copies
@@ -79,7 +80,8 @@ async def restore(call: Call) -> web.StreamResponse:
 
 
 async def back_up(call: Call) -> web.StreamResponse:
-    return json_response({"id": (await call.client.back_up(await call.get_object(Volume))).id})
+    """Back up the volume with its group, and wait for the outcome."""
+    return json_response({"id": (await back_up_volume(call.client, await call.get_object(Volume))).id})
 
 
 async def remove(call: Call) -> web.StreamResponse:

@@ -5,7 +5,7 @@ import { cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { fixButtons } from "./fixes.js";
 import { icon } from "./icons.js";
-import { confirm, form, notifyError } from "./notices.js";
+import { confirm, form, notify, notifyError } from "./notices.js";
 import { badge, elapsed, empty, formatDuration, linkTo, nodeLink, since, size, stackOf, stateOfNode } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
@@ -36,6 +36,13 @@ function describeProtection(entry) {
     entry.backed_up_at > 0 && h("p", { key: "verified", class: "muted" }, entry.verified_at ? ["verified ", since(entry.verified_at), " ago"] : "never verified"),
     entry.detail && h("p", { key: "detail", class: `small break ${entry.problem ? "bad-text" : "muted"}` }, entry.detail),
   ];
+}
+
+/** Returns "Back up now", unless the data is out of reach or the row already offers the button as a fix. */
+function backUpButton(volume) {
+  const offered = cluster.status("volume", volume.id).problem?.fixes?.some(([action]) => action === "back_up_volume");
+  if (offered || !volume.node_id || volume.move || homeIsLost(volume)) return null;
+  return h("div", { key: "back-up", class: "row fixes" }, fixButtons([["back_up_volume", volume.id]]));
 }
 
 function titleOf({ kind, name }) {
@@ -131,7 +138,7 @@ customElements.define(
         { key: volume.id },
         h("td", {}, h("a", { class: "strong break", href: linkTo.volume(volume) }, displayName(volume)), stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack))),
         h("td", { "data-label": "Data" }, h("div", {}, this.#location(volume, copies, protection))),
-        h("td", { "data-label": "Backup" }, h("div", {}, protection && describeProtection(protection))),
+        h("td", { "data-label": "Backup" }, h("div", {}, protection && describeProtection(protection), protection?.destination && backUpButton(volume))),
         h("td", { "data-label": "Used by" }, h("div", {}, servicesUsing(volume).map((service) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name))))),
         h("td", { "data-label": "Last written", class: "muted" }, last?.open ? `by ${last.writer} (running)` : last?.written_at ? h("span", {}, since(last.written_at), ` ago by ${last.writer}`) : ""),
         h(
@@ -203,7 +210,10 @@ export function restore(volume) {
   return chooseNode(volume, "restore", { heading: `Restore ${displayName(volume)}`, text, yes: "Restore", danger: true, done: `Restoring ${displayName(volume)}.` });
 }
 
-export const backUp = (volume) => act("POST", `/api/volumes/${volume.id}/backup`, {}, `Backing up ${displayName(volume)}.`);
+export function backUp(volume) {
+  notify(`Backing up ${displayName(volume)}.`);
+  return act("POST", `/api/volumes/${volume.id}/backup`, {}, `Backed up ${displayName(volume)}.`);
+}
 
 async function remove(volume, copies) {
   const data = copies.reduce((sum, copy) => sum + (copy.size ?? 0), 0);

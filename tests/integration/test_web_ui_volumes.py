@@ -1,0 +1,39 @@
+"""The web UI's Volumes view in a browser."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from playwright.sync_api import expect
+
+from pyswarm.objects import Cluster, Volume
+from pyswarm.specs import BackupSpec, VolumeSpec
+from tests.e2e.browser import check, open_web_ui
+from tests.integration.sample_cluster import NODES
+from tests.integration.web_pages import press, visit
+from tests.unit.cli_manager import CliManager
+
+HOME = NODES[0]
+OBJECTS = (
+    Cluster(id="c"),
+    HOME,
+    Volume(id="v", spec=VolumeSpec(name="data", backup=BackupSpec(to="/b", secret="s")), node_id=HOME.id),
+    Volume(id="w", spec=VolumeSpec(name="cache"), node_id=HOME.id),
+)
+
+
+def test_back_up_now_reports_the_outcome(tmp_path_factory):
+    with (
+        CliManager(tmp_path_factory.mktemp("manager"), objects=OBJECTS) as manager,
+        open_web_ui({"PYSWARM_RUN_DIR": str(manager.run_dir)}, tmp_path_factory.mktemp("browser")) as page,
+    ):
+        manager.played.answers["volume.copies"] = []
+        visit(page, "/volumes")
+        press(page, "Back up now")  # the only one: `cache` has no destination
+        asked = manager.wait_for(lambda view: view.get(Volume, "v").backups.asked or None)
+        expect(page.locator("#notices")).to_contain_text("Backing up data.")
+        assert "Backed up" not in page.locator("#notices").inner_text()
+        volume = manager.objects(lambda view: view.get(Volume, "v"))
+        manager.note(volume, backups=replace(volume.backups, tried=asked, at=asked, snapshot="abc"))
+        expect(page.locator("#notices")).to_contain_text("Backed up data.")
+        check(page, "back-up-now")
