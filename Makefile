@@ -2,6 +2,7 @@
 SHELL := /bin/bash
 PYTHON ?= python3
 BIN := .venv/bin
+PYTEST := $(BIN)/python -m pytest
 SOURCES := cli web deployer engine_api manager node_agent compose pyswarm tests proto benchmarks scripts examples
 
 # Without cached bytecode, each pytest worker spends four seconds rewriting assertions.
@@ -14,6 +15,8 @@ unexport PYTHONDONTWRITEBYTECODE
 
 help: ## List the main targets (see also docs/contributing/testing.md)
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
+	@printf '\nmake test-SUBJECT tests one subject (as root):\n'
+	@echo '  $(SUBJECTS)' | fmt -w 100
 
 deps:
 	@scripts/install-deps.sh --demo
@@ -50,6 +53,10 @@ $(JS_TOOLS): scripts/javascript/package-lock.json
 deb: ## Build a Debian package with pyswarm and its Python dependencies, for this machine's distribution (build/deb)
 	@packaging/deb.sh
 
+wheel: ## Build the wheel (build/wheel)
+	@$(CREATE_VENV)
+	$(BIN)/python -m pip wheel -q --disable-pip-version-check --no-deps -w build/wheel .
+
 demo: deps .venv/installed ## Start a one-node cluster, deploy the shop, send it a request
 	@scripts/demo.sh up
 
@@ -64,127 +71,88 @@ LANES := 3
 BY_MODULE := --dist loadfile --no-loadscope-reorder
 
 test: deps-test .venv/installed-test ## Run the fast tests and, as root, real containers on one node and on three
-	$(BIN)/python -m pytest -q -n $(WORKERS) $(BY_MODULE) -m "fast or core" $(ARGS)
+	$(PYTEST) -q -n $(WORKERS) $(BY_MODULE) -m "fast or core" $(ARGS)
 
 test-all: deps-dev test test-long test-extended test-migrate ## Run `test`, the long tests with all their variants, and the migration tests (as root)
 
 # Run the other cluster and browser tests, the simulation and the comparisons with Docker (as root)
 test-long: deps-dev .venv/installed-dev test-runtimes
-	$(BIN)/python -m pytest -q -m alone $(ARGS)
-	$(BIN)/python -m pytest -q -n $(LANES) $(BY_MODULE) --durations=30 -m "not (fast or core or alone or extended)" \
+	$(PYTEST) -q -m alone $(ARGS)
+	$(PYTEST) -q -n $(LANES) $(BY_MODULE) --durations=30 -m "not (fast or core or alone or extended)" \
 		--ignore-glob '*/integration/test_runtime*.py' $(ARGS)
 
 # Run the slow variants and long random runs that CI leaves out (as root)
 test-extended: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest -q -n $(LANES) $(BY_MODULE) -m "extended and not alone" $(ARGS)
+	$(PYTEST) -q -n $(LANES) $(BY_MODULE) -m "extended and not alone" $(ARGS)
 
-RUNTIME_TESTS := $(BIN)/python -m pytest -q tests/integration/test_runtime*.py
+RUNTIME_TESTS := $(PYTEST) -q tests/integration/test_runtime*.py
 
 # Run the container runtime's tests with runc and with crun (as root)
 test-runtimes: deps-test .venv/installed-test
 	PYSWARM_TEST_RUNTIME=runc $(RUNTIME_TESTS)
 	PYSWARM_TEST_RUNTIME=crun scripts/with-crun.sh $(RUNTIME_TESTS)
 
-PROXY_TESTS := $(BIN)/python -m pytest -q tests/integration/test_proxy*.py tests/integration/test_route_traffic.py \
-	tests/e2e/test_delivery.py
+# `make test-SUBJECT` tests one subject, as root. docs/contributing/testing.md describes them.
+# To add a subject, add a line to one of the three tables below.
+subjects = $(sort $(patsubst $(1).%,%,$(filter $(1).%,$(.VARIABLES))))
+targets = $(addprefix test-,$(call subjects,$(1)))
 
-# Run the proxy's tests, and real clients against real servers, with the HAProxy of Debian 12, 13 and sid (as root)
-test-haproxy: deps-dev .venv/installed-dev
-	scripts/with-debian-program.sh haproxy bookworm $(PROXY_TESTS) $(ARGS)
-	scripts/with-debian-program.sh haproxy trixie $(PROXY_TESTS) $(ARGS)
-	scripts/with-debian-program.sh haproxy sid $(PROXY_TESTS) $(ARGS)
+# On this machine: the command.
+host.dns = $(PYTEST) -s tests/e2e/test_dns.py
+host.encryption = $(PYTEST) -s tests/e2e/test_encryption_switch.py
+host.gitops = $(PYTEST) -q tests/e2e/test_gitops.py tests/e2e/test_followed_sources.py
+host.ingress = PYSWARM_TRAFFIC_FOR=$(or $(FOR),10m) $(PYTEST) -s tests/e2e/test_ingress.py -k no_request_fails
+host.migrate = $(PYTEST) -v -s tests/migrate
+host.project = $(PYTEST) tests/e2e/test_real_project.py
+host.routed-managers = $(PYTEST) tests/e2e/test_routed_managers.py
+host.s3 = $(PYTEST) -q tests/e2e/test_backup_targets.py
+host.scenarios = $(PYTEST) tests/e2e/test_scenarios.py
+host.ssh = $(PYTEST) tests/e2e/test_ssh_faults.py
+host.stateful = $(PYTEST) -s tests/e2e/test_stateful_project.py
+host.tools = tests/tools/with-tools.sh $(PYTEST) -v tests/tools
 
-# Push good and bad commits and images to a lab that loses a machine, and count the notifications (as root)
-test-gitops: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest -q tests/e2e/test_gitops.py tests/e2e/test_followed_sources.py $(ARGS)
+$(call targets,host): test-%: deps-dev .venv/installed-dev
+	$(host.$*) $(ARGS)
 
-# Test backups to SeaweedFS and to sshd (as root)
-test-s3: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest -q tests/e2e/test_backup_targets.py $(ARGS)
+test-migrate: deps-migrate
 
-RECOVERY_TESTS := $(BIN)/python -m pytest -q -s tests/e2e/test_cluster_recovery.py
+# In a virtual machine or a chroot: the command.
+GUEST_TESTS := $(PYTEST) -v --timeout=0
+guest.arm64 = $(GUEST_TESTS) tests/machines/test_arm64.py
+guest.debian12 = $(BIN)/python -m tests.machines.distribution 12
+guest.debian13 = $(BIN)/python -m tests.machines.distribution 13
+guest.dist-upgrade = $(GUEST_TESTS) tests/machines/test_dist_upgrade.py
+guest.lowest = $(BIN)/python -m tests.machines.distribution --lowest 12
+guest.machines = $(GUEST_TESTS) tests/machines --ignore tests/machines/test_arm64.py
+guest.machines-short = $(GUEST_TESTS) tests/machines/test_one_node.py
+guest.newest = $(BIN)/python -m tests.machines.newest
+guest.ubuntu = $(GUEST_TESTS) tests/machines/test_ubuntu.py
+guest.wireguard = $(GUEST_TESTS) -s tests/machines/test_kernel_wireguard.py
 
-# Restore a destroyed cluster from S3 and SFTP, with the restic of Debian 12 and of 13 (as root)
-test-recovery: deps-dev .venv/installed-dev
-	scripts/with-debian-program.sh restic bookworm $(RECOVERY_TESTS) $(ARGS)
-	scripts/with-debian-program.sh restic trixie $(RECOVERY_TESTS) $(ARGS)
+$(call targets,guest): test-%: deps-machines .venv/installed-dev
+	$(guest.$*) $(ARGS)
 
-# Migrate from a real three-node Docker Swarm and from Compose, and back (as root)
-test-migrate: deps-dev deps-migrate .venv/installed-dev
-	$(BIN)/python -m pytest -v -s tests/migrate $(ARGS)
+# With a program from several Debian releases: the program, the releases and pytest's arguments.
+versions.haproxy = $(call with_releases,haproxy,bookworm trixie sid,tests/integration/test_proxy*.py \
+	tests/integration/test_route_traffic.py tests/e2e/test_delivery.py)
+versions.recovery = $(call with_releases,restic,bookworm trixie,-s tests/e2e/test_cluster_recovery.py)
 
-# Run Traefik, OpenTofu, Ansible, Testcontainers and Prometheus against two nodes; needs `micromamba` in PATH (as root)
-test-tools: deps-dev .venv/installed-dev
-	tests/tools/with-tools.sh $(BIN)/python -m pytest -v tests/tools $(ARGS)
+define with_releases
+$(foreach release,$(2),scripts/with-debian-program.sh $(1) $(release) $(PYTEST) -q $(3) $(ARGS)
+)
+endef
 
-GUEST_TESTS := $(BIN)/python -m pytest -v --timeout=0
+$(call targets,versions): test-%: deps-dev .venv/installed-dev
+	$(versions.$*)
 
-test-machines: deps-machines .venv/installed-dev ## Test on Debian 12 and 13 guests under QEMU, from installation to purge (as root)
-	$(GUEST_TESTS) tests/machines --ignore tests/machines/test_arm64.py $(ARGS)
+SUBJECTS := $(sort $(foreach table,host guest versions,$(call subjects,$(table))))
+.PHONY: $(SUBJECTS:%=test-%)
 
-# Run the one-guest part of test-machines that CI runs (as root)
-test-machines-short: deps-machines .venv/installed-dev
-	$(GUEST_TESTS) tests/machines/test_one_node.py $(ARGS)
+test-fast: .venv/installed-test ## Run the quick tests that need no root
+	$(PYTEST) -q -n $(WORKERS) --dist worksteal -m fast $(ARGS)
 
-# Run the part of test-machines that covers direct and relayed paths with the kernel's WireGuard (as root)
-test-wireguard: deps-machines .venv/installed-dev
-	$(GUEST_TESTS) -s tests/machines/test_kernel_wireguard.py $(ARGS)
-
-# Test managers behind NAT, with IPv6 only and with both IP versions (as root)
-test-routed-managers: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest tests/e2e/test_routed_managers.py $(ARGS)
-
-# Run the part of test-machines that upgrades nodes from Debian 12 to 13 (as root)
-test-dist-upgrade: deps-machines .venv/installed-dev
-	$(GUEST_TESTS) tests/machines/test_dist_upgrade.py $(ARGS)
-
-# Test an emulated arm64 worker in a cluster with an amd64 manager (as root; needs the package qemu-system-arm)
-test-arm64: deps-machines .venv/installed-dev
-	$(GUEST_TESTS) tests/machines/test_arm64.py $(ARGS)
-
-# Run the part of test-machines that installs a guest set up as Ubuntu's cloud images are (as root)
-test-ubuntu: deps-machines .venv/installed-dev
-	$(GUEST_TESTS) tests/machines/test_ubuntu.py $(ARGS)
-
-# Test installation over SSH with a connection cut at each step, and failover (as root)
-test-ssh: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest tests/e2e/test_ssh_faults.py $(ARGS)
-
-# Deploy the WordPress example over SSH to three servers, then drain, deploy again and roll back (as root)
-test-project: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest tests/e2e/test_real_project.py $(ARGS)
-
-# Deploy Postgres, RabbitMQ and PHP over SSH to three servers, then kill, cut the power, update and drain (as root)
-test-stateful: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest -s tests/e2e/test_stateful_project.py $(ARGS)
-
-# Switch a cluster on public addresses to encryption under load, also after an upgrade from 0.3.0 (as root)
-test-encryption: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest -s tests/e2e/test_encryption_switch.py $(ARGS)
-
-# Keep DNS records at Knot and at PowerDNS while nodes fail, drain, upgrade and leave (as root)
-test-dns: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest -s tests/e2e/test_dns.py $(ARGS)
-
-# Run the image, build and runtime tests with Debian 12's packages and Python (as root)
-test-debian12: deps-machines .venv/installed-dev
-	$(BIN)/python -m tests.machines.distribution 12 $(ARGS)
-
-# Run the image, build and runtime tests with Debian 13's packages and Python (as root)
-test-debian13: deps-machines .venv/installed-dev
-	$(BIN)/python -m tests.machines.distribution 13 $(ARGS)
-
-# Like test-debian12, with the lowest versions that pyproject.toml allows (as root)
-test-lowest: deps-machines .venv/installed-dev
-	$(BIN)/python -m tests.machines.distribution --lowest 12 $(ARGS)
-
-# Run the runtime, image, build, etcd, backup, proxy and installation tests and a journey with Debian sid's programs,
-# Rust's coreutils and sudo-rs; needs `micromamba` in PATH (as root)
-test-newest: deps-machines .venv/installed-dev
-	$(BIN)/python -m tests.machines.newest $(ARGS)
-
-test-fast: .venv/installed-test ## Run the tests that need no root
-	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m fast $(ARGS)
+coverage: .venv/installed-test .venv/installed-coverage ## Measure what the unit tests cover (build/coverage)
+	$(PYTEST) -q -n $(WORKERS) --dist worksteal -m "fast or (long and not sim)" --cov --cov-report=html $(ARGS)
 
 check: static test-fast ## Check formatting, lint, types, imports and generated files, then run `test-fast`
 
@@ -229,16 +197,12 @@ sim: .venv/installed-dev ## Simulate clusters, stacks, releases and DNS records 
 	$(BIN)/python -m tests.sim.releases --seeds $(or $(SEEDS),2000)
 	$(BIN)/python -m tests.sim.dns --seeds $(or $(SEEDS),2000)
 
-.venv/installed-fuzz: .venv/installed
-	@$(BIN)/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[fuzz]'
+.venv/installed-fuzz .venv/installed-coverage: .venv/installed
+	@$(BIN)/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[$(@:.venv/installed-%=%)]'
 	@touch $@
 
 fuzz: .venv/installed-fuzz ## Fuzz each parser for three minutes (ARGS="cron dns --seconds 60")
 	$(BIN)/python -m tests.fuzz $(ARGS)
-
-# Check that no request to a domain fails while services and nodes change (FOR=10m; as root)
-test-ingress: deps-dev .venv/installed-dev
-	PYSWARM_TRAFFIC_FOR=$(or $(FOR),10m) $(BIN)/python -m pytest -s tests/e2e/test_ingress.py -k no_request_fails
 
 chaos: deps-dev .venv/installed-dev ## Inject faults into a real cluster and check its invariants (SEED=7, CHAOS=1h; as root)
 	$(BIN)/python -m tests.chaos --seed $(or $(SEED),1)
@@ -288,10 +252,6 @@ compare-clients: deps-dev .venv/installed-dev
 # Record what the containers of tests/scenarios observe under Docker Compose (needs iptables; as root)
 record-scenarios: deps-dev .venv/installed-dev
 	$(BIN)/python -m tests.scenarios $(ARGS)
-
-# Compare stacks on one node and on two with those recordings (as root)
-test-scenarios: deps-dev .venv/installed-dev
-	$(BIN)/python -m pytest tests/e2e/test_scenarios.py $(ARGS)
 
 # Compare the same container under pyswarm and under dockerd (needs docker.io; as root)
 compare-docker: deps-dev .venv/installed-dev

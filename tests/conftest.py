@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from tests.requirements import check_requirements
-from tests.suites import CORE
+from tests.suites import CORE, LONG
 
 pytest_plugins = ["tests.durations"]
 # Failed assertions in these support modules show their values, as those in test modules do.
@@ -30,7 +30,8 @@ pytest.register_assert_rewrite(
 TESTS = Path(__file__).parent
 NEED_ROOT = (TESTS / "integration", TESTS / "e2e")
 CORE_MODULES = {TESTS / module for module in CORE}
-SLOW_MARKERS = {"root", "e2e", "sim", "differential"}
+LONG_MODULES = {TESTS / module for module in LONG}
+SLOW_MARKERS = {"long", "root", "e2e", "sim", "differential"}
 collect_ignore = ["machines", "migrate", "tools"]
 """These run only when they are named, as `make test-machines`, `test-migrate` and `test-tools` do."""
 FAILED = pytest.StashKey[bool]()
@@ -64,7 +65,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if missing := [str(path) for path in CORE_MODULES if not path.exists()]:
+    if missing := [str(path) for path in CORE_MODULES | LONG_MODULES if not path.exists()]:
         raise pytest.UsageError(f"tests/suites.py lists modules that do not exist: {', '.join(missing)}")
     if config.getoption("backwards"):
         items.reverse()
@@ -81,6 +82,8 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker(pytest.mark.root)
     if item.path in CORE_MODULES:
         item.add_marker(pytest.mark.core)
+    if item.path in LONG_MODULES:
+        item.add_marker(pytest.mark.long)
     if SLOW_MARKERS.isdisjoint(marker.name for marker in item.iter_markers()):
         item.add_marker(pytest.mark.fast)
 

@@ -1,18 +1,28 @@
-"""Assigns tests to `make test` and `make test-extended`."""
+"""Assigns tests to `make test`, `make test-long` and `make test-extended`."""
 
 import pytest
 
 CORE = (
     "e2e/test_journey.py",
     "e2e/test_command_line.py",
-    "e2e/test_compose_up.py",
     "e2e/test_container_fields.py",
     "e2e/test_secrets.py",
     "integration/test_privileges.py",
     "integration/test_runtime.py",
-    "integration/test_store_contract.py",
 )
 """These get the marker `core`. They may use only the packages of `install-deps.sh --test`, and download nothing."""
+
+LONG = (
+    "sim/dns/test_dns_histories.py",
+    "sim/releases/test_release_histories.py",
+    "unit/deployer/binds/test_bind_decisions.py",
+    "unit/manager/auth/test_authors.py",
+    "unit/manager/git/test_git_deploys.py",
+    "unit/manager/releases/test_order_and_scope.py",
+    "unit/pyswarm/api/test_node_commands.py",
+    "unit/pyswarm/status/test_reasons.py",
+)
+"""These get the marker `long`. They need no root, but have too many variants for `make test`."""
 
 
 def parameters(values, *, extended):
