@@ -1,4 +1,5 @@
-# Runs the tests that are too slow for every change, and the proxy with each supported HAProxy.
+# Runs the tests that are too slow for every change, the proxy with each supported HAProxy and recovery from S3 and
+# SFTP with each supported restic. Reports what the unit tests cover.
 name: Scheduled
 
 on:
@@ -16,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-all, test-haproxy]
+        target: [test-all, test-haproxy, test-recovery]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -25,4 +26,38 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: sudo --preserve-env=CI make ${{ matrix.target }}
+      - run: sudo --preserve-env=CI make ${{ matrix.target }} 2>&1 | tee "$RUNNER_TEMP/make.log"
+        shell: bash # sets pipefail
+        timeout-minutes: 230 # leaves time to keep the logs
+      - name: Collect the logs that failed tests left
+        if: failure()
+        run: |
+          sudo find /tmp/pytest-of-root /tmp/pyswarm-* -xdev -type f -name '*.log*' -print0 |
+            sudo tar --null --files-from - --ignore-failed-read -czf "$RUNNER_TEMP/logs.tar.gz"
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs-${{ matrix.target }}-${{ github.run_attempt }}
+          path: |
+            ${{ runner.temp }}/make.log
+            ${{ runner.temp }}/logs.tar.gz
+          retention-days: 14
+
+  coverage:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.14" # measures with sys.monitoring, which hardly slows the tests
+      - run: make coverage
+      - run: .venv/bin/coverage report --format=markdown --skip-covered --sort=-miss >> "$GITHUB_STEP_SUMMARY"
+        if: ${{ !cancelled() }}
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() }}
+        with:
+          name: coverage-${{ github.run_attempt }}
+          path: build/coverage
