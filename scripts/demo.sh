@@ -18,6 +18,12 @@ cluster_id() {
     .venv/bin/python -c 'import json, sys; print(json.load(sys.stdin)["cluster_id"])' < "$node"
 }
 
+# Runs a command, and shows its progress messages only if it fails.
+quietly() {
+    local messages
+    { messages=$("$@" 2>&1 >&3 3>&-); } 3>&1 || { echo "$messages" >&2; return 1; }
+}
+
 up() {
     cli/machine/check-privileges.sh
     if ! $pyswarm node ls > /dev/null 2>&1; then
@@ -25,7 +31,7 @@ up() {
         # If the machine has several addresses, use the one of its outbound route.
         address=$(ip -4 route get 1.1.1.1 2> /dev/null | sed -n 's/.* src \([0-9.]*\).*/\1/p')
         # shellcheck disable=SC2086  # several flags
-        $pyswarm init --advertise-addr "${address:-127.0.0.1}" ${PYSWARM_INIT_FLAGS:-}
+        $pyswarm init --advertise-addr "${address:-127.0.0.1}" ${PYSWARM_INIT_FLAGS:-} > /dev/null
         mkdir -p $cache
         cluster_id > $created
     fi
@@ -36,25 +42,19 @@ up() {
         $pyswarm image build -q -t debian-base $cache/base > /dev/null
     fi
     echo "== pyswarm stack deploy -c $shop/compose.yml -c $shop/https.yml shop"
-    $pyswarm stack deploy --timeout 240s -c $shop/compose.yml -c $shop/https.yml shop
+    echo "The first deploy builds the shop's images, which takes a minute or two."
+    quietly $pyswarm stack deploy --timeout 240s -c $shop/compose.yml -c $shop/https.yml shop
     echo "== curl localhost:$port/api/products"
-    curl -sS --retry 10 --retry-all-errors --retry-delay 1 --max-time 10 "http://localhost:$port/api/products"
+    quietly curl -sS --retry 10 --retry-all-errors --retry-delay 1 --max-time 10 "http://localhost:$port/api/products"
     cat <<TEXT
 
 The shop runs at http://localhost:$port/. Now try:
   $pyswarm status shop
-  $pyswarm service ps shop_api
   $pyswarm service scale shop_web=10
   $pyswarm service logs -f shop_api
-  $pyswarm exec shop_api.1 python3 --version
-  $pyswarm top
+  $pyswarm node add ssh://USER@HOST
   make demo-down
-
-With a second machine, the containers spread over both nodes and port $port answers on each. To try several nodes on
-this machine instead, run: $pyswarm lab up
-
 TEXT
-    $pyswarm join-token worker
     mkdir -p $cache
     $pyswarm domain ca > $cache/cluster-ca.pem
     echo "== curl --cacert $cache/cluster-ca.pem https://$host/api/products"

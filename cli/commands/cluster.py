@@ -288,6 +288,8 @@ def _init_here(
         "To add a manager to this swarm, run 'pyswarm join-token manager' and follow the instructions.\n"
     )
     click.echo(pool_hint(result.address_pools))
+    # After Docker's lines, because scripts find the join command by its position.
+    click.echo("\nTo install and add a server in one step: pyswarm node add ssh://USER@HOST")
     if result.unlock_key:
         click.echo(UNLOCK_HINT.format(key=result.unlock_key))
 

@@ -70,6 +70,7 @@ def test_up_again_and_down(tmp_path: Path) -> None:
             timeout=500,
         )
         assert result.returncode == 0, f"demo.sh {verb}: {result.returncode}\n{result.stdout}{result.stderr}"
+        print(result.stdout, result.stderr)
         return result.stdout
 
     before = Traces.snapshot(str(cluster.directory))
@@ -82,6 +83,7 @@ def test_up_again_and_down(tmp_path: Path) -> None:
         assert first.endswith(
             f"{'The shop is' if https_free else 'will also be'} at https://shop.localhost\n"
         ), first
+        assert "pyswarm node add ssh://" in first and "--token" not in first
         during = own_part(cluster, Traces.snapshot(str(cluster.directory)).difference(before))
         assert {"processes", "mounts", "links", "tables", "cgroups"} <= set(during), (
             "the snapshot misses a running cluster's resources"
