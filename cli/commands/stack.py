@@ -53,6 +53,10 @@ ENTRIES = {
     "export": Entry("cli.releases.export:export", "Print or save the files of a stack's revision."),
     "git": Entry("cli.releases.git:git", "Manage the git repositories that stacks are deployed from."),
     "history": Entry("cli.releases.history:history", "List the revisions of a stack, newest first."),
+    "import": Entry(
+        "cli.releases.importing:import_",
+        "Convert Traefik labels or a Coolify template to an ordinary Compose file.",
+    ),
     "logs": Entry("cli.releases.logs:stack_logs", "Fetch the logs of a stack's services."),
     "plan": Entry("cli.releases.deploy:plan", "Show what a deploy would change, without changing anything."),
     "restart": Entry("cli.releases.restart:restart", "Restart a stack's services with a rolling update."),

@@ -1,0 +1,37 @@
+"""`pyswarm stack import`: prints a file that was written for another tool as an ordinary Compose file."""
+
+from __future__ import annotations
+
+from typing import BinaryIO
+
+import click
+
+from cli.app import is_terminal, warn
+from cli.lazy import GoCommand
+
+
+@click.command("import", cls=GoCommand)
+@click.argument("file", type=click.File("rb"))
+@click.option(
+    "--domain",
+    "domains",
+    multiple=True,
+    metavar="[NAME=]HOST",
+    help="Host name of a Coolify template's app, or with NAME= of its address SERVICE_URL_NAME.",
+)
+def import_(file: BinaryIO, domains: tuple[str, ...]) -> None:
+    """Convert Traefik labels or a Coolify template to an ordinary Compose file.
+
+    Prints the new file, and lists on standard error what was not converted. FILE may be - for standard input.
+    Needs no cluster.
+    """
+    from compose.importing.conversion import import_file
+    from compose.read import MAX_BYTES, decode
+
+    source = decode(file.read(MAX_BYTES + 1), getattr(file, "name", "<stdin>"))
+    imported = import_file(source, domains)
+    click.echo(imported.text if is_terminal() else imported.text.encode(), nl=False)
+    for note in imported.notes:
+        warn(str(note))
+    if imported.text == source.text and not imported.notes:
+        warn(f"note: {source.name} needs no conversion")
