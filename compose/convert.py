@@ -12,6 +12,7 @@ from typing import Literal, cast
 from compose import convert_domains, convert_fields, model, spec_validation
 from compose.builds import Build, Builds, image_name
 from compose.errors import Position, Problem, Report
+from compose.generate import hidden_in_errors, without_values
 from compose.project import Project
 from compose.short_syntax import MAX_PORTS
 from compose.support import without_effect
@@ -88,7 +89,9 @@ def convert_stack(
     Raises ComposeErrors if something cannot be deployed, such as a secret whose file is missing or a port range that
     cannot be published.
     """
-    return _Converter(project, stack, one_machine, compose_style).convert()
+    with hidden_in_errors(project.recipe_values):
+        specs = _Converter(project, stack, one_machine, compose_style).convert()
+    return replace(specs, warnings=without_values(specs.warnings, project.recipe_values))
 
 
 def scoped_name(project: str, stack: str, key: str, name: str) -> str:

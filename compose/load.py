@@ -20,6 +20,7 @@ from compose import dotenv, model
 from compose.budget import Budget, OverBudget, byte_size
 from compose.check import check
 from compose.errors import NOWHERE, ComposeErrors, Position, Report, Source, refusal
+from compose.generate import Recipe, hidden_in_errors, read_recipes, without_values
 from compose.interpolate import Variable, interpolate, variables
 from compose.merge import drop_repeats, merge_definition, merge_files, merge_service, settle
 from compose.normalize import default_contexts, named_only, normalize, project_name
@@ -38,6 +39,7 @@ from compose.tree import Node, below, child_path, mapping, plain, sequence
 from compose.typed import Typed
 from pyswarm import sops
 from pyswarm.docker.ports import parse_port_range
+from pyswarm.generated_values import is_value, placeholder
 
 MAX_FILES = 200
 """Maximum number of files in one project, counting included and extended ones."""
@@ -98,7 +100,8 @@ def load_project(
     """
     with _gc_disabled():
         loader = _Loader(files, project_directory, env_files, environ, stdin, passes, disk, dotenv_overrides)
-        return loader.load(project_name, profiles, strict, use)
+        with hidden_in_errors(loader.recipe_values):
+            return loader.load(project_name, profiles, strict, use)
 
 
 def load_template(
@@ -205,7 +208,7 @@ class _Layer:
 
     __slots__ = ("directory", "environment", "is_main_file")
 
-    def __init__(self, directory: str, environment: Mapping[str, str], is_main_file: bool = False) -> None:
+    def __init__(self, directory: str, environment: dict[str, str], is_main_file: bool = False) -> None:
         """`directory` is the base for the file's relative paths, and `environment` holds its variables.
         `is_main_file` is true for the project's own Compose files, and false for included or extended files."""
         self.directory = directory
@@ -228,6 +231,8 @@ class _Loader:
         self._report = Report()
         self._dotenv_overrides = dotenv_overrides or {}
         self._lacks_dotenv = False
+        self._recipes: dict[str, Recipe] = {}
+        self.recipe_values: dict[str, str] = {}
         self._passes = passes
         self._normalize = normalize if passes.defaults else named_only
         self._disk = disk
@@ -328,6 +333,8 @@ class _Loader:
         sources = [(path, self._documents(path)) for path in self._files]
         name = self._name(name, [document for _, found in sources for document in found])
         self._environment["COMPOSE_PROJECT_NAME"] = name
+        for _, parsed in sources:
+            self._add_placeholders(parsed, self._environment)
         layer = _Layer(self._directory, self._environment, is_main_file=True)
         root = self._merge_all(self._file(each, layer, [path]) for path, found in sources for each in found)
         if root is None:
@@ -335,6 +342,14 @@ class _Loader:
             raise refusal("the file is empty: it must define services", position)
         base_directory = self._directory if self._passes.paths else "."
         return default_contexts(drop_repeats(settle(root)), base_directory), name
+
+    def _add_placeholders(self, parsed: Iterable[Node], environment: dict[str, str]) -> None:
+        """Note the files' `x-pyswarm.generate`, and give each variable without a value a placeholder."""
+        for document in parsed:
+            for name, recipe in read_recipes(document, self._report).items():
+                if not is_value(environment.get(name)):
+                    environment[name] = self._environment[name] = placeholder(name)
+                self._recipes[name], self.recipe_values[name] = recipe, environment[name]
 
     def _merge_all(self, trees: Iterable[Node]) -> Node | None:
         """Merge the parsed files in order, with later ones overriding earlier ones.
@@ -592,6 +607,7 @@ class _Loader:
                 self._report.error(f"files include each other: {chain}", path, node.pos)
                 return None
             for document in self._read_referenced(file, node, path) or []:
+                self._add_placeholders([document], environment)
                 tree = self._file(document, inner, [*trail, file])
                 root = tree if root is None else merge_files(root, tree, self._report)
         return root if root is None else default_contexts(root, self._resolver(inner).place("."))
@@ -601,7 +617,7 @@ class _Loader:
         self._budget.spend(written.pos, size=byte_size(path))
         return path
 
-    def _included_environment(self, entry: Node, directory: str, layer: _Layer) -> Mapping[str, str] | None:
+    def _included_environment(self, entry: Node, directory: str, layer: _Layer) -> dict[str, str] | None:
         """Return the variables for interpolating the files of one `include` entry, or None after reporting an error.
 
         They are read from the entry's `env_file`, by default `.env` in `directory`. The variables of the including
@@ -769,7 +785,9 @@ class _Loader:
             configs=Typed(root.get("configs"), model.FileObject, "configs"),
             models=Typed(root.get("models"), model.LanguageModel, "models"),
             environment=self._environment,
-            warnings=tuple(self._report.warnings),
+            warnings=without_values(self._report.warnings, self.recipe_values),
+            recipes=self._recipes,
+            recipe_values=self.recipe_values,
             files=tuple(self._read),
             given_files=self._files,
             has_own_name=self._has_own_name,

@@ -63,6 +63,7 @@ from compose.shapes import (
 )
 from compose.short_syntax import PROTOCOLS
 from pyswarm.choices import AUTOSCALE_METRICS, KEEP
+from pyswarm.generated_values import ALPHABETS, MAX_LENGTH, MIN_LENGTH
 
 SPAN = maybe(Duration())
 
@@ -496,6 +497,23 @@ class VolumeBackup(Part, extensions=False):
     """The time between backups, at least `1m`. Default: backups are made only by `pyswarm volume backup`."""
     keep: Shape[dict[str, int]] = Obj({span: Int(low=1) for span in KEEP}, extensions=False)
     """How many backups to keep per period, such as `{daily: 7, weekly: 4}`. Default: all."""
+
+
+class Generated(Part):
+    name = need(given(TEXT, ""))
+    """The variable's name."""
+    length = maybe(Int(MIN_LENGTH, MAX_LENGTH))
+    """The number of characters, from 8 to 1024. For `base64`, the number of random bytes to encode. Default: 32."""
+    alphabet = maybe(Enum(*ALPHABETS))
+    """`lowercase` has only letters. `symbols` has at least one small letter, capital, digit and one of `-_.`, and is
+    safe in URLs and shells. Default: `alphanumeric`."""
+
+
+class PyswarmProject(Part):
+    """pyswarm's extensions at the top level of a file (`x-pyswarm`)."""
+
+    generate = ListOf(short_or("a name or a mapping", "name", of(Generated)))
+    """The variables for which the first deploy [generates and stores a value](../guides/secrets.md)."""
 
 
 class PyswarmVolume(Part, extensions=False):

@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING, Literal
 import yaml
 
 from compose.errors import Position, Problem
+from compose.generate import Recipe
 from compose.interpolate import Variable
 from compose.tree import Node, below, child_path, mapping, plain, sequence
+from pyswarm.generated_values import is_value
 
 if TYPE_CHECKING:
     from compose.model import FileObject, LanguageModel, Network, Service, Volume
@@ -55,6 +57,10 @@ class Project:
     variables: tuple[Variable, ...] = ()
     blank_variables: frozenset[str] = frozenset()
     """The variables that the files use, and that have neither a value nor a default."""
+    recipes: Mapping[str, Recipe] = field(default_factory=dict[str, Recipe])
+    """The variables of `x-pyswarm.generate`."""
+    recipe_values: Mapping[str, str] = field(default_factory=dict[str, str], repr=False)
+    """Their values or placeholders."""
     lacks_dotenv: bool = False
     """Whether other variables stand in for a missing `.env` that a service reads as its `env_file`."""
     relative_binds: Mapping[str, str] = field(default_factory=dict[str, str])
@@ -64,6 +70,11 @@ class Project:
     """Maps ("secret" or "config", key) to the data."""
     tree: Node = field(default_factory=lambda: Node({}), repr=False, compare=False)
     """The canonical tree with source positions, for error messages in later steps."""
+
+    @property
+    def ungenerated(self) -> list[str]:
+        """The variables of `x-pyswarm.generate` that have only a placeholder."""
+        return sorted(name for name, value in self.recipe_values.items() if not is_value(value))
 
     def position(self, *path: str | int) -> Position:
         """Return the source position of the value at `path`: `position("services", "web", "ports", 0)`."""

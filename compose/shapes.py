@@ -425,6 +425,10 @@ class MapOf(Shape[dict[str, A]]):
 
 
 _EXTENSION = "x-pyswarm"
+_TOP_LEVEL_KEYS = {
+    "cluster": "to name the project's cluster, write `x-pyswarm: {cluster: ID}`",
+    "generate": "to generate values, write `x-pyswarm: {generate: [NAME]}`",
+}
 
 
 def _resembles_extension(key: str) -> bool:
@@ -433,15 +437,15 @@ def _resembles_extension(key: str) -> bool:
     return SequenceMatcher(None, key.lower(), _EXTENSION).ratio() > 0.88  # one typo, but not `x-swarm`
 
 
-def _misspelt_cluster_key(key: str, extension: Node) -> str | None:
-    """Return the dotted key with which a top-level extension seems to mean `x-pyswarm.cluster`, if there is one."""
+def _misspelt_key(key: str, extension: Node, meant: str) -> str | None:
+    """Return the dotted key with which a top-level extension seems to mean `x-pyswarm.MEANT`, if there is one."""
     from difflib import get_close_matches  # imported lazily: only files with extensions need it
 
     prefix, _, suffix = key.partition(".")
     if _resembles_extension(prefix):
         for name in (suffix, extension.text(), *mapping(extension)):
-            is_correct = (key, name) == (_EXTENSION, "cluster")
-            if not is_correct and get_close_matches(name.partition(":")[0].lower(), ["cluster"], cutoff=0.8):
+            is_correct = (key, name) == (_EXTENSION, meant)
+            if not is_correct and get_close_matches(name.partition(":")[0].lower(), [meant], cutoff=0.8):
                 return f"{prefix}.{name}"
     return None
 
@@ -502,12 +506,16 @@ class Obj(Shape[A]):
         """Warn about a misplaced or misspelt `x-pyswarm`. At the top level, it may only be holding a YAML anchor."""
         position = node.key_position(key)
         if not path and (extension := node.get(key)) is not None:
-            if misspelt := _misspelt_cluster_key(key, extension):
-                # With only a warning, the deploy would go to the wrong cluster.
-                advice = f"to name the project's cluster, write `{_EXTENSION}: {{cluster: ID}}`"
-                report.pass_over(f'unknown key "{shown(misspelt)}": {advice}', path, position)
-                return
-            if key == _EXTENSION and set(mapping(extension)) == {"cluster"}:
+            for meant, advice in _TOP_LEVEL_KEYS.items():
+                if misspelt := _misspelt_key(key, extension, meant):
+                    # With only a warning, the deploy would go to the wrong cluster, or have empty passwords.
+                    report.pass_over(f'unknown key "{shown(misspelt)}": {advice}', path, position)
+                    return
+            if (
+                key == _EXTENSION
+                and mapping(extension)
+                and mapping(extension).keys() <= _TOP_LEVEL_KEYS.keys()
+            ):
                 return
         if not _resembles_extension(key) or (not path and "&" in position.source.line(position.line)):
             return
@@ -515,7 +523,7 @@ class Obj(Shape[A]):
             advice = f'did you mean "{_EXTENSION}"?'
         else:
             advice = f'"{_EXTENSION}" belongs directly under a service, a volume or a bind mount'
-        exception = ', except for "cluster"' if not path and key == _EXTENSION else ""
+        exception = ', except for "cluster" and "generate"' if not path and key == _EXTENSION else ""
         report.warn(f'"{shown(key)}" is ignored{exception}: {advice}', path, position)
 
     def _unknown(self, node: Node, key: str, path: str, report: Report) -> None:

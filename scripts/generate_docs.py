@@ -95,7 +95,12 @@ def _option_row(option: click.Option, context: click.Context) -> tuple[str, str]
 
 def extension_reference() -> str:
     """Return the tables of `x-pyswarm` keys, from the attributes in `compose.model` and their docstrings."""
-    sections = (("Services", model.Pyswarm), ("Volumes", model.PyswarmVolume), ("Mounts", model.PyswarmMount))
+    sections = (
+        ("Top level", model.PyswarmProject),
+        ("Services", model.Pyswarm),
+        ("Volumes", model.PyswarmVolume),
+        ("Mounts", model.PyswarmMount),
+    )
     return "\n\n".join(
         f"## {title}\n\n{table(('Key', 'Type', 'Default', 'Description'), _key_rows(part, ''))}"
         for title, part in sections

@@ -1,0 +1,92 @@
+"""Makes the values of `x-pyswarm.generate`, and the placeholders that stand for them in plans and other output."""
+
+from __future__ import annotations
+
+import re
+import string
+from base64 import b64encode
+from collections.abc import Mapping
+from dataclasses import fields, is_dataclass, replace
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from pyswarm.errors import Invalid
+
+if TYPE_CHECKING:
+    from random import Random
+
+T = TypeVar("T")
+
+MIN_LENGTH, DEFAULT_LENGTH, MAX_LENGTH = 8, 32, 1024
+MAX_VARIABLES = 200
+_CLASSES = {
+    "alphanumeric": (string.ascii_lowercase, string.ascii_uppercase, string.digits),
+    "lowercase": (string.ascii_lowercase,),
+    "hex": ("0123456789abcdef",),
+    "symbols": (string.ascii_lowercase, string.ascii_uppercase, string.digits, "-_."),
+}
+ALPHABETS = (*_CLASSES, "base64")
+PLACEHOLDER = "pyswarm-generated-value-"
+"""The start of every placeholder. It is valid in a name or a URL, as a generated value is."""
+
+
+def make_value(length: int, alphabet: str, random: Random) -> str:
+    """Return a value with a character of each of the alphabet's classes. For base64, `length` counts bytes."""
+    if alphabet not in ALPHABETS or not MIN_LENGTH <= length <= MAX_LENGTH:
+        raise Invalid(
+            f"a generated value needs a length from {MIN_LENGTH} to {MAX_LENGTH}, and one of the alphabets "
+            + ", ".join(ALPHABETS)
+        )
+    if alphabet == "base64":
+        return b64encode(random.randbytes(length)).decode()
+    classes = _CLASSES[alphabet]
+    while True:
+        value = "".join(random.choice("".join(classes)) for _ in range(length))
+        # A command would take a value that starts with "-" for an option.
+        if value[0].isalnum() and all(set(value) & set(characters) for characters in classes):
+            return value
+
+
+def placeholder(name: str) -> str:
+    return f"{PLACEHOLDER}{name}-0"
+
+
+def is_value(text: str | None) -> bool:
+    """Return whether a variable is neither unset, empty nor a placeholder."""
+    return bool(text and not text.startswith(PLACEHOLDER))
+
+
+def refuse_placeholders(data: bytes) -> None:
+    """Raise Invalid if something that is about to run contains a placeholder."""
+    if match := re.search(PLACEHOLDER.encode() + rb"(\w+)-", data):
+        raise Invalid(
+            f"variable {match[1].decode()} has only a placeholder for its generated value: deploy the original "
+            "files with `pyswarm stack deploy`, or give the variable a value"
+        )
+
+
+def hide_values(subject: T, values: Mapping[str, str]) -> T:
+    """Return text, or a structure that holds text, with placeholders instead of these variables' values.
+
+    A placeholder ends in a short checksum, so that a comparison still shows that a value has changed."""
+    from binascii import crc_hqx
+
+    def hide(item: Any) -> Any:  # Any: each branch returns the type that it got
+        if isinstance(item, str):
+            for name, value in hidden:
+                if (start := value[:MIN_LENGTH]) in item:
+                    mask = f"{PLACEHOLDER}{name}-{crc_hqx(value.encode(errors='replace'), 0):04x}"
+                    shortened = rf"{re.escape(start)}\S{{0,100}}?(?=\.\.\.)"
+                    item = mask.join(re.split(f"{re.escape(value)}|{shortened}", item))
+            return item
+        if isinstance(item, bytes):
+            return hide(item.decode("latin-1")).encode("latin-1", "replace")
+        if type(item) in (tuple, list):
+            return item.__class__(map(hide, item))
+        if isinstance(item, Mapping):
+            return {hide(key): hide(inner) for key, inner in cast("Mapping[Any, Any]", item).items()}
+        if is_dataclass(item) and not isinstance(item, type):
+            return replace(item, **{f.name: hide(getattr(item, f.name)) for f in fields(item) if f.init})
+        return item
+
+    hidden = [(name, value) for name, value in values.items() if is_value(value) and len(value) >= MIN_LENGTH]
+    return hide(subject) if hidden else subject
