@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from compose.errors import Position, Source, refusal
+from compose.importing.coolify import convert_coolify
 from compose.importing.document import Document, Note
 from compose.importing.writing import write
 
@@ -28,5 +29,6 @@ def import_file(source: Source, domains: Sequence[str] = ()) -> Imported:
             f"file is too large to import: the limit is {MAX_CHARACTERS >> 10} KiB", Position(source)
         )
     document = Document(source)
+    convert_coolify(document, domains)
     text = write(document)
     return Imported(text, tuple(dict.fromkeys(document.notes)))

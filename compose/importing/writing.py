@@ -12,6 +12,8 @@ from contextlib import suppress
 from typing import Any  # ruamel.yaml's nodes are untyped
 
 from ruamel.yaml import YAML, MappingNode, ScalarNode, SequenceNode, YAMLError
+from ruamel.yaml.anchor import Anchor
+from ruamel.yaml.tokens import CommentToken
 
 from compose.errors import ComposeErrors, Source
 from compose.importing.document import Data, Document
@@ -29,7 +31,7 @@ def write(document: Document) -> str:
     text = document.source.text.replace("\r\n", "\n")
     with suppress(YAMLError, ComposeErrors, LookupError, NotImplementedError), warnings.catch_warnings():
         warnings.simplefilter("ignore")  # ruamel.yaml warns about an anchor that is defined again
-        text = _serialize(_patch(YAML().compose(text), document.original, document.data))
+        text = _serialize(_Patcher().patch(YAML().compose(text), document.original, document.data))
         if Document(Source(document.source.name, text)).data == document.data:
             return text
     document.not_converted(document.source.name, "the comments, anchors and YAML tags are left out")
@@ -49,6 +51,8 @@ def _build(value: Any) -> Any:
         return MappingNode(_TAG + "map", [(_build(key), _build(child)) for key, child in value.items()])
     if isinstance(value, list):
         return SequenceNode(_TAG + "seq", [_build(child) for child in value])
+    if value is None:
+        return ScalarNode(_TAG + "null", "")
     if not isinstance(value, str):
         return YAML().representer.represent_data(value)
     if "\n" in value and value.replace("\n", "").replace("\t", "").isprintable() and not value[0].isspace():
@@ -57,38 +61,87 @@ def _build(value: Any) -> Any:
     return ScalarNode(_TAG + "str", value, style='"' if quoted else None)
 
 
-def _patch(node: Any, old: Any, new: Any) -> Any:
-    """Return a node for `new`, made from the node of `old`. Aliases share nodes, so `node` is never changed."""
-    if old == new:
-        return node
-    patched = copy.copy(node)
-    patched.anchor = None
-    if isinstance(old, dict) and isinstance(new, dict) and old and new:
-        patched.value = _patch_entries(node.value, old, new)
-    elif isinstance(old, list) and isinstance(new, list) and old and new:
-        patched.value = _patch_items(node.value, old, new)
-    elif isinstance(old, str) and isinstance(new, str) and node.style != ">":
-        patched.value, patched.style = new, node.style or _build(new).style
-    else:
-        return _build(new)
-    return patched
+class _Patcher:
+    """Copies nodes in the file's order, with their edits. An alias remains if it still equals its anchor."""
+
+    def __init__(self) -> None:
+        self._anchored: dict[Any, tuple[Any, Any]] = {}
+        """The copy and the new data of each node that has an anchor."""
+
+    def patch(self, node: Any, old: Any, new: Any) -> Any:
+        """Return a node for the data `new`, made from the node of the data `old`."""
+        if node in self._anchored and self._anchored[node][1] == new:
+            return self._anchored[node][0]
+        patched = copy.copy(node)
+        patched.anchor, patched.comment = None, copy.deepcopy(node.comment)
+        if isinstance(old, dict) and isinstance(new, dict) and old and new:
+            patched.value = self._entries(node, old, new)
+            _move_closing_comment(node, patched)
+        elif isinstance(old, list) and isinstance(new, list) and old and new:
+            patched.value = self._items(node.value, old, new)
+            _move_closing_comment(node, patched)
+        elif old != new and isinstance(old, str) and isinstance(new, str) and node.style != ">":
+            patched.value, patched.style = new, node.style or _build(new).style
+        elif old != new:
+            patched = _build(new)
+        if node.anchor and node not in self._anchored:
+            anchor: Any = Anchor()
+            anchor.value, anchor.always_dump = node.anchor, True
+            patched.anchor = anchor
+            self._anchored[node] = patched, new
+        return patched
+
+    def _entries(self, node: Any, old: Data, new: Data) -> list[Any]:
+        entries: list[Any] = []
+        inherited: Data = {}
+        for key, child in node.value:
+            if key.value in new:
+                entries.append((self.patch(key, "", ""), self.patch(child, old[key.value], new[key.value])))
+            elif key.value == "<<":
+                sources = child.value if isinstance(child, SequenceNode) else [child]
+                known = [self._anchored[source] for source in sources if source in self._anchored]
+                merged = {name: value for _, data in reversed(known) for name, value in data.items()}
+                if merged and merged.keys() <= new.keys():  # a merge cannot leave a key out
+                    inherited, aliases = merged, [alias for alias, _ in known]
+                    several = SequenceNode(_TAG + "seq", aliases, flow_style=True)
+                    entries.append((self.patch(key, "", ""), several if aliases[1:] else aliases[0]))
+        written = {key.value for key, _ in entries} | {key for key in inherited if inherited[key] == new[key]}
+        return entries + [(_build(key), _build(new[key])) for key in new if key not in written]
+
+    def _items(self, nodes: list[Any], old: list[Any], new: list[Any]) -> list[Any]:
+        if len(new) >= len(old):
+            return [*map(self.patch, nodes, old, new), *map(_build, new[len(old) :])]
+        unchanged = {repr(item): node for item, node in zip(old, nodes, strict=True)}
+        return [self.patch(unchanged.get(repr(item)) or _build(item), item, item) for item in new]
 
 
-def _patch_entries(entries: list[Any], old: Data, new: Data) -> list[Any]:
-    written = {key.value for key, _ in entries}
-    # A key that a merge supplies can be removed only by writing out the others.
-    keeps_merge = old.keys() <= new.keys()
-    kept = [
-        (key, _patch(child, old.get(key.value), new.get(key.value)))
-        for key, child in entries
-        if key.value in new or (key.value == "<<" and keeps_merge)
-    ]
-    merged = {key for key in old if keeps_merge and old[key] == new[key]}
-    return kept + [(_build(key), _build(new[key])) for key in new if key not in written and key not in merged]
+def _children(node: Any) -> list[Any]:
+    return [child for _, child in node.value] if isinstance(node, MappingNode) else node.value
 
 
-def _patch_items(nodes: list[Any], old: list[Any], new: list[Any]) -> list[Any]:
-    unchanged = {repr(item): node for item, node in zip(old, nodes, strict=True)}
-    if len(new) < len(old):
-        return [unchanged.pop(repr(item), None) or _build(item) for item in new]
-    return [*map(_patch, nodes, old, new), *map(_build, new[len(old) :])]
+def _last_scalar(node: Any) -> Any:
+    """Return the one-line scalar that ends a node, or None."""
+    if isinstance(node, ScalarNode):
+        return node if node.style not in ("|", ">") and node.value and not node.anchor else None
+    return None if node.flow_style or node.anchor or not node.value else _last_scalar(_children(node)[-1])
+
+
+def _move_closing_comment(original: Any, patched: Any) -> None:
+    """Keep the comments and blank lines that follow a collection at its end.
+
+    ruamel.yaml attaches them to the last scalar, although they introduce the next entry."""
+    before, after = _last_scalar(original), _last_scalar(patched)
+    if not (before and after and before.comment and (token := before.comment[0])):
+        return
+    if not (following := token.value.partition("\n")[2]):
+        return
+    for scalar in map(_last_scalar, _children(patched)):
+        if (
+            scalar
+            and scalar.comment
+            and (held := scalar.comment[0])
+            and held.start_mark.index == token.start_mark.index
+        ):
+            held.value = held.value.partition("\n")[0] + "\n"
+    own = after.comment[0] if after.comment else None
+    after.comment = [CommentToken((own.value if own else "\n") + following, (own or token).start_mark), None]
