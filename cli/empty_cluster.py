@@ -20,7 +20,7 @@ from pyswarm.objects import Network
 if TYPE_CHECKING:
     from pyswarm.transport.rpc import Stub
 
-_LOOKUPS = (methods.REVISIONS, methods.VARIABLES, methods.UPLOAD_BUNDLE)
+_LOOKUPS = (methods.REVISIONS, methods.VARIABLES, methods.STACK_KEY, methods.UPLOAD_BUNDLE)
 """The methods with which a plan asks what the cluster has stored. The answer is always empty."""
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections import ChainMap
 from collections.abc import Callable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import cast
 
 from compose.budget import Budget, byte_size
@@ -27,6 +27,24 @@ _ESCAPE = re.compile(r"""\\(?:([abcfnrtv$"\\])|(0\d{0,3}))""")
 _PLAIN = re.compile(r"[\w.,:/@%+=-]*")
 _QUOTING = str.maketrans({"\\": "\\\\", '"': '\\"', "$": "\\$", "\n": "\\n", "\r": "\\r"})
 _ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", '"': '"', "\\": "\\"}
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class LockedSource(Source):
+    """An env file that could not be decrypted."""
+
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class DecryptedSource(Source):
+    """A decrypted env file. Errors do not quote it, because they reach logs and notifications."""
+
+    is_rendered: bool = False
+    """Whether `render` made the text from a YAML or JSON file."""
+
+    def line(self, number: int) -> str:
+        return ""
 
 
 def nothing(_name: str) -> str | None:
@@ -82,17 +100,23 @@ def parse_for_interpolation(
     except ComposeErrors:
         _refuse_encrypted(source)
         raise
-    earlier = (value.file for value in above.values() if isinstance(value, sops.Ciphertext))
-    file = source.name if sops.is_encrypted(source.text) else next(earlier, "")
+    earlier = (value.error for value in above.values() if isinstance(value, sops.Ciphertext))
+    error = _encryption_error(source) or next(earlier, "")
     return {
-        name: sops.Ciphertext(value, file) if file and sops.MARK in value else value
+        name: sops.Ciphertext(value, error) if error and sops.MARK in value else value
         for name, value in values.items()
     }
 
 
 def _refuse_encrypted(source: Source) -> None:
-    if sops.is_encrypted(source.text):
-        raise refusal(sops.env_file_error(source.name))
+    if error := _encryption_error(source):
+        raise refusal(error)
+
+
+def _encryption_error(source: Source) -> str:
+    if isinstance(source, LockedSource):
+        return source.error
+    return sops.env_file_error(source.name) if sops.is_encrypted(source.text) else ""
 
 
 def render(values: Mapping[str, str]) -> str:
@@ -106,6 +130,8 @@ def render(values: Mapping[str, str]) -> str:
 def parse_raw(source: Source, lookup: Lookup = nothing, budget: Budget | None = None) -> dict[str, str]:
     """Parse a file with `format: raw`: each line is a literal NAME=value, without quoting, trailing comments or
     interpolation."""
+    if isinstance(source, DecryptedSource) and source.is_rendered:
+        return parse(source, budget=budget)
     found: dict[str, str] = {}
     budget = budget or Budget()
     source = _with_line_feeds(source)
@@ -151,6 +177,8 @@ def _not_utf8(source: Source, line: int, name: str) -> ComposeErrors:
 
 
 def _error(source: Source, line: int, message: str) -> ComposeErrors:
+    if isinstance(source, DecryptedSource):
+        message = "this line is invalid after decryption: check its name, quotes and $ signs with `sops edit`"
     return refusal(message, Position(source, line, 1))
 
 

@@ -29,7 +29,7 @@ from compose.project import Content, Project, canonical_form
 from compose.read import decode, documents
 from compose.schema import canonical
 from compose.short_syntax import count_ports
-from compose.start import DISK, Files, begin, shown_path
+from compose.start import DISK, Files, begin, decrypt_secret, shown_path
 from compose.start import find_files as find_files
 from compose.start import load_environment as load_environment
 from compose.start import read_bytes as read_bytes
@@ -290,7 +290,7 @@ class _Loader:
         """Raise ComposeErrors if one of these variables is still encrypted."""
         for value in map(self._environment.get, used):
             if isinstance(value, sops.Ciphertext):
-                raise refusal(sops.env_file_error(value.file))
+                raise refusal(value.error)
 
     def _spend_later_expansions(self, service: Node) -> None:
         """Count the variables that `normalize` will fill in, and the published ranges that the conversion will list."""
@@ -641,7 +641,7 @@ class _Loader:
                     and name != "sops_mac"
                     and name not in layer.environment
                 ):
-                    raise refusal(sops.env_file_error(value.file))
+                    raise refusal(value.error)
         except OverBudget:
             raise
         except ComposeErrors as error:
@@ -796,14 +796,14 @@ class _Loader:
             lacks_dotenv=self._lacks_dotenv,
             blank_variables=frozenset(self._report.blank_variables),
             contents={
-                (kind, key): self._content(node)
+                (kind, key): self._content(kind, node)
                 for kind in ("secret", "config")
                 for key, node in mapping(root.get(f"{kind}s")).items()
             },
             tree=root,
         )
 
-    def _content(self, node: Node) -> Content:
+    def _content(self, kind: str, node: Node) -> Content:
         """Load the data of a secret or config. Missing data is not an error yet: the reason is recorded, and reported
         only if the secret or config is deployed.
         """
@@ -819,9 +819,10 @@ class _Loader:
             return Content(value.encode(errors="surrogateescape"))
         if file is not None:
             try:
-                return Content(
-                    read_bytes(self._locate(file.text()), file.pos, disk=self._disk, budget=self._budget)
-                )
+                path = self._locate(file.text())
+                data = read_bytes(path, file.pos, disk=self._disk, budget=self._budget)
+                # A config stays encrypted, because viewers can read it.
+                return Content(decrypt_secret(path, data, self._disk) if kind == "secret" else data)
             except OverBudget:
                 raise
             except ComposeErrors as error:

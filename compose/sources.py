@@ -12,7 +12,7 @@ from typing import Literal
 from compose import model
 from compose.convert import StackSpecs, scoped_name
 from compose.project import Project
-from compose.start import DISK, Files
+from compose.start import DISK, Files, keyring_of
 from compose.tree import below, mapping
 from pyswarm.api import SourceFile, StackSources
 from pyswarm.specs import ConfigSpec, SecretSpec
@@ -28,6 +28,7 @@ class Recorder:
 
     def __init__(self, disk: Files = DISK) -> None:
         self._disk = disk
+        self.keyring = keyring_of(disk)
         self._files: dict[str, bytes] = {}
         self._reads: Counter[str] = Counter()
         self._stdin = b""
@@ -74,7 +75,11 @@ class Recorder:
                 name=name(path), kind=kind, source=source, data=b"" if path in payloads else files[path]
             )
 
-        used = _used(project, {path: data for path, data in files.items() if path not in payloads}, environ)
+        decrypted = self.keyring.decrypted if self.keyring else {}
+        readable = {path: decrypted[data].data if data in decrypted else data for path, data in files.items()}
+        used = _used(
+            project, {path: data for path, data in readable.items() if path not in payloads}, environ
+        )
         used |= _variables_of(project, specs, project.configs, specs.configs).keys() & environ.keys()
         secrets = _variables_of(project, specs, project.secrets, specs.secrets)
         return StackSources(

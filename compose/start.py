@@ -14,12 +14,14 @@ import stat
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from compose import dotenv
 from compose.budget import Budget
-from compose.errors import NOWHERE, Position, Source, refusal
+from compose.errors import NOWHERE, ComposeErrors, Position, Source, refusal
 from compose.read import MAX_BYTES, decode
+from pyswarm import sops
+from pyswarm.sops.keyring import Altered, Keyring, Locked
 
 DEFAULT_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 OVERRIDE_FILES = (
@@ -49,8 +51,21 @@ class Files(Protocol):
         ...
 
 
+@runtime_checkable
+class _HasKeyring(Protocol):
+    keyring: Keyring | None
+
+
+def keyring_of(disk: Files) -> Keyring | None:
+    """Return the keys for a file source's env files and secret files. `Files.read` always returns the ciphertext."""
+    return disk.keyring if isinstance(disk, _HasKeyring) else None
+
+
 class Disk:
     """Reads a project's files from this machine's file system."""
+
+    def __init__(self, keyring: Keyring | None = None) -> None:
+        self.keyring = keyring
 
     def read(self, path: str, most: int) -> bytes:
         """Read at most `most` bytes from a file or pipe.
@@ -220,12 +235,48 @@ def read_file(
 def read_env_file(
     path: str, asked_at: Position | None, disk: Files = DISK, budget: Budget | None = None
 ) -> Source:
-    """Read an env file's text, with a lower size limit than for Compose files.
+    """Read and decrypt an env file, with a lower size limit than for Compose files.
 
     Raises ComposeErrors that point to where the file was referenced.
     """
     data = read_bytes(path, asked_at, MAX_ENV_BYTES, disk, budget)
-    return decode(data, shown_path(path), str(Path(path).parent), errors="surrogateescape")
+    source = decode(data, shown_path(path), str(Path(path).parent), errors="surrogateescape")
+    name, keyring = source.name, keyring_of(disk)
+    try:
+        plaintext = keyring.decrypt(name, data) if keyring else None
+    except Locked as reason:
+        return dotenv.LockedSource(name, source.text, error=sops.locked_error(name, reason))
+    except Altered as error:
+        raise refusal(str(error), asked_at or NOWHERE) from None
+    if plaintext is None:
+        return source
+    if plaintext.is_nested:
+        message = f"{name} has nested values, so it cannot be an env file: use it as a secret's file"
+        raise refusal(message, asked_at or NOWHERE)
+    if plaintext.entries is not None:
+        return dotenv.DecryptedSource(name, dotenv.render(plaintext.entries), is_rendered=True)
+    try:
+        return dotenv.DecryptedSource(name, decode(plaintext.data, name, errors="surrogateescape").text)
+    except ComposeErrors:
+        raise refusal(f"{name} is not text after decryption", asked_at or NOWHERE) from None
+
+
+def decrypt_secret(path: str, data: bytes, disk: Files) -> bytes:
+    """Return the content of a secret's file. Raises ComposeErrors if it was altered, or misses its stack's key.
+
+    In a stack without a key, a locked file stays encrypted, because its service may decrypt it."""
+    if (keyring := keyring_of(disk)) is None:
+        return data
+    try:
+        plaintext = keyring.decrypt(shown_path(path), data)
+    except Locked as reason:
+        if not keyring.stack_key:
+            return data
+        message = sops.locked_error(shown_path(path), reason)
+        raise refusal(f"{message}. If its service decrypts it, make it a config") from None
+    except Altered as error:
+        raise refusal(str(error)) from None
+    return plaintext.data if plaintext else data
 
 
 def read_bytes(

@@ -77,6 +77,7 @@ from pyswarm.api import (
     SignInRequest,
     SignInResponse,
     SpecBox,
+    StackKeyRequest,
     StatsRequest,
     TakeOverDnsNameRequest,
     UnlockKeyRequest,
@@ -596,6 +597,16 @@ class Client:
         """Return the variables that are stored with a stack. Without `reveal`, their values are empty."""
         request = VariablesRequest(stack=stack, reveal=reveal)
         return (await self._stub.unary(methods.VARIABLES, request)).values
+
+    async def stack_key(self, stack: str, *, create: bool = False) -> str:
+        """Return the public age key for a stack's SOPS files, or "" if it has none and `create` is false."""
+        request = StackKeyRequest(stack=stack, create=create)
+        return (await self._stub.unary(methods.STACK_KEY, request)).public_key
+
+    async def data_key(self, stack: str, wrapped_key: str) -> bytes:
+        """Return the data key of a SOPS file, or b"" if it is not encrypted to the stack's key."""
+        request = StackKeyRequest(stack=stack, wrapped_key=wrapped_key)
+        return (await self._stub.unary(methods.STACK_KEY, request)).data_key
 
     async def variable_operators(self, stack: str) -> Mapping[str, str]:
         """Return the variables that other operators have set or removed, each with that operator's name."""

@@ -156,5 +156,7 @@ class Feature:
     )
     PAUSED_SCHEDULES = _by_version("0.6.0", "with such a manager, `service pause` is refused")
     SHARED_VOLUMES = _by_version("0.6.0", "`volumes_from` does not share the anonymous volumes on the node")
+    STACK_KEYS = _by_version("0.6.0", "with such a manager, `stack key` creates no key")
+    DATA_KEYS = Refused("0.6.0", "only the user's own key decrypts SOPS files", UnknownRequest)
     VOLUME_COPY = _by_version("0.6.0", "`volume copy` is refused, and a volume that gets a name starts empty")
     REPLACED_BINDS = Refused("0.6.0", "a deploy does not warn about a replaced bind source", Invalid)

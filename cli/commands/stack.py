@@ -57,6 +57,7 @@ ENTRIES = {
         "cli.releases.importing:import_",
         "Convert Traefik labels or a Coolify template to an ordinary Compose file.",
     ),
+    "key": Entry("cli.releases.key:key", "Print the public age key for a stack's SOPS files."),
     "logs": Entry("cli.releases.logs:stack_logs", "Fetch the logs of a stack's services."),
     "plan": Entry("cli.releases.deploy:plan", "Show what a deploy would change, without changing anything."),
     "restart": Entry("cli.releases.restart:restart", "Restart a stack's services with a rolling update."),

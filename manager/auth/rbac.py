@@ -87,6 +87,7 @@ REQUIRED_ROLES: Mapping[methods.AnyMethod, PersonRole] = {
     methods.BUILDS: "viewer",
     methods.VARIABLES: "viewer",  # their values need the operator role
     methods.CHANGE_VARIABLES: "operator",
+    methods.STACK_KEY: "operator",
     methods.SET_UP_BACKUPS: "admin",
     methods.BACK_UP_IMAGES: "admin",
     methods.SEND_STATE: "admin",

@@ -80,7 +80,7 @@ def inputs_of(view: View, factory: ObjectFactory, stack: str) -> GitInputs:
     """Return the stack's variables, with the other inputs of its git connection if it has one."""
     source, record = view.get(GitSource, stack), view.get(StackVariables, stack)
     inputs = from_bytes(GitInputs, factory.unseal(source.inputs)) if source else GitInputs()
-    if record is None:
+    if record is None or not record.values:
         return inputs
     values = from_bytes(VariableValues, factory.unseal(record.values)).values
     return replace(
@@ -106,7 +106,7 @@ def _put_record(
     tx: Transaction, factory: ObjectFactory, stack: str, values: Mapping[str, str], recorded: authors.Authors
 ) -> None:
     record = tx.view.get(StackVariables, stack)
-    if values or recorded:
+    if values or recorded or (record and record.age_key):
         sealed = factory.seal(to_bytes(VariableValues(values=values)))
         tx.put(replace(record or StackVariables(id=stack), values=sealed, authors=recorded))
     elif record is not None:

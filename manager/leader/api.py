@@ -17,6 +17,7 @@ from manager.control.objects import ObjectService
 from manager.control.pinning import ImagePinning
 from manager.control.release_logs import ReleaseLogService
 from manager.control.revisions import RevisionService
+from manager.control.stack_keys import StackKeyService
 from manager.control.usage import UsageService
 from manager.control.users import UserService
 from manager.control.variables import VariableService
@@ -85,6 +86,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.GIT_WEBHOOK, git.webhook),
         bind(methods.VARIABLES, variables.variables),
         bind(methods.CHANGE_VARIABLES, variables.change),
+        bind(methods.STACK_KEY, StackKeyService(controller, factory, clock).stack_key),
         bind(methods.SET_UP_BACKUPS, backups.set_up),
         bind(methods.BACK_UP_IMAGES, backups.back_up_images),
         bind(methods.SEND_STATE, backups.send_state),

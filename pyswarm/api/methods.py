@@ -109,7 +109,13 @@ from pyswarm.api.users import (
     SignInResponse,
     UsersResponse,
 )
-from pyswarm.api.variables import ChangeVariablesRequest, VariablesRequest, VariableValues
+from pyswarm.api.variables import (
+    ChangeVariablesRequest,
+    StackKeyRequest,
+    StackKeyResponse,
+    VariablesRequest,
+    VariableValues,
+)
 from pyswarm.objects import (
     Assignments,
     User,
@@ -224,6 +230,7 @@ GIT_WEBHOOK_KEY = Unary("Control", "GitWebhookKey", GitWebhookKeyRequest, GitWeb
 GIT_WEBHOOK = Unary("Control", "GitWebhook", GitWebhookRequest, Empty, _CONTROL)
 VARIABLES = Unary("Control", "Variables", VariablesRequest, VariableValues, _CONTROL)
 CHANGE_VARIABLES = Unary("Control", "ChangeVariables", ChangeVariablesRequest, Empty, _CONTROL)
+STACK_KEY = Unary("Control", "StackKey", StackKeyRequest, StackKeyResponse, _CONTROL)
 SET_UP_BACKUPS = Unary("Control", "SetUpBackups", SetUpBackupsRequest, SetUpBackupsResponse, _CONTROL)
 BACK_UP_IMAGES = Unary("Control", "BackUpImages", Empty, Empty, _CONTROL)
 SEND_STATE = Unary("Control", "SendState", Empty, Empty, _CONTROL)

@@ -29,3 +29,20 @@ class ChangeVariablesRequest(Message):
     stack: str
     values: StrMap = field(default_factory=dict[str, str])
     unset: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StackKeyRequest(Message):
+    stack: str
+    create: bool = False
+    """Create the stack's age key if it has none. The stack need not exist."""
+    wrapped_key: str = ""
+    """The data key of a SOPS file, encrypted to the stack's key."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StackKeyResponse(Message):
+    public_key: str = ""
+    """Empty if the stack has no key."""
+    data_key: bytes = field(default=b"", repr=False)
+    """Empty if the stack's key does not decrypt `wrapped_key`."""

@@ -273,13 +273,15 @@ class GitSource(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StackVariables(Message):
-    """The variables of a stack that has no git connection. Its id is the stack's name."""
+    """A stack's key, and its variables unless it has a git connection. Its id is the stack's name."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
     values: bytes = b""
     """The `VariableValues`, encrypted."""
     authors: tuple[InputAuthor, ...] = ()
+    age_key: bytes = b""
+    """The private key for the stack's SOPS files, encrypted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -796,6 +796,24 @@ class ChangeVariablesRequest(_message.Message):
     unset: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, stack: _Optional[str] = ..., values: _Optional[_Mapping[str, str]] = ..., unset: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class StackKeyRequest(_message.Message):
+    __slots__ = ("stack", "create", "wrapped_key")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    CREATE_FIELD_NUMBER: _ClassVar[int]
+    WRAPPED_KEY_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    create: bool
+    wrapped_key: str
+    def __init__(self, stack: _Optional[str] = ..., create: _Optional[bool] = ..., wrapped_key: _Optional[str] = ...) -> None: ...
+
+class StackKeyResponse(_message.Message):
+    __slots__ = ("public_key", "data_key")
+    PUBLIC_KEY_FIELD_NUMBER: _ClassVar[int]
+    DATA_KEY_FIELD_NUMBER: _ClassVar[int]
+    public_key: str
+    data_key: bytes
+    def __init__(self, public_key: _Optional[str] = ..., data_key: _Optional[bytes] = ...) -> None: ...
+
 class RunningBuild(_message.Message):
     __slots__ = ("id", "image", "stack", "node_id", "started_at", "step", "last_line")
     ID_FIELD_NUMBER: _ClassVar[int]

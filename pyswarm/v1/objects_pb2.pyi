@@ -2333,16 +2333,18 @@ class GitSource(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ..., cancellations: _Optional[int] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ..., requested_by: _Optional[str] = ...) -> None: ...
 
 class StackVariables(_message.Message):
-    __slots__ = ("id", "meta", "values", "authors")
+    __slots__ = ("id", "meta", "values", "authors", "age_key")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     VALUES_FIELD_NUMBER: _ClassVar[int]
     AUTHORS_FIELD_NUMBER: _ClassVar[int]
+    AGE_KEY_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     values: bytes
     authors: _containers.RepeatedCompositeFieldContainer[InputAuthor]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., values: _Optional[bytes] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ...) -> None: ...
+    age_key: bytes
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., values: _Optional[bytes] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ..., age_key: _Optional[bytes] = ...) -> None: ...
 
 class ImageWatch(_message.Message):
     __slots__ = ("id", "meta", "rejected", "trouble")

@@ -80,6 +80,7 @@ class MarkedCluster(Cluster):
         await admin.unary(methods.DEPLOY, _marked_stack())
         variables = api.ChangeVariablesRequest(stack=MARKER, values={"zebra_key": "zebra-value"})
         await admin.unary(methods.CHANGE_VARIABLES, variables)
+        await admin.unary(methods.STACK_KEY, api.StackKeyRequest(stack=MARKER, create=True))
         await until(lambda: any(task.node_id and task.service_name == "zebra_web" for task in self._tasks()))
         await self._controller.submit(run_tasks)
         await self._controller.submit(finish_revisions)

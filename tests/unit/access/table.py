@@ -86,6 +86,8 @@ RPCS = (
     Rpc("+ + - + + - -", "Control.Variables", api.VariablesRequest(stack="shop")),
     Rpc("- + - + + - -", "Control.Variables", api.VariablesRequest(stack="shop", reveal=True)),
     Rpc("- + - + + - -", "Control.ChangeVariables", api.ChangeVariablesRequest(stack="shop", values={"A": "1"})),
+    Rpc("- + - + + - -", "Control.StackKey", api.StackKeyRequest(stack="shop", create=True)),
+    Rpc("- + - + + - -", "Control.StackKey", api.StackKeyRequest(stack="shop", wrapped_key="x")),
     Rpc("- - - - + - -", "Control.SetUpBackups", api.SetUpBackupsRequest(to="/b", secret="none"), fails="not exist"),
     Rpc("- - - - + - -", "Control.BackUpImages"),
     Rpc("- - - - + - -", "Control.SendState", fails="no backup destination"),

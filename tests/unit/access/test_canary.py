@@ -80,7 +80,13 @@ class Search:
 
     def __init__(self, cluster):
         self._cluster, self.leaks = cluster, []
-        secrets = [SECRET, PRIVATE, cluster.values["join_token"].rpartition("-")[2], "PRIVATE KEY"]
+        secrets = [
+            SECRET,
+            PRIVATE,
+            cluster.values["join_token"].rpartition("-")[2],
+            "PRIVATE KEY",
+            "AGE-SECRET",
+        ]
         self._secrets = [LOGIN, *secrets, *(base64.b64encode(text.encode()).decode() for text in secrets)]
         self._ids = {
             obj.id: stack_of(obj)

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import codecs
 import re
+from collections.abc import Mapping
+from dataclasses import dataclass
 
 MARK = "ENC[AES256_GCM,data:"
 """The start of every encrypted value."""
@@ -13,14 +16,35 @@ _ENCRYPTED_ENTRY = re.compile(
 
 
 class Ciphertext(str):
-    """The value of a variable that is still encrypted, and the file that it came from."""
+    """The value of a variable that is still encrypted, and the error to report if it is used."""
 
-    file: str
+    error: str
 
-    def __new__(cls, value: str, file: str = "") -> Ciphertext:
+    def __new__(cls, value: str, error: str = "") -> Ciphertext:
         ciphertext = super().__new__(cls, value)
-        ciphertext.file = file
+        ciphertext.error = error
         return ciphertext
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Plaintext:
+    """A decrypted file."""
+
+    text: str
+    entries: Mapping[str, str] | None = None
+    """The top-level values of a YAML or JSON file."""
+    is_nested: bool = False
+
+    @property
+    def data(self) -> bytes:
+        return self.text.encode(errors="surrogateescape")
+
+
+def text_of(data: bytes) -> str:
+    """Decode a file, undoing what Windows' shells and git's line-end conversion do to it."""
+    encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
+    text = data.decode(encoding, errors="replace")
+    return text.replace("\r\n", "\n") if text.count("\r\n") == text.count("\n") else text
 
 
 def is_encrypted(text: str) -> bool:
@@ -34,9 +58,16 @@ def env_file_error(file: str) -> str:
     )
 
 
+def locked_error(file: str, reason: object) -> str:
+    return (
+        f"{file} is encrypted with SOPS, and {reason}: encrypt it to the key that `pyswarm stack key STACK` prints, "
+        "or use the output of `sops --decrypt`"
+    )
+
+
 def file_warning(file: str, data: bytes) -> str:
     """Return a warning if the data of a secret or config is encrypted, or "". Its service may have the key."""
-    if not is_encrypted(data.decode(errors="replace")):
+    if not is_encrypted(text_of(data)):
         return ""
     return (
         f"{file} is encrypted with SOPS, and containers get its ciphertext: unless they decrypt it themselves, "

@@ -1,0 +1,23 @@
+"""`pyswarm stack key`: the public key to which a stack's SOPS files are encrypted."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import connected
+from cli.project import stack_argument
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@click.command()
+@stack_argument("stack")
+@connected
+async def key(client: Client, stack: str) -> None:
+    """Print the public age key for a stack's SOPS files.
+
+    The first call creates the key. The stack need not exist yet."""
+    click.echo(await client.stack_key(stack, create=True))

@@ -1,0 +1,62 @@
+"""Keeps each stack's age key beside its stored variables. No method returns the private key."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from manager.auth.rbac import Access, access_of
+from manager.changes.factory import ObjectFactory
+from manager.control.variables import check_stack_name
+from manager.controller import Controller
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.api import StackKeyRequest, StackKeyResponse
+from pyswarm.clock import Clock
+from pyswarm.compatibility import Feature, manager_without
+from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.objects import StackVariables
+from pyswarm.sops import age
+from pyswarm.transport.rpc import Peer
+
+
+@dataclass(frozen=True, slots=True)
+class StackKeyService:
+    controller: Controller
+    factory: ObjectFactory
+    clock: Clock
+
+    async def stack_key(self, request: StackKeyRequest, peer: Peer) -> StackKeyResponse:
+        def read(view: View) -> bytes:
+            return _record(view, access_of(view, peer, self.clock.now()), request.stack).age_key
+
+        def create(tx: Transaction) -> bytes:
+            access = access_of(tx.view, peer, tx.now)
+            record = _record(tx.view, access, request.stack)
+            if not record.age_key:
+                check_stack_name(request.stack)
+                if manager_without(tx.view.nodes(), Feature.STACK_KEYS):
+                    raise Invalid(
+                        "a manager older than 0.6.0 would lose the key: run `pyswarm upgrade` first"
+                    )
+                record = replace(record, age_key=self.factory.seal(age.new_private_key().encode()))
+                tx.put(record)
+                access.check_quota(tx.view, tx.changes)
+            return record.age_key
+
+        sealed = await (
+            self.controller.submit(create) if request.create else self.controller.read_latest(read)
+        )
+        if not sealed:
+            return StackKeyResponse()
+        private_key = self.factory.unseal(sealed).decode()
+        return StackKeyResponse(
+            public_key=age.public_key(private_key), data_key=age.unwrap(request.wrapped_key, private_key)
+        )
+
+
+def _record(view: View, access: Access, stack: str) -> StackVariables:
+    if not access.may("operator", stack):
+        raise PermissionDenied(
+            f"{access.name} may not use the key of stack {stack}: this requires the operator role for it"
+        )
+    return view.get(StackVariables, stack) or StackVariables(id=stack)
