@@ -259,7 +259,7 @@ class _Loader:
         try:
             root, name = self._merged(name)
         finally:  # ciphertext also explains an invalid value
-            self._refuse_ciphertext(self._variables)
+            self._refuse_ciphertext([*self._variables, "COMPOSE_PROJECT_NAME"])
         root, disabled = self._profiles(root, profiles)
         if self._passes.env_files:
             root = self._environment_files(root)

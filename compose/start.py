@@ -107,7 +107,8 @@ class MemoryDisk:
     """A set of uploaded files, by absolute path. No other file exists, so an uploaded Compose file cannot read anything
     from this machine."""
 
-    def __init__(self, files: Mapping[str, bytes]) -> None:
+    def __init__(self, files: Mapping[str, bytes], keyring: Keyring | None = None) -> None:
+        self.keyring = keyring
         self._files = files
 
     def read(self, path: str, most: int) -> bytes:

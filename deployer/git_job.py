@@ -10,6 +10,7 @@ import asyncio
 import os
 import sys
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from compose.errors import ComposeErrors
@@ -19,6 +20,7 @@ from deployer.binds import device_volumes
 from deployer.binds.content import DiskReader
 from deployer.builds.images import log_line
 from deployer.checkout import Checkout
+from deployer.decryption import load_with_keys
 from deployer.deployment import Deployment, Options
 from deployer.events import BindDecided, Event, Notice
 from deployer.loading import Loader, Stack
@@ -84,7 +86,7 @@ def _env_file_advice(error: PyswarmError, job: GitJob, checkout: Checkout) -> li
     ]
 
 
-def _load(job: GitJob, checkout: Checkout) -> Stack:
+async def _load(client: Client, job: GitJob, checkout: Checkout) -> Stack:
     """Load the commit's project. It sees neither this process's environment nor files outside the checkout."""
     settings = job.source.settings
     directory = checkout.root / settings.path
@@ -97,7 +99,8 @@ def _load(job: GitJob, checkout: Checkout) -> Stack:
         disk=checkout,
     )
     # As under Compose, a variable from `--env-file` reaches only the services that read that file.
-    stack = loader.load(job.inputs.variables, job.inputs.variables.keys() - set(job.inputs.edited))
+    load = partial(loader.load, job.inputs.variables, job.inputs.variables.keys() - set(job.inputs.edited))
+    stack = await load_with_keys(client, job.source.id, loader.keyring, load)
     if not stack.specs.services:
         raise Invalid("the Compose file has no services")
     assert stack.project is not None
@@ -156,7 +159,7 @@ def _options(job: GitJob, attempt: str, messages: _Messages | None = None) -> Op
 
 async def _deploy(client: Client, job: GitJob, checkout: Checkout) -> GitJobResult:
     """Submit the commit. The leader watches the rollout."""
-    stack, attempt = _load(job, checkout), job.source.attempt
+    stack, attempt = await _load(client, job, checkout), job.source.attempt
     messages = _Messages(job, checkout, stack)
     deployment = await Deployment.prepare(client, stack, _options(job, attempt), messages.collect)
     await deployment.check()
@@ -175,7 +178,7 @@ async def _plan(client: Client, job: GitJob, checkout: Checkout, request: PlanGi
             files, environ=given.variables, disk=Checkout(checkout.root, git_env_files(given))
         )
         return PlanReport(stack=name if is_set else request.connection.stack)
-    stack = _load(job, checkout)
+    stack = await _load(client, job, checkout)
     messages = _Messages(job, checkout, stack)
     attempt = PRIVILEGED_PLAN_ATTEMPT if job.source.settings.privileged else PLAN_ATTEMPT
     deployment = await Deployment.prepare(client, stack, _options(job, attempt), messages.collect)

@@ -22,12 +22,15 @@ from compose.start import (
     OVERRIDE_FILES,
     Files,
     find_files,
+    keyring_of,
     load_environment,
     read_variables,
 )
 from deployer.binds.content import DiskReader, Reader
+from deployer.decryption import build_warnings
 from deployer.events import Notice
 from pyswarm.api import StackSources
+from pyswarm.sops.keyring import Keyring
 from pyswarm.validation.stacks import check_name
 
 
@@ -116,7 +119,10 @@ class Loader:
         if project_name:  # as a variable, it is recorded if the files use it
             self._environ["COMPOSE_PROJECT_NAME"] = project_name
         self._env_files = [Path(path).absolute() for path in env_files]
-        self._local, self._disk = disk is DISK, _ReadOnce(disk)
+        self._local = disk is DISK
+        # On a manager, `environ` comes from a remote user, who must not choose a key file there.
+        self.keyring = keyring_of(disk) or Keyring(self._environ if self._local else None)
+        self._disk = _ReadOnce(disk, self.keyring)
         if self._local and len(paths) == 1 and Path(paths[0]).is_dir():
             self._environ["PWD"] = os.path.normpath(Path(paths[0]).absolute())
             paths = _files_in(Path(paths[0]), self._env_files, self._environ, self._disk)
@@ -145,7 +151,7 @@ class Loader:
         """Load the stack. A variable comes from the first of: the shell, the named env files, `stored`, `.env`.
 
         Services with `env_file: .env` get the stored variables too, except those in `interpolate_only`."""
-        if not stored:
+        if stored is None or not (stored or self.keyring.stack_key):
             return replace(self._without_stored, loader=self if stored is None else None)
         usable = {name: value for name, value in stored.items() if not _locates_project(name)}
         explicit = read_variables(self._env_files, usable | self._environ, self._disk) | self._environ
@@ -167,6 +173,7 @@ class Loader:
         defaults = self._read_defaults(stack.project)
         shadowed = {name for name in applied if defaults.get(name, stored[name]) != stored[name]}
         notices = (
+            *stack.notices,
             *_notice("local values override stored variables", usable.keys() - winning.keys(), "warning"),
             *_notice("stored variables override .env", shadowed, "note"),
             *_notice("stored variables that the files do not use", winning.keys() - used, "note"),
@@ -216,13 +223,15 @@ class Loader:
             derived_name=not (self._stack_name or environ.get("COMPOSE_PROJECT_NAME")),
             compose_defaults=self._stack_name is None or not self._paths,
             reader=DiskReader(Path(project.directory)) if self._local else None,
+            notices=build_warnings(specs, self.keyring),
         )
 
 
 class _ReadOnce:
     """Gives every load the same content of a file, even if the file is a pipe."""
 
-    def __init__(self, disk: Files) -> None:
+    def __init__(self, disk: Files, keyring: Keyring) -> None:
+        self.keyring = keyring
         self._read = cache(disk.read)
         self.has, self.is_file = disk.has, disk.is_file
 

@@ -8,6 +8,7 @@ import posixpath
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,6 +16,7 @@ from compose import dotenv
 from compose.builds import in_order
 from compose.errors import ComposeErrors
 from compose.read import decode
+from deployer.decryption import fetch_keys, load_with_keys
 from deployer.loading import Stack
 from pyswarm.api import GitInputs, SourceFile, StackSources
 from pyswarm.compatibility import Feature
@@ -37,14 +39,16 @@ async def applied(client: Client, stack: Stack) -> Stack:
     if stack.loader is None:
         return stack
     values = await stored(client, stack.name)
-    if not values:
+    keyring = stack.loader.keyring
+    await fetch_keys(client, stack.name, keyring)
+    if not values and not keyring.stack_key:
         return replace(stack, loader=None)
     if stack.loader.load().specs != stack.specs:
         raise Invalid(
             f"stack {stack.name} has stored variables, and its specs changed after loading: pass the variables to "
             "`load` as `stored`"
         )
-    return await asyncio.to_thread(stack.loader.load, values)
+    return await load_with_keys(client, stack.name, keyring, partial(stack.loader.load, values))
 
 
 async def refusal(client: Client, stack: Stack) -> str:

@@ -6,7 +6,6 @@ manager's web UI works on a different machine.
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import binascii
 import json
@@ -24,6 +23,7 @@ from pyswarm.api import Release, StackSources
 from pyswarm.errors import Invalid
 from pyswarm.objects import DeployStart, StackRevision
 from pyswarm.rules.revisions import author_of, description, in_progress
+from pyswarm.sops.keyring import Keyring
 from pyswarm.validation.stacks import action_line, check_name
 from web.forms import Form
 from web.request import Call, Route, json_response
@@ -197,7 +197,9 @@ class Loaded:
         }
 
 
-def load(given: Submission, stored: Mapping[str, str] | None = None) -> Loaded:
+def load(
+    given: Submission, stored: Mapping[str, str] | None = None, keyring: Keyring | None = None
+) -> Loaded:
     """Load the uploaded files the same way as `pyswarm stack deploy`."""
     from compose import start
     from compose.errors import ComposeErrors
@@ -235,7 +237,7 @@ def load(given: Submission, stored: Mapping[str, str] | None = None) -> Loaded:
             profiles=origin.profiles,
             environ={"HOME": f"{UPLOAD_DIR}/~", "PWD": given.root, **shell},
             stored=stored,
-            disk=Sent(files),
+            disk=Sent(files, keyring),
         )
     except ComposeErrors as errors:
         return Loaded(
@@ -296,10 +298,13 @@ def _serialize_problem(problem: Problem, root: str) -> dict[str, Any]:
 
 
 async def _load_with_variables(call: Call, given: Submission) -> Loaded:
-    from deployer import variables
+    from deployer import decryption, variables
 
     stored = await variables.stored(call.client, given.stack) if given.stack else None
-    return await asyncio.to_thread(load, given, stored)
+    keyring = Keyring()
+    return await decryption.load_with_keys(
+        call.client, given.stack, keyring, lambda: load(given, stored, keyring)
+    )
 
 
 async def check(call: Call) -> web.StreamResponse:

@@ -6,6 +6,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -90,20 +91,23 @@ def _abandon_deploy(name: str, loader: Loader | None) -> None:
 
 
 def _load_or_ask_cluster(loader: Loader) -> Stack:
-    """Load the stack without the cluster if possible. Its files may be valid only with its stored variables."""
+    """Load the stack without the cluster if possible. Its files may be valid only with its stored variables and key."""
     from compose.errors import ComposeErrors
-    from deployer import variables
+    from deployer import decryption, variables
 
     try:
         return loader.load()
     except ComposeErrors:
-        stored: Mapping[str, str] = {}
+        stored: Mapping[str, str] | None = None
         with suppress(PyswarmError):  # errors in the files are reported even without a cluster
             name = loader.name()
             stored = current_app().run(lambda client: variables.stored(client, name))
-        if not stored:
+        if stored is None or not (stored or loader.keyring.has_locked_files):
             raise
-    return loader.load(stored)
+    load_stored = partial(loader.load, stored)
+    return current_app().run(
+        lambda client: decryption.load_with_keys(client, loader.name(), loader.keyring, load_stored)
+    )
 
 
 async def with_stored_variables(client: Client, stack: Stack) -> Stack:

@@ -33,8 +33,10 @@ from pyswarm.docker.gotemplate import Duration, Struct, Time
 from pyswarm.docker.gotemplate.executor import Allowance, Template
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images import dockerfiles, dockerignore
+from pyswarm.sops.keyring import Keyring
 from pyswarm.transport import sync_grpc
 from pyswarm.validation import schedules
+from tests import sops_files
 
 ROOT = Path(__file__).parents[2]
 CORPUS = ROOT / "tests/compose/corpus"
@@ -286,6 +288,11 @@ TARGETS = {
         parse_schedule,
         (Invalid,),
         texts("*/5 1-3,7 ? jan-mar MON", "30 2 29 2 *\nEurope/Berlin", "@every 1h30m", "@daily\nUTC"),
+    ),
+    "sops": Target(
+        lambda data: Keyring({"SOPS_AGE_KEY": sops_files.KEY}).decrypt("file", data),
+        (Invalid,),
+        texts(*sops_files.ENCRYPTED.values()),
     ),
     "dns": Target(answer_query, (), query_seeds),
     "bundle": Target(unpack_chunk, (Invalid,), chunk_seeds),

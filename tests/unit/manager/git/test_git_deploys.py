@@ -38,6 +38,7 @@ from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Channel, GitSettings, GitSource, Grant, Secret
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.git import check_settings
+from tests import sops_files
 from tests.unit import cli_manager
 from tests.unit.leader_parts import call, eventually, part
 from tests.unit.manager.git.git_stacks import compose, connect, source
@@ -517,6 +518,15 @@ def test_stored_variables_stand_in_for_a_dotenv_that_is_not_committed(swarm, rep
     connect(swarm, repository)
     swarm("stack", "env", "set", "shop", "LATE=2", "--deploy")
     assert sorted(specs(swarm)["shop_web"].task.container.env) == ["EARLY=1", "LATE=2"]
+
+
+def test_a_commit_is_decrypted_with_the_stacks_key_which_outlives_the_connection(swarm, repository):
+    key = swarm("stack", "key", "shop").stdout.strip()
+    repository.push("First", compose(1, env_file=".env") | {".env": sops_files.encrypted_to(key, "app.env")})
+    connect(swarm, repository)
+    assert "PASSWORD=opensesame" in specs(swarm)["shop_web"].task.container.env
+    swarm("stack", "git", "disconnect", "shop")
+    assert swarm("stack", "key", "shop").stdout.strip() == key
 
 
 def test_a_volumes_device_in_the_repository_is_a_relative_bind(swarm, repository):

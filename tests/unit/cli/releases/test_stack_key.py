@@ -1,0 +1,57 @@
+"""`stack key`, and deploys of files that are encrypted with SOPS."""
+
+import pytest
+
+from tests.sops_files import ENCRYPTED, KEY, encrypted_to
+from tests.unit.stack_releases import service, specs, write
+
+
+def key_of(swarm, stack):
+    return swarm("stack", "key", stack).stdout.strip()
+
+
+@pytest.mark.parametrize("use", [{"env_file": ".env"}, {"environment": ["PASSWORD=${PASSWORD:?}"]}])
+def test_only_its_own_stack_decrypts_a_file_and_records_the_ciphertext(swarm, project, use):
+    key = key_of(swarm, "shop")
+    assert key != key_of(swarm, "other")
+    write(project, {"web": service(**use)}, name="shop")
+    (project / ".env").write_text(encrypted_to(key, "app.env"))
+    assert "is encrypted with SOPS" in swarm("stack", "deploy", "-p", "other", code=1).stderr
+    assert "opensesame" not in swarm("stack", "deploy").output
+    assert "PASSWORD=opensesame" in specs(swarm)["shop_web"].task.container.env
+    swarm("stack", "export", "shop", "-o", "saved")
+    assert (project / "saved/.env").read_text() == (project / ".env").read_text()
+    swarm("stack", "env", "set", "shop", "PASSWORD=stored")
+    swarm("stack", "deploy", "-c", "saved/compose.yml", "shop")
+    assert "PASSWORD=stored" in specs(swarm)["shop_web"].task.container.env
+    swarm("stack", "rollback", "shop")
+    assert "PASSWORD=opensesame" in specs(swarm)["shop_web"].task.container.env
+    swarm("stack", "env", "unset", "shop", "--all")
+    swarm("stack", "rm", "shop")
+    assert key_of(swarm, "shop") == key
+
+
+def test_a_locked_secret_gets_a_warning_until_the_stack_has_a_key(swarm, project):
+    write(project, {"web": service(secrets=["key"])}, name="shop", secrets={"key": {"file": "key.der"}})
+    (project / "key.der").write_text(ENCRYPTED["key.der"])
+    assert "containers get its ciphertext" in swarm("stack", "deploy").stderr
+    key = key_of(swarm, "shop")
+    assert "make it a config" in swarm("stack", "deploy", code=1).stderr
+    (project / "key.der").write_text(encrypted_to(key, "key.der").replace("data:", "data:AAAA", 1))
+    assert "key.der was altered" in swarm("stack", "deploy", code=1).stderr
+    (project / "key.der").write_text(encrypted_to(key, "key.der"))
+    assert "SOPS" not in swarm("stack", "deploy").stderr
+    (project / "key.der").write_bytes(b"opensesame\0\xff\r\n")
+    decrypted = specs(swarm)
+    swarm("stack", "deploy")
+    assert specs(swarm) == decrypted
+
+
+def test_the_users_own_key_decrypts(swarm, project, monkeypatch):
+    write(project, {"web": service(environment=["PASSWORD"])}, name="shop")
+    (project / "prod.env").write_text(ENCRYPTED["app.env"])
+    monkeypatch.setenv("SOPS_AGE_KEY_FILE", str(project / "keys.txt"))
+    assert "cannot be read" in swarm("stack", "deploy", "--env-file", "prod.env", code=1).stderr
+    (project / "keys.txt").write_text(f"# created: today\r\n{KEY}\r\n")
+    swarm("stack", "deploy", "--env-file", "prod.env")
+    assert specs(swarm)["shop_web"].task.container.env == ("PASSWORD=opensesame",)
