@@ -1,4 +1,4 @@
-"""The sequence of a deploy: prepare, check, build, submit, wait."""
+"""The sequence of a deploy: prepare, check, generate, build, submit, wait."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from compose import deployment as requests
-from deployer import credentials, defaults, lfs, ownership, target, variables
+from deployer import credentials, defaults, generation, lfs, ownership, target, variables
 from deployer.anonymous_volumes import with_renewal
 from deployer.binds import bundles, nodes, project_files
 from deployer.binds.copying import copied
@@ -23,6 +23,7 @@ from deployer.loading import Stack
 from deployer.rollout import Rollout
 from pyswarm.api import DeployRequest, DeployResponse, Release
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unreachable
+from pyswarm.generated_values import refuse_placeholders
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import DeployStart
 from pyswarm.remote import releases
@@ -71,6 +72,7 @@ async def deploy(
         with if_interrupted(on_event, "Nothing was deployed."):
             deployment = await Deployment.prepare(client, stack, options, on_event)
             await deployment.check()
+            await deployment.generate()
             await deployment.build()
         with if_interrupted(
             on_event, f"The deploy may have begun: see `pyswarm stack history {stack.name}`."
@@ -106,6 +108,10 @@ class Deployment:
     start: DeployStart | None = field(default=None, kw_only=True)
     build_log: BoundedLog = field(default_factory=BoundedLog, kw_only=True)
     build_node: str = field(default="", kw_only=True)
+    _loaded: Stack | None = field(default=None, kw_only=True, repr=False)
+    """The stack before `prepare` fitted it to the cluster."""
+    _digests: Mapping[str, str] | None = field(default=None, init=False, repr=False)
+    """The result of `build`."""
 
     @classmethod
     async def prepare(
@@ -114,7 +120,7 @@ class Deployment:
         """Fit the stack to what the cluster runs under its name. Raises Invalid if that is another project."""
         options = options or Options()
         start = options.release.start or await client.deploy_start(stack.name)
-        stack = await variables.applied(client, stack)
+        stack = loaded = await variables.applied(client, stack)
         await target.check_cluster(client, stack.project)
         for notice in stack.notices:
             on_event(notice)
@@ -138,7 +144,10 @@ class Deployment:
             )
             for text in credentials.expiry_warnings(specs.services):
                 on_event(Notice(text))
-        return cls(client, replace(stack, specs=specs), options, on_event, files, start=start)
+        stack = replace(stack, specs=specs)
+        for notice in generation.notices(stack, [copy.volume for copy in files.copies]):
+            on_event(notice)
+        return cls(client, stack, options, on_event, files, start=start, _loaded=loaded)
 
     async def plan(self, *, skips_builds: bool = False) -> requests.Planned:
         """Return what the deploy would change. Before `build`, the plan uses the images that were last built.
@@ -150,7 +159,10 @@ class Deployment:
         planner = partial(asyncio.to_thread, plan_stack)
         planned = await requests.planned(self.client, self.stack.specs, self.options.prune, planner, request)
         warnings = dict.fromkeys((*planned.warnings, *await platform_warnings(self.client, self.stack.specs)))
-        return replace(planned, warnings=tuple(warnings), refused=await self._refusal() or planned.refused)
+        plan = await generation.hide_in_plan(self.client, self.stack, planned.plan)
+        return replace(
+            planned, plan=plan, warnings=tuple(warnings), refused=await self._refusal() or planned.refused
+        )
 
     async def check(self) -> None:
         """Raise the error with which the managers would refuse the deploy."""
@@ -163,11 +175,29 @@ class Deployment:
     async def _refusal(self) -> str:
         from_git = self.options.release.git_attempt  # such a deploy is confined to its checkout
         overreach = "" if from_git else await variables.overreach(self.client, self.stack)
-        return overreach or await variables.refusal(self.client, self.stack)
+        return (
+            overreach
+            or await generation.refusal(self.client, self.stack)
+            or await variables.refusal(self.client, self.stack)
+        )
+
+    async def generate(self) -> None:
+        """Store the missing values of `x-pyswarm.generate`, and use them. `submit` does this if it is still needed."""
+        if self._loaded is None or not generation.missing(self.stack):
+            return
+        if refusal := await generation.refusal(self.client, self.stack):
+            raise Invalid(refusal)
+        filled = await self.prepare(
+            self.client, await generation.generate(self.client, self._loaded), self.options
+        )
+        self.stack, self.files = filled.stack, filled.files
+        if self._digests is not None:
+            self.stack = replace(self.stack, specs=with_built_images(self.stack.specs, self._digests))
 
     async def build(self) -> None:
         """Build the images, and pin the services to exactly these builds."""
         specs, options = self.stack.specs, self.options
+        refuse_placeholders(specs.builds)
         owner = self.stack.name if options.release.git_attempt else ""
         limit = max(BUILD_TIMEOUT, options.timeout or 0.0)
 
@@ -178,7 +208,7 @@ class Deployment:
         self.build_node = await choose_build_node(self.client, self.stack.name, specs.builds, self.on_event)
         try:
             async with asyncio.timeout(limit):
-                digests = await build_images(
+                self._digests = await build_images(
                     self.client,
                     specs.builds,
                     on_event,
@@ -192,10 +222,11 @@ class Deployment:
                 f"the builds of stack {self.stack.name} were stopped after {limit:g} s, and nothing was deployed: "
                 "allow more time with --timeout"
             ) from None
-        self.stack = replace(self.stack, specs=with_built_images(specs, digests))
+        self.stack = replace(self.stack, specs=with_built_images(specs, self._digests))
 
     async def submit(self) -> DeployResponse:
         """Send the stack and its files to the managers, which record it as a revision in one transaction."""
+        await self.generate()
         await bundles.upload(self.client, self.stack.name, self.files.bundles)
         async with copied(self.client, self.stack.specs, self.files.copies, self.on_event):
             response = await self._submit_in_turn()

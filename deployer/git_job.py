@@ -163,6 +163,7 @@ async def _deploy(client: Client, job: GitJob, checkout: Checkout) -> GitJobResu
     messages = _Messages(job, checkout, stack)
     deployment = await Deployment.prepare(client, stack, _options(job, attempt), messages.collect)
     await deployment.check()
+    await deployment.generate()  # if this stores a value, the leader starts the commit over
     await deployment.build()
     deployment.options = _options(job, attempt, messages)
     await deployment.submit()

@@ -30,6 +30,7 @@ from deployer.binds.content import DiskReader, Reader
 from deployer.decryption import build_warnings
 from deployer.events import Notice
 from pyswarm.api import StackSources
+from pyswarm.generated_values import is_value, placeholder
 from pyswarm.sops.keyring import Keyring
 from pyswarm.validation.stacks import check_name
 
@@ -52,6 +53,8 @@ class Stack:
     """Loads the stack again with its stored variables. None once they have been applied."""
     notices: tuple[Notice, ...] = ()
     """Which stored variables override local values, are overridden by them, or are not used."""
+    reload: Callable[[Mapping[str, str]], Stack] | None = field(default=None, compare=False, repr=False)
+    """Loads the stack again with values in place of the placeholders of `x-pyswarm.generate`."""
 
     @property
     def name(self) -> str:
@@ -152,19 +155,39 @@ class Loader:
 
         Services with `env_file: .env` get the stored variables too, except those in `interpolate_only`."""
         if stored is None or not (stored or self.keyring.stack_key):
-            return replace(self._without_stored, loader=self if stored is None else None)
+            stack = self._without_stored
+        else:
+            stack = self._with_stored(stored, interpolate_only, self._environ)
+        assert stack.project is not None
+        names, known = stack.project.ungenerated, stored or {}
+
+        def reload(generated: Mapping[str, str]) -> Stack:
+            """Load with the values as if from the shell, so that they beat empty ones and reach the env files."""
+            given = {name: value for name, value in {**known, **generated}.items() if is_value(value)}
+            values = {name: given.get(name, placeholder(name)) for name in names}
+            return self._with_stored(
+                {**known, **values}, set(interpolate_only) - set(names), self._environ | values
+            )
+
+        if names:
+            stack = replace(reload({}), reload=reload)
+        return replace(stack, loader=self if stored is None else None)
+
+    def _with_stored(
+        self, stored: Mapping[str, str], interpolate_only: Collection[str], environ: dict[str, str]
+    ) -> Stack:
         usable = {name: value for name, value in stored.items() if not _locates_project(name)}
-        explicit = read_variables(self._env_files, usable | self._environ, self._disk) | self._environ
+        explicit = read_variables(self._env_files, usable | environ, self._disk) | environ
         winning = {name: value for name, value in usable.items() if explicit.get(name, value) == value}
         overrides = {
             name: explicit.get(name, usable[name]) for name in sorted(usable) if name not in interpolate_only
         }
-        stack = self._load(winning | self._environ, self.name(), overrides)
+        stack = self._load(winning | environ, self.name(), overrides)
         assert stack.project is not None
         in_secrets = {secret.environment for secret in stack.project.secrets.values()}
         if not in_secrets.isdisjoint(overrides):
             overrides = {name: value for name, value in overrides.items() if name not in in_secrets}
-            stack = self._load(winning | self._environ, self.name(), overrides)
+            stack = self._load(winning | environ, self.name(), overrides)
         assert stack.project is not None and stack.sources is not None
         used = {*stack.sources.variables, *stack.sources.secret_variables}
         passed = {entry for spec in stack.specs.services for entry in spec.task.container.env}
@@ -172,6 +195,7 @@ class Loader:
         applied = used & winning.keys()
         defaults = self._read_defaults(stack.project)
         shadowed = {name for name in applied if defaults.get(name, stored[name]) != stored[name]}
+        shadowed -= {name for name in stack.project.recipes if not is_value(defaults.get(name))}
         notices = (
             *stack.notices,
             *_notice("local values override stored variables", usable.keys() - winning.keys(), "warning"),

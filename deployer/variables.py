@@ -55,18 +55,11 @@ async def refusal(client: Client, stack: Stack) -> str:
     """Return an error message if the files use an unset variable that had a value in the current revision, or ""."""
     if stack.project is None or not (stack.project.blank_variables or stack.project.lacks_dotenv):
         return ""
-    try:
-        history = await client.revisions(stack.name)
-    except Feature.REVISIONS.refusal:
-        return ""
-    revision = next((r for r in reversed(history) if r.applied_at and r.has_sources), None)
-    if revision is None:
-        return ""
-    sources = (await client.revision(stack.name, revision.number)).content.sources or StackSources()
-    values = await asyncio.to_thread(_values_in, sources)
+    number, sources = await deployed_sources(client, stack.name)
+    values = await asyncio.to_thread(values_in, sources)
     blank = set(stack.project.blank_variables)
     if stack.project.lacks_dotenv and stack.sources is not None:
-        dotenv_values = await asyncio.to_thread(_values_in, replace(sources, env_files=(), variables={}))
+        dotenv_values = await asyncio.to_thread(values_in, replace(sources, env_files=(), variables={}))
         blank |= dotenv_values.keys() - set(stack.sources.stored_variables)
         values = dotenv_values | values
     lost = sorted(name for name in blank if values.get(name))
@@ -74,9 +67,21 @@ async def refusal(client: Client, stack: Stack) -> str:
         return ""
     return (
         f"stack {stack.name}: this deploy would blank {', '.join(lost)}, which had a value in revision "
-        f"{revision.number}: store it with `pyswarm stack env set {stack.name} {lost[0]}=VALUE`, or pass --env-file. "
+        f"{number}: store it with `pyswarm stack env set {stack.name} {lost[0]}=VALUE`, or pass --env-file. "
         f"To blank it on purpose, give it an empty value: `{lost[0]}=`"
     )
+
+
+async def deployed_sources(client: Client, stack: str) -> tuple[int, StackSources]:
+    """Return the number and sources of the last revision that was deployed from files. They may be 0 and empty."""
+    try:
+        history = await client.revisions(stack)
+    except Feature.REVISIONS.refusal:
+        return 0, StackSources()
+    revision = next((r for r in reversed(history) if r.applied_at and r.has_sources), None)
+    if revision is None:
+        return 0, StackSources()
+    return revision.number, (await client.revision(stack, revision.number)).content.sources or StackSources()
 
 
 async def overreach(client: Client, stack: Stack) -> str:
@@ -125,7 +130,7 @@ async def overreach(client: Client, stack: Stack) -> str:
     return ""
 
 
-def _values_in(sources: StackSources) -> dict[str, str]:
+def values_in(sources: StackSources) -> dict[str, str]:
     """Return the variables with which a revision's files were interpolated."""
     files = {file.name: file for file in sources.files}
     # A `.env` elsewhere may be only a service's `env_file`, unless an included Compose file is beside it.

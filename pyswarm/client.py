@@ -37,6 +37,7 @@ from pyswarm.api import (
     FiguresRequest,
     FiguresResponse,
     Filter,
+    GenerateVariablesRequest,
     GetRequest,
     GetRevisionRequest,
     GetRevisionResponse,
@@ -86,6 +87,7 @@ from pyswarm.api import (
     UploadBundleRequest,
     UploadBundleResponse,
     UsagePeriod,
+    VariableRecipe,
     VariablesRequest,
     methods,
 )
@@ -533,6 +535,12 @@ class Client:
     # ------------------------------------------------------------------------------ stacks, cluster
 
     async def deploy(self, request: DeployRequest) -> DeployResponse:
+        from pyswarm.generated_values import refuse_placeholders
+
+        if not request.dry_run:
+            refuse_placeholders(
+                request.services, request.secrets, request.configs, request.volumes, request.networks
+            )
         return await self._stub.unary(methods.DEPLOY, request, timeout=300)
 
     async def remove_stack(self, stack: str) -> DeployResponse:
@@ -607,6 +615,22 @@ class Client:
         """Return the data key of a SOPS file, or b"" if it is not encrypted to the stack's key."""
         request = StackKeyRequest(stack=stack, wrapped_key=wrapped_key)
         return (await self._stub.unary(methods.STACK_KEY, request)).data_key
+
+    async def generated_variables(self, stack: str) -> Mapping[str, str]:
+        """Return the stored variables whose values the cluster made."""
+        stored = await self._stub.unary(methods.VARIABLES, VariablesRequest(stack=stack, reveal=True))
+        return {name: stored.values[name] for name in stored.generated}
+
+    async def generate_variables(self, stack: str, recipes: Sequence[VariableRecipe]) -> tuple[str, ...]:
+        """Store a random value for each variable that has none, and return the names of those variables."""
+        request = GenerateVariablesRequest(stack=stack, recipes=tuple(recipes))
+        try:
+            return (await self._stub.unary(methods.GENERATE_VARIABLES, request)).generated
+        except Feature.GENERATED_VALUES.refusal:
+            raise Invalid(
+                f"generating {', '.join(recipe.name for recipe in recipes)} needs pyswarm "
+                f"{Feature.GENERATED_VALUES.release} on the managers: run `pyswarm upgrade`, or set a value yourself"
+            ) from None
 
     async def variable_operators(self, stack: str) -> Mapping[str, str]:
         """Return the variables that other operators have set or removed, each with that operator's name."""

@@ -154,6 +154,7 @@ class Feature:
         "an autoscaled service ignores a new count, and `service scale` fails",
         lambda scaled: scaled.spec.mode.replicas == scaled.replicas,
     )
+    GENERATED_VALUES = Refused("0.6.0", "a deploy that needs a generated value is refused", UnknownRequest)
     PAUSED_SCHEDULES = _by_version("0.6.0", "with such a manager, `service pause` is refused")
     SHARED_VOLUMES = _by_version("0.6.0", "`volumes_from` does not share the anonymous volumes on the node")
     STACK_KEYS = _by_version("0.6.0", "with such a manager, `stack key` creates no key")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import string
 from base64 import b64encode
+from binascii import crc_hqx
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass, replace
 from typing import TYPE_CHECKING, Any, TypeVar, cast
@@ -40,7 +41,7 @@ def make_value(length: int, alphabet: str, random: Random) -> str:
         return b64encode(random.randbytes(length)).decode()
     classes = _CLASSES[alphabet]
     while True:
-        value = "".join(random.choice("".join(classes)) for _ in range(length))
+        value = "".join(random.choices("".join(classes), k=length))
         # A command would take a value that starts with "-" for an option.
         if value[0].isalnum() and all(set(value) & set(characters) for characters in classes):
             return value
@@ -55,20 +56,19 @@ def is_value(text: str | None) -> bool:
     return bool(text and not text.startswith(PLACEHOLDER))
 
 
-def refuse_placeholders(data: bytes) -> None:
+def refuse_placeholders(*specs: object) -> None:
     """Raise Invalid if something that is about to run contains a placeholder."""
-    if match := re.search(PLACEHOLDER.encode() + rb"(\w+)-", data):
+    if match := re.search(rf"{PLACEHOLDER}(\w+)-", repr(specs)):
         raise Invalid(
-            f"variable {match[1].decode()} has only a placeholder for its generated value: deploy the original "
-            "files with `pyswarm stack deploy`, or give the variable a value"
+            f"variable {match[1]} has only a placeholder for its generated value: give it a value, or "
+            "deploy the files that have its `x-pyswarm.generate` with `pyswarm stack deploy`"
         )
 
 
-def hide_values(subject: T, values: Mapping[str, str]) -> T:
+def hide_values(subject: T, *variables: Mapping[str, str]) -> T:
     """Return text, or a structure that holds text, with placeholders instead of these variables' values.
 
     A placeholder ends in a short checksum, so that a comparison still shows that a value has changed."""
-    from binascii import crc_hqx
 
     def hide(item: Any) -> Any:  # Any: each branch returns the type that it got
         if isinstance(item, str):
@@ -88,5 +88,6 @@ def hide_values(subject: T, values: Mapping[str, str]) -> T:
             return replace(item, **{f.name: hide(getattr(item, f.name)) for f in fields(item) if f.init})
         return item
 
-    hidden = [(name, value) for name, value in values.items() if is_value(value) and len(value) >= MIN_LENGTH]
+    entries = sorted({entry for values in variables for entry in values.items()})
+    hidden = [(name, value) for name, value in entries if is_value(value) and len(value) >= MIN_LENGTH]
     return hide(subject) if hidden else subject

@@ -20,6 +20,7 @@ from deployer import credentials
 from pyswarm.api.node_commands import InspectImage, PullImage, PushImage
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PyswarmError
+from pyswarm.generated_values import refuse_placeholders
 from pyswarm.remote import node_client
 
 if TYPE_CHECKING:
@@ -158,6 +159,7 @@ def _selected(scope: Scope, names: Sequence[str], deps: bool) -> StackSpecs:
     for name in names:
         checked(project, name)
     specs = specs_of(project)
+    refuse_placeholders(specs.builds)
     if not names:
         return specs
     return select_services(specs, closure(project, names) if deps else names)

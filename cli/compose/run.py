@@ -35,6 +35,7 @@ from pyswarm.api import ExecStart
 from pyswarm.api.node_commands import Kill
 from pyswarm.concurrency import Background, run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
+from pyswarm.generated_values import refuse_placeholders
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.one_off import without_logging
 from pyswarm.remote import node_client
@@ -152,6 +153,7 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     project = scope.loaded()
     local.checked(project, service)
     specs = specs_of(project)
+    refuse_placeholders(specs)
     needed = local.closure(project, [service]) - {service}
     if needed and not options["no_deps"]:
         scope.refuse_stack()

@@ -19,6 +19,7 @@ from cli.compose.wait import task_ids_by_name, wait_until_started
 from cli.compose.watch import watching
 from cli.lazy import option_set
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.generated_values import refuse_placeholders
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -163,6 +164,7 @@ def _selected(scope: Scope, names: Sequence[str], no_deps: bool) -> StackSpecs:
         for name in names:
             local.checked(project, name)
         specs = local.select_services(specs, names if no_deps else local.closure(project, names))
+    refuse_placeholders(specs)
     if not specs.services and not providers(project, names or None):
         raise Invalid("no service selected")
     return specs

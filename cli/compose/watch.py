@@ -31,6 +31,7 @@ from cli.compose.state import containers, desired_count, short_name, stage
 from cli.compose.wait import wait_until_started
 from cli.exec_streams import output
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.generated_values import refuse_placeholders
 from pyswarm.images.dockerignore import Pattern, excluded, ignored_by
 from pyswarm.objects import Task
 
@@ -404,6 +405,7 @@ async def watch(scope: Scope, no_up: bool, prune: bool, quiet: bool, names: tupl
     project = scope.loaded()
     found = rules(project, names)
     specs = specs_of(project)
+    refuse_placeholders(specs)
     if not no_up:
         wanted = local.select_services(specs, local.closure(project, names)) if names else specs
         ids = await bring_up(scope, wanted, UpOptions(quiet_build=quiet, quiet_pull=True))

@@ -15,7 +15,9 @@ from cli.compose.files import explained
 from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
 from cli.project import stack_argument
+from pyswarm.api import VariableRecipe
 from pyswarm.errors import Invalid
+from pyswarm.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_LENGTH, MIN_LENGTH
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -73,6 +75,39 @@ def set_variables(
 
 @env.command()
 @click.argument("stack", shell_complete=complete_stacks())
+@click.argument("names", nargs=-1, required=True, metavar="NAME...")
+@click.option(
+    "--length",
+    type=click.IntRange(MIN_LENGTH, MAX_LENGTH),
+    default=DEFAULT_LENGTH,
+    show_default=True,
+    help="Characters, or bytes for base64.",
+)
+@click.option(
+    "--alphabet",
+    type=click.Choice(ALPHABETS),
+    default=ALPHABETS[0],
+    show_default=True,
+    help="As in x-pyswarm.generate.",
+)
+@connected
+async def generate(client: Client, stack: str, names: Sequence[str], length: int, alphabet: str) -> None:
+    """Store random values for variables that have none."""
+    recipes = [VariableRecipe(name=name, length=length, alphabet=alphabet) for name in names]
+    generated = await client.generate_variables(stack, recipes)
+    for name in names:
+        if name in generated:
+            click.echo(name)
+        else:
+            _note_kept(stack, name)
+    if generated:
+        warn(
+            f"Changed the variables of stack {stack} on {current_app().cluster_description}, for its next deploy"
+        )
+
+
+@env.command()
+@click.argument("stack", shell_complete=complete_stacks())
 @click.argument("names", nargs=-1, metavar="[NAME]...")
 @click.option("--all", "everything", is_flag=True, help="Remove all the stack's variables.")
 @deploy_option
@@ -92,8 +127,12 @@ async def _change(
     if deploy and not from_git:
         raise Invalid(f"stack {stack} has no repository: omit --deploy, and then run `pyswarm stack deploy`")
     await client.change_variables(stack, values, unset=removed)
+    generated = {} if all(values.values()) else await client.generated_variables(stack)
     for name in (*values, *removed):
-        click.echo(name)
+        if name in generated and not values.get(name):
+            _note_kept(stack, name)
+        else:
+            click.echo(name)
     warn(f"Changed the variables of stack {stack} on {current_app().cluster_description}")
     if deploy:
         from cli.releases.git import deploy_latest
@@ -103,6 +142,10 @@ async def _change(
         warn(f"This takes effect with the next commit, or with `pyswarm stack git deploy {stack}`")
     else:
         warn("This takes effect with the stack's next deploy")
+
+
+def _note_kept(stack: str, name: str) -> None:
+    warn(f"note: {name} keeps its value: to replace it, first run `pyswarm stack env unset {stack} {name}`")
 
 
 def _parse_assignment(argument: str) -> tuple[str, str]:

@@ -11,6 +11,7 @@ from functools import partial
 from manager.state import Changed, View
 from pyswarm import api
 from pyswarm.errors import Invalid
+from pyswarm.generated_values import MAX_VARIABLES
 from pyswarm.message import Message
 from pyswarm.objects import SLOT_OF_LABEL, Config, Network, Object, Secret, Service, Volume, unique_name
 from pyswarm.specs import (
@@ -76,6 +77,8 @@ def check_request(view: View, request: object, visible: Callable[[Object], bool]
             _check_length("ids", request.services + request.tasks + request.nodes, MAX_NAMES)
         case api.StatsRequest(tasks=names) | api.FiguresRequest(services=names):
             _check_length("ids", names, MAX_NAMES)
+        case api.GenerateVariablesRequest():
+            _check_length("variables", request.recipes, MAX_VARIABLES)
         case api.ChangeVariablesRequest():
             _check_length("variables", (*request.values, *request.unset), MAX_NAMES)
         case _:

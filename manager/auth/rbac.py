@@ -86,6 +86,7 @@ REQUIRED_ROLES: Mapping[methods.AnyMethod, PersonRole] = {
     methods.ABANDON_DEPLOY: "operator",
     methods.BUILDS: "viewer",
     methods.VARIABLES: "viewer",  # their values need the operator role
+    methods.GENERATE_VARIABLES: "operator",
     methods.CHANGE_VARIABLES: "operator",
     methods.STACK_KEY: "operator",
     methods.SET_UP_BACKUPS: "admin",

@@ -69,6 +69,7 @@ class DeployService:
         access = self.permissions.access(tx.view, peer)
         access.authorize_stack(tx.view, request)
         inputs = variables.inputs_of(tx.view, self.factory, request.stack)
+        request = variables.mark_generated(request, inputs)
         access = authors.limited(tx.view, access, request, inputs)
         if request.release.git_attempt:
             return git_sources.deploy(tx, self.factory, request, access)

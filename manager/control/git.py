@@ -212,12 +212,11 @@ def _merged(stored: GitInputs, given: GitInputs) -> GitInputs:
     """Return the stored inputs, with each given variable, login and file in place of the one of that name."""
     files = {file.name: file for file in (*stored.env_files, *given.env_files)}
     kept_files = set(stored.variable_files) - {file.name for file in given.env_files}
-    return GitInputs(
-        variables={**stored.variables, **given.variables},
+    return replace(
+        variables.with_values(stored, given.variables),
         logins={**stored.logins, **given.logins},
         env_files=tuple(files.values()),
         variable_files=tuple(sorted({*kept_files, *given.variable_files})),
-        edited=stored.edited,
     )
 
 

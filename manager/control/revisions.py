@@ -5,8 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from functools import partial
 
+from manager.auth.rbac import Access
 from manager.changes.factory import ObjectFactory
 from manager.control.permissions import Permissions
+from manager.control.variables import inputs_of
 from manager.control.writes import dry_run, when_free
 from manager.controller import Controller
 from manager.git import sources as git_sources
@@ -15,6 +17,7 @@ from manager.planner import Transaction
 from manager.release_images.inventory import Inventory
 from manager.releases import order, reading, rollbacks, steps
 from manager.releases.supervisor import RevisionSupervisor
+from manager.state import View
 from pyswarm.api import (
     CancelReleaseRequest,
     DeployRequest,
@@ -55,8 +58,12 @@ class RevisionService:
 
     async def get_revision(self, request: GetRevisionRequest, peer: Peer) -> GetRevisionResponse:
         return await self.controller.read_latest(
-            lambda view: reading.revision(view, self.factory, request, self.permissions.access(view, peer))
+            lambda view: self._read(view, request, self.permissions.access(view, peer))
         )
+
+    def _read(self, view: View, request: GetRevisionRequest, access: Access) -> GetRevisionResponse:
+        generated = inputs_of(view, self.factory, request.stack).generated_values()
+        return reading.revision(view, self.factory, request, access, generated)
 
     async def rollback_stack(self, request: RollbackStackRequest, peer: Peer) -> DeployResponse:
         def roll_back(tx: Transaction) -> DeployResponse:
@@ -67,9 +74,7 @@ class RevisionService:
             )
             if request.dry_run and response.stack_revision is not None:
                 staged = GetRevisionRequest(stack=request.stack, number=response.stack_revision.number)
-                response = replace(
-                    response, restored=reading.revision(tx.view, self.factory, staged, access).content
-                )
+                response = replace(response, restored=self._read(tx.view, staged, access).content)
             return git_sources.pause_after_rollback(tx, request.stack, response)
 
         await self.supervisor.advance(request.stack)

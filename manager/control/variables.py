@@ -5,9 +5,11 @@ While a stack is connected to a repository, its variables are in the connection'
 
 from __future__ import annotations
 
+import asyncio
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
+from random import SystemRandom
 
 from manager.auth import authors
 from manager.auth.rbac import Access, access_of
@@ -15,9 +17,18 @@ from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm.api import ChangeVariablesRequest, Empty, GitInputs, VariablesRequest, VariableValues
+from pyswarm.api import (
+    ChangeVariablesRequest,
+    DeployRequest,
+    Empty,
+    GenerateVariablesRequest,
+    GitInputs,
+    VariablesRequest,
+    VariableValues,
+)
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NotFound, PermissionDenied
+from pyswarm.generated_values import is_value, make_value, refuse_placeholders
 from pyswarm.objects import GitSource, PersonRole, StackVariables
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import from_bytes, to_bytes
@@ -42,6 +53,7 @@ class VariableService:
             inputs = inputs_of(view, self.factory, request.stack)
             return VariableValues(
                 values=inputs.variables if request.reveal else dict.fromkeys(inputs.variables, ""),
+                generated=tuple(inputs.generated_values()),
                 operators={
                     name: authors.display_name(author)
                     for author in authors.operators(view, request.stack, inputs)
@@ -53,27 +65,48 @@ class VariableService:
         return await self.controller.read_latest(read)
 
     async def change(self, request: ChangeVariablesRequest, peer: Peer) -> Empty:
-        stack = request.stack
-
-        def write(tx: Transaction) -> None:
-            access = access_of(tx.view, peer, tx.now)
-            _require(access, "operator", "change", stack)
-            recorded = authors.recorded(tx.view, stack)
-            inputs = _changed(
-                inputs_of(tx.view, self.factory, stack), request, authors.named(recorded, "variable")
-            )
-            recorded = _credited(recorded, access, request)
-            source = tx.view.get(GitSource, stack)
-            if source is None:
-                _put_record(tx, self.factory, stack, inputs.variables, recorded)
-            else:
-                source = replace(source, inputs=self.factory.seal(to_bytes(inputs)), authors=recorded)
-                attach(tx, self.factory, replace(source, attempt="", preparing=""))
-            access.check_quota(tx.view, tx.changes)
-
-        await self.controller.submit(write)
-        self.check_repository(stack)  # a commit that was being built with the old values starts over
+        await self.controller.submit(lambda tx: self._write(tx, request, peer))
+        self.check_repository(request.stack)  # a commit that was being built with the old values starts over
         return Empty()
+
+    async def generate(self, request: GenerateVariablesRequest, peer: Peer) -> VariableValues:
+        stack, random = request.stack, SystemRandom()
+        values = await asyncio.to_thread(
+            lambda: {
+                recipe.name: make_value(recipe.length, recipe.alphabet, random) for recipe in request.recipes
+            }
+        )
+
+        def write(tx: Transaction) -> tuple[str, ...]:
+            _require(access_of(tx.view, peer, tx.now), "operator", "change", stack)
+            stored = inputs_of(tx.view, self.factory, stack).variables
+            new = {name: value for name, value in values.items() if not is_value(stored.get(name))}
+            if new:
+                self._write(tx, ChangeVariablesRequest(stack=stack, values=new), peer, generated=tuple(new))
+            return tuple(new)
+
+        if generated := await self.controller.submit(write):
+            self.check_repository(stack)
+        return VariableValues(generated=generated)
+
+    def _write(
+        self, tx: Transaction, request: ChangeVariablesRequest, peer: Peer, generated: tuple[str, ...] = ()
+    ) -> None:
+        stack, access = request.stack, access_of(tx.view, peer, tx.now)
+        _require(access, "operator", "change", stack)
+        recorded = authors.recorded(tx.view, stack)
+        inputs = _changed(
+            inputs_of(tx.view, self.factory, stack), request, authors.named(recorded, "variable")
+        )
+        inputs = replace(inputs, generated=(*inputs.generated, *generated))
+        recorded = _credited(recorded, access, request)
+        source = tx.view.get(GitSource, stack)
+        if source is None:
+            _put_record(tx, self.factory, stack, inputs, recorded)
+        else:
+            source = replace(source, inputs=self.factory.seal(to_bytes(inputs)), authors=recorded)
+            attach(tx, self.factory, replace(source, attempt="", preparing=""))
+        access.check_quota(tx.view, tx.changes)
 
 
 def inputs_of(view: View, factory: ObjectFactory, stack: str) -> GitInputs:
@@ -82,32 +115,55 @@ def inputs_of(view: View, factory: ObjectFactory, stack: str) -> GitInputs:
     inputs = from_bytes(GitInputs, factory.unseal(source.inputs)) if source else GitInputs()
     if record is None or not record.values:
         return inputs
-    values = from_bytes(VariableValues, factory.unseal(record.values)).values
+    stored = from_bytes(VariableValues, factory.unseal(record.values))
     return replace(
-        inputs, variables={**values, **inputs.variables}, edited=tuple(sorted({*values, *inputs.edited}))
+        inputs,
+        variables={**stored.values, **inputs.variables},
+        edited=tuple(sorted({*stored.values, *inputs.edited})),
+        generated=(*stored.generated, *inputs.generated),
     )
+
+
+def with_values(inputs: GitInputs, given: Mapping[str, str], unset: Collection[str] = ()) -> GitInputs:
+    """Set and remove variables. An empty value, such as an env file's blank entry, never replaces a generated one."""
+    generated = inputs.generated_values()
+    values = {name: value for name, value in inputs.variables.items() if name not in unset}
+    values |= {name: value for name, value in given.items() if is_value(value) or name not in generated}
+    kept = tuple(name for name, value in generated.items() if values.get(name) == value)
+    return replace(inputs, variables=values, generated=kept)
+
+
+def mark_generated(request: DeployRequest, inputs: GitInputs) -> DeployRequest:
+    """Record which of a deploy's variables are generated, so that they stay hidden after they have been replaced."""
+    if (sources := request.release.sources) is None:
+        return request
+    if not request.dry_run:  # an older client takes the placeholders of an export for values
+        refuse_placeholders(sources.variables)
+    names = sorted(name for name, _ in inputs.generated_values().items() & sources.variables.items())
+    sources = replace(sources, generated_variables=tuple(names))
+    return replace(request, release=replace(request.release, sources=sources))
 
 
 def attach(tx: Transaction, factory: ObjectFactory, source: GitSource) -> None:
     """Store a git connection whose inputs hold all the stack's variables."""
     tx.put(source)
-    _put_record(tx, factory, source.id, {}, ())
+    _put_record(tx, factory, source.id, GitInputs(), ())
 
 
 def detach(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
     """Save the variables of a git connection that this transaction is about to delete."""
     if (source := tx.view.get(GitSource, stack)) is not None:
         others = [name for each in source.authors for name in each.inputs if not name.startswith("variable ")]
-        values = inputs_of(tx.view, factory, stack).variables
-        _put_record(tx, factory, stack, values, authors.without(source.authors, others))
+        inputs = inputs_of(tx.view, factory, stack)
+        _put_record(tx, factory, stack, inputs, authors.without(source.authors, others))
 
 
 def _put_record(
-    tx: Transaction, factory: ObjectFactory, stack: str, values: Mapping[str, str], recorded: authors.Authors
+    tx: Transaction, factory: ObjectFactory, stack: str, inputs: GitInputs, recorded: authors.Authors
 ) -> None:
     record = tx.view.get(StackVariables, stack)
-    if values or recorded or (record and record.age_key):
-        sealed = factory.seal(to_bytes(VariableValues(values=values)))
+    if inputs.variables or recorded or (record and record.age_key):
+        sealed = factory.seal(to_bytes(VariableValues(values=inputs.variables, generated=inputs.generated)))
         tx.put(replace(record or StackVariables(id=stack), values=sealed, authors=recorded))
     elif record is not None:
         tx.delete(record)
@@ -135,8 +191,8 @@ def _changed(inputs: GitInputs, request: ChangeVariablesRequest, on_record: set[
         raise NotFound(
             f"stack {request.stack} has no variable {', '.join(unknown)}: see `pyswarm stack env ls {request.stack}`"
         )
-    values = {name: value for name, value in inputs.variables.items() if name not in unset}
-    values.update(request.values)
+    inputs = with_values(inputs, request.values, unset)
+    values = inputs.variables
     if sum(len((name + value).encode()) for name, value in values.items()) > MAX_BYTES:
         raise Invalid(
             f"the variables of stack {request.stack} would exceed {MAX_BYTES >> 10} KiB: use secrets for large values"
@@ -146,7 +202,7 @@ def _changed(inputs: GitInputs, request: ChangeVariablesRequest, on_record: set[
         for name in {*inputs.edited, *unset, *request.values}
         if name in values or any(name.encode() in file.data for file in inputs.env_files)
     )
-    return replace(inputs, variables=values, edited=tuple(sorted(edited)))
+    return replace(inputs, edited=tuple(sorted(edited)))
 
 
 def check_stack_name(stack: str) -> None:

@@ -85,6 +85,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.GIT_WEBHOOK_KEY, git.webhook_key),
         bind(methods.GIT_WEBHOOK, git.webhook),
         bind(methods.VARIABLES, variables.variables),
+        bind(methods.GENERATE_VARIABLES, variables.generate),
         bind(methods.CHANGE_VARIABLES, variables.change),
         bind(methods.STACK_KEY, StackKeyService(controller, factory, clock).stack_key),
         bind(methods.SET_UP_BACKUPS, backups.set_up),

@@ -5,6 +5,7 @@ the stack's operators. The values of secrets are for administrators who ask for 
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 from manager.auth.rbac import Access
@@ -24,6 +25,7 @@ from pyswarm.api import (
 )
 from pyswarm.api.node_commands import PruneImages, read
 from pyswarm.errors import NoSuchObject, PermissionDenied
+from pyswarm.generated_values import hide_values
 from pyswarm.objects import Config, Secret, StackRevision
 
 
@@ -42,9 +44,14 @@ def revisions(view: View, stack: str, access: Access) -> tuple[StackRevision, ..
 
 
 def revision(
-    view: View, factory: ObjectFactory, request: GetRevisionRequest, access: Access
+    view: View,
+    factory: ObjectFactory,
+    request: GetRevisionRequest,
+    access: Access,
+    generated: Mapping[str, str],
 ) -> GetRevisionResponse:
-    """Return one revision of a stack, with its content.
+    """Return one revision of a stack, with its content. The stack's `generated` values, and those that it had in that
+    revision, are hidden like secrets.
 
     Raises NotFound if the revision does not exist or the user may not view the stack. Raises PermissionDenied if a user
     who is not an administrator asks for the values of secrets.
@@ -58,6 +65,7 @@ def revision(
         )
     found = find(view, stack, request.number) if request.number else None
     content = contents.unpack(factory, found.content) if found else contents.snapshot(view, stack)
+    deployed = content.sources or StackSources()
     sources = content.sources if access.may("operator", stack) else None
     if sources is not None:
         sources = _with_payloads(view, factory, sources, request.secrets)
@@ -71,6 +79,9 @@ def revision(
         ),
         sources=sources,
     )
+    if not request.secrets:
+        earlier = {name: deployed.variables.get(name, "") for name in deployed.generated_variables}
+        content = hide_values(content, earlier, generated)
     return GetRevisionResponse(revision=found and replace(found, content=b"", log=b""), content=content)
 
 

@@ -29,6 +29,12 @@ class GitInputs(Message):
     """The names of the `env_files` from which `variables` were read."""
     edited: tuple[str, ...] = ()
     """The variables that `stack env` has set or removed. Their lines in those files may be out of date."""
+    generated: tuple[str, ...] = ()
+    """The variables whose values the leader made."""
+
+    def generated_values(self) -> dict[str, str]:
+        """Return the generated variables. An older leader may have removed one without updating `generated`."""
+        return {name: self.variables[name] for name in self.generated if name in self.variables}
 
     def names(self) -> set[str]:
         """Return the inputs' names, in the form of `InputAuthor.inputs`."""

@@ -111,6 +111,7 @@ from pyswarm.api.users import (
 )
 from pyswarm.api.variables import (
     ChangeVariablesRequest,
+    GenerateVariablesRequest,
     StackKeyRequest,
     StackKeyResponse,
     VariablesRequest,
@@ -229,6 +230,7 @@ CHANGE_GIT = Unary("Control", "ChangeGit", ChangeGitRequest, Empty, _CONTROL)
 GIT_WEBHOOK_KEY = Unary("Control", "GitWebhookKey", GitWebhookKeyRequest, GitWebhookKeyResponse, _CONTROL)
 GIT_WEBHOOK = Unary("Control", "GitWebhook", GitWebhookRequest, Empty, _CONTROL)
 VARIABLES = Unary("Control", "Variables", VariablesRequest, VariableValues, _CONTROL)
+GENERATE_VARIABLES = Unary("Control", "GenerateVariables", GenerateVariablesRequest, VariableValues, _CONTROL)
 CHANGE_VARIABLES = Unary("Control", "ChangeVariables", ChangeVariablesRequest, Empty, _CONTROL)
 STACK_KEY = Unary("Control", "StackKey", StackKeyRequest, StackKeyResponse, _CONTROL)
 SET_UP_BACKUPS = Unary("Control", "SetUpBackups", SetUpBackupsRequest, SetUpBackupsResponse, _CONTROL)

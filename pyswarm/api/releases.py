@@ -53,6 +53,8 @@ class StackSources(Message):
     variables also appear in the field `variables`, with placeholders instead of their values."""
     stored_variables: tuple[str, ...] = ()
     """The variables whose values were those stored with the stack."""
+    generated_variables: tuple[str, ...] = ()
+    """The `variables` whose values the leader made. The leader sets this, and hides those values from clients."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -20,6 +20,8 @@ class VariableValues(Message):
     values: StrMap = field(default_factory=dict[str, str])
     operators: StrMap = field(default_factory=dict[str, str])
     """For each variable that an operator other than the caller has set or removed: that operator's name."""
+    generated: tuple[str, ...] = ()
+    """The variables whose values the leader made."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,3 +48,21 @@ class StackKeyResponse(Message):
     """Empty if the stack has no key."""
     data_key: bytes = field(default=b"", repr=False)
     """Empty if the stack's key does not decrypt `wrapped_key`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VariableRecipe(Message):
+    """An entry of `x-pyswarm.generate`."""
+
+    name: str
+    length: int
+    alphabet: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GenerateVariablesRequest(Message):
+    """Stores a random value for each variable that is unset or empty, in one transaction. The response has no values,
+    and names in `generated` the variables that got one."""
+
+    stack: str
+    recipes: tuple[VariableRecipe, ...] = ()

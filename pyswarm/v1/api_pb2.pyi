@@ -420,7 +420,7 @@ class SourceFile(_message.Message):
     def __init__(self, name: _Optional[str] = ..., kind: _Optional[str] = ..., data: _Optional[bytes] = ..., source: _Optional[str] = ...) -> None: ...
 
 class StackSources(_message.Message):
-    __slots__ = ("root", "directory", "compose_files", "env_files", "profiles", "variables", "files", "secret_variables", "stored_variables")
+    __slots__ = ("root", "directory", "compose_files", "env_files", "profiles", "variables", "files", "secret_variables", "stored_variables", "generated_variables")
     class VariablesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -444,6 +444,7 @@ class StackSources(_message.Message):
     FILES_FIELD_NUMBER: _ClassVar[int]
     SECRET_VARIABLES_FIELD_NUMBER: _ClassVar[int]
     STORED_VARIABLES_FIELD_NUMBER: _ClassVar[int]
+    GENERATED_VARIABLES_FIELD_NUMBER: _ClassVar[int]
     root: str
     directory: str
     compose_files: _containers.RepeatedScalarFieldContainer[str]
@@ -453,7 +454,8 @@ class StackSources(_message.Message):
     files: _containers.RepeatedCompositeFieldContainer[SourceFile]
     secret_variables: _containers.ScalarMap[str, str]
     stored_variables: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ..., stored_variables: _Optional[_Iterable[str]] = ...) -> None: ...
+    generated_variables: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ..., stored_variables: _Optional[_Iterable[str]] = ..., generated_variables: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Release(_message.Message):
     __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "git_warnings", "build_log", "commit_author", "min_wait", "start", "build_node", "git_given")
@@ -614,7 +616,7 @@ class PathsResponse(_message.Message):
     def __init__(self, reports: _Optional[_Iterable[_Union[_objects_pb2.PathReport, _Mapping]]] = ..., mode: _Optional[str] = ..., encryption: _Optional[_Union[_objects_pb2.EncryptionState, _Mapping]] = ..., switching: _Optional[bool] = ..., waiting_for: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
 
 class GitInputs(_message.Message):
-    __slots__ = ("variables", "logins", "env_files", "variable_files", "edited")
+    __slots__ = ("variables", "logins", "env_files", "variable_files", "edited", "generated")
     class VariablesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -634,12 +636,14 @@ class GitInputs(_message.Message):
     ENV_FILES_FIELD_NUMBER: _ClassVar[int]
     VARIABLE_FILES_FIELD_NUMBER: _ClassVar[int]
     EDITED_FIELD_NUMBER: _ClassVar[int]
+    GENERATED_FIELD_NUMBER: _ClassVar[int]
     variables: _containers.ScalarMap[str, str]
     logins: _containers.ScalarMap[str, str]
     env_files: _containers.RepeatedCompositeFieldContainer[SourceFile]
     variable_files: _containers.RepeatedScalarFieldContainer[str]
     edited: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, variables: _Optional[_Mapping[str, str]] = ..., logins: _Optional[_Mapping[str, str]] = ..., env_files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., variable_files: _Optional[_Iterable[str]] = ..., edited: _Optional[_Iterable[str]] = ...) -> None: ...
+    generated: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, variables: _Optional[_Mapping[str, str]] = ..., logins: _Optional[_Mapping[str, str]] = ..., env_files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., variable_files: _Optional[_Iterable[str]] = ..., edited: _Optional[_Iterable[str]] = ..., generated: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ConnectGitRequest(_message.Message):
     __slots__ = ("stack", "settings", "inputs")
@@ -758,7 +762,7 @@ class VariablesRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., reveal: _Optional[bool] = ...) -> None: ...
 
 class VariableValues(_message.Message):
-    __slots__ = ("values", "operators")
+    __slots__ = ("values", "operators", "generated")
     class ValuesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -775,9 +779,11 @@ class VariableValues(_message.Message):
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     VALUES_FIELD_NUMBER: _ClassVar[int]
     OPERATORS_FIELD_NUMBER: _ClassVar[int]
+    GENERATED_FIELD_NUMBER: _ClassVar[int]
     values: _containers.ScalarMap[str, str]
     operators: _containers.ScalarMap[str, str]
-    def __init__(self, values: _Optional[_Mapping[str, str]] = ..., operators: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    generated: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, values: _Optional[_Mapping[str, str]] = ..., operators: _Optional[_Mapping[str, str]] = ..., generated: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ChangeVariablesRequest(_message.Message):
     __slots__ = ("stack", "values", "unset")
@@ -813,6 +819,24 @@ class StackKeyResponse(_message.Message):
     public_key: str
     data_key: bytes
     def __init__(self, public_key: _Optional[str] = ..., data_key: _Optional[bytes] = ...) -> None: ...
+
+class VariableRecipe(_message.Message):
+    __slots__ = ("name", "length", "alphabet")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    LENGTH_FIELD_NUMBER: _ClassVar[int]
+    ALPHABET_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    length: int
+    alphabet: str
+    def __init__(self, name: _Optional[str] = ..., length: _Optional[int] = ..., alphabet: _Optional[str] = ...) -> None: ...
+
+class GenerateVariablesRequest(_message.Message):
+    __slots__ = ("stack", "recipes")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    RECIPES_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    recipes: _containers.RepeatedCompositeFieldContainer[VariableRecipe]
+    def __init__(self, stack: _Optional[str] = ..., recipes: _Optional[_Iterable[_Union[VariableRecipe, _Mapping]]] = ...) -> None: ...
 
 class RunningBuild(_message.Message):
     __slots__ = ("id", "image", "stack", "node_id", "started_at", "step", "last_line")

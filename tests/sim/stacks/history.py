@@ -21,7 +21,7 @@ from tests.sim.history import Outcome
 from tests.sim.stacks import actions
 from tests.sim.stacks.cluster import StackCluster
 from tests.sim.stacks.coverage import pair
-from tests.sim.stacks.project import FEATURES
+from tests.sim.stacks.project import FILE_FEATURES, FIXED_FEATURES, VARIABLE_FEATURES
 from tests.sim.stacks.team import Team
 from tests.sim.stacks.terminal import Terminal
 
@@ -63,7 +63,10 @@ class History:
     def generate(seed: int, length: int = STEPS_PER_HISTORY) -> History:
         rng = Random(seed)
         share = rng.choice((0.3, 0.5, 0.8))
-        features = tuple(feature for feature in FEATURES if rng.random() < share)
+        features = tuple(feature for feature in (*FIXED_FEATURES, *FILE_FEATURES) if rng.random() < share)
+        features += tuple(
+            feature for feature in VARIABLE_FEATURES if Random(f"{seed} {feature}").random() < share
+        )
 
         def choose(weights: dict[Action, float]) -> Action:
             return rng.choices(list(weights), list(weights.values()))[0]
@@ -142,10 +145,12 @@ def _take(step: Step, team: Team, exercised: set[str]) -> None:
 
 
 def _fakes(team: Team) -> dict[str, object]:
+    random = Random(0)
     return process.fakes(team.terminal.loop, team.repository, team.cluster.client) | {
         "manager.child_process.run": _run_git_job,
         "manager.control.backups.prepare_destination": AsyncMock(return_value=True),
         "manager.notifications.delivery.send": AsyncMock(return_value="JSON"),
+        "manager.control.variables.SystemRandom": lambda: random,
         "manager.auth.passwords.digest": str.encode,
     }
 

@@ -43,7 +43,9 @@ FILE_FEATURES = (
     ),
 )
 """A deploy may turn them on and off."""
-FEATURES = (*FIXED_FEATURES, *FILE_FEATURES)
+VARIABLE_FEATURES = ("generated value",)
+"""They hold for a whole history too, and do not affect which steps a seed chooses."""
+FEATURES = (*FIXED_FEATURES, *FILE_FEATURES, *VARIABLE_FEATURES)
 
 
 def image(role: str, version: str) -> str:
@@ -85,7 +87,12 @@ class Project:
         services |= {} if "per-slot volumes" in self.features else self._with("volumes_from", dump=reader)
         updates = {"auto_update": {"every": f"{POLL}s"}}
         services |= self._with("auto_update", api={"image": image("api", "latest"), "x-pyswarm": updates})
-        return {"services": services, "volumes": dict.fromkeys(self._volumes().values(), self._volume())}
+        generate = {"generate": [{"name": "PASSWORD", "length": 24, "alphabet": "symbols"}]}
+        return {
+            "services": services,
+            "volumes": dict.fromkeys(self._volumes().values(), self._volume()),
+            **self._with("generated value", **{"x-pyswarm": generate}),
+        }
 
     def _with(self, feature: str, **keys: object) -> dict:
         return keys if feature in self.features else {}
@@ -135,6 +142,7 @@ class Project:
     def _db(self) -> dict:
         return {
             "image": image("db", self.db),
+            **self._with("generated value", environment={"PASSWORD": "${PASSWORD:?}"}),
             "restart": "always",
             "volumes": [f"{name}:{path}" for path, name in self._volumes().items()],
             "x-pyswarm": self._with("per-slot volumes", volumes_per_slot=True) if self._volumes() else {},

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
+from pyswarm.generated_values import is_value
 from pyswarm.objects import Channel
 from pyswarm.transport.rpc import Peer
 from tests.sim.clock import EPOCH
@@ -33,6 +34,7 @@ class Team:
         self.disturbed = False
         """Whether a fault strikes during the current action."""
         self._notices: set[str] = set()
+        self._passwords: set[str] = set()
         self._after_error: tuple[str, object] | None = None
 
     def now(self) -> float:
@@ -115,7 +117,19 @@ class Team:
             command, settings = self._after_error
             require("error", settings == self.settings(), f"a service changed after `{command}` had failed")
         self.model.check_data()
+        self._check_passwords()
         self._after_error, self.disturbed = None, False
+
+    def _check_passwords(self) -> None:
+        """A generated value never changes by itself, and no command or notification shows it."""
+        for task in self.cluster.server.world.tasks.values():
+            entries = (entry.partition("=") for entry in task.spec.container.env)
+            self._passwords |= {value for name, _, value in entries if name == "PASSWORD"}
+        expected = int("generated value" in self.project.features)
+        require("password", len(self._passwords) == expected, f"tasks have had {sorted(self._passwords)}")
+        for password in self._passwords:
+            require("password", is_value(password), f"a task has {password!r}")
+            require("password", not any(password in line for line in self.cluster.log), "an output shows it")
 
     def _look(self) -> None:
         """Read the views at a moment at which nothing is on its way to the managers."""

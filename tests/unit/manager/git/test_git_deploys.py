@@ -529,6 +529,19 @@ def test_a_commit_is_decrypted_with_the_stacks_key_which_outlives_the_connection
     assert swarm("stack", "key", "shop").stdout.strip() == key
 
 
+def test_a_generated_value_outlasts_commits_blank_env_files_and_the_connection(swarm, repository, tmp_path):
+    text = "x-pyswarm: {generate: [KEY]}\nservices: {web: {image: 'app:1', environment: ['KEY=${KEY:?}']}}\n"
+    (tmp_path / "blank.env").write_text("KEY=\n")
+    deployed = set()
+    for number in range(2):
+        repository.push("Change", {"compose.yml": f"{text}# {number}"})
+        connect(swarm, repository, "--env-file", str(tmp_path / "blank.env"))
+        deployed |= set(specs(swarm)["shop_web"].task.container.env)
+    swarm("stack", "rm", "-d", "shop")
+    value = swarm("stack", "env", "ls", "shop", "--reveal", "--format", "{{.Value}}").stdout.strip()
+    assert len(value) == 32 and deployed == {f"KEY={value}"}
+
+
 def test_a_volumes_device_in_the_repository_is_a_relative_bind(swarm, repository):
     volume = "{driver: local, driver_opts: {type: none, o: bind, device: ./data}}"
     text = f"services: {{web: {{image: 'app:1', volumes: ['data:/x']}}}}\nvolumes: {{data: {volume}}}\n"

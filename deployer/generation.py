@@ -1,0 +1,143 @@
+"""Has the cluster generate the missing values of `x-pyswarm.generate`, unless something may depend on older ones."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from compose.convert import StackSpecs
+from compose.generate import Recipe
+from deployer import variables
+from deployer.events import Notice
+from deployer.loading import Stack
+from pyswarm.api import VariableRecipe
+from pyswarm.compatibility import Feature
+from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.generated_values import (
+    ALPHABETS,
+    DEFAULT_LENGTH,
+    PLACEHOLDER,
+    hide_values,
+    is_value,
+    placeholder,
+)
+from pyswarm.objects import SLOT_OF_LABEL, Volume
+from pyswarm.specs import STACK_LABEL, ServiceSpec
+
+if TYPE_CHECKING:
+    from compose.plan import Change, FieldChange, StackPlan
+    from pyswarm.client import Client
+
+
+def missing(stack: Stack) -> dict[str, Recipe]:
+    """Return the recipes of the variables that have only a placeholder."""
+    project = stack.project
+    return {name: project.recipes[name] for name in project.ungenerated} if project else {}
+
+
+def notices(stack: Stack, copied_volumes: Collection[str]) -> list[Notice]:
+    """Say what will be generated, and warn about data that may come from outside the cluster's volumes."""
+    if not (names := missing(stack)):
+        return []
+    reveal = f"`pyswarm stack env ls {stack.name} --reveal`"
+    return [
+        Notice(f"the deploy generates and stores {', '.join(names)}: see {reveal} afterwards", "note"),
+        *(
+            Notice(
+                f"{name} gets a new value: if {mount.target} of {spec.name} has data that needs an older one, store "
+                f"that with `pyswarm stack env set {stack.name} --stdin {name}`"
+            )
+            for name in names
+            for spec in _users(stack.specs, name)
+            for mount in spec.task.container.mounts
+            if mount.source in copied_volumes or (mount.type == "bind" and not mount.read_only)
+        ),
+    ]
+
+
+async def refusal(client: Client, stack: Stack) -> str:
+    """Return an error message if a volume or a service may depend on a missing variable's older value, or ""."""
+    if not (recipes := missing(stack)):
+        return ""
+    causes: dict[str, str] = {}
+    volumes = await client.volumes()
+    for name in recipes:
+        users = _users(stack.specs, name)
+        if used := [volume.spec.name for volume in volumes if any(_mounts(spec, volume) for spec in users)]:
+            causes[name] = f"volume {min(used)} may hold data that needs an older one"
+    if await client.services([("label", f"{STACK_LABEL}={stack.name}")]):
+        number, sources = await variables.deployed_sources(client, stack.name)
+        earlier = await asyncio.to_thread(variables.values_in, sources)
+        causes |= {name: f"it had one in revision {number}" for name in recipes if earlier.get(name)}
+    # Read last: a simultaneous first deploy stores its values before it creates its volumes.
+    stored = await variables.stored(client, stack.name)
+    return "\n".join(
+        f"stack {stack.name}: {name} has no value, and none is generated because {cause}. Store the old value with "
+        f"`pyswarm stack env set {stack.name} --stdin {name}`, or make a new one with "
+        f"`pyswarm stack env generate {stack.name} {name}{_flags(recipes[name])}`"
+        for name, cause in sorted(causes.items())
+        if not is_value(stored.get(name))
+    )
+
+
+def _flags(recipe: Recipe) -> str:
+    is_default = recipe == (DEFAULT_LENGTH, ALPHABETS[0])
+    return "" if is_default else f" --length {recipe.length} --alphabet {recipe.alphabet}"
+
+
+def _users(specs: StackSpecs, name: str) -> list[ServiceSpec]:
+    """Return the services that get the variable, directly or in a secret or config."""
+    mark = placeholder(name)
+    files = {spec.name for spec in (*specs.secrets, *specs.configs) if mark.encode() in spec.data}
+    return [
+        spec
+        for spec in specs.services
+        if mark in repr(spec)
+        or any(
+            file.source_name in files for file in (*spec.task.container.secrets, *spec.task.container.configs)
+        )
+    ]
+
+
+def _mounts(spec: ServiceSpec, volume: Volume) -> bool:
+    name = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
+    is_inherited = volume.owner is not None and volume.owner.service == spec.name
+    return is_inherited or any(mount.source == name for mount in spec.task.container.mounts)
+
+
+async def generate(client: Client, stack: Stack) -> Stack:
+    """Have the leader store a value for each missing variable, and return the stack as loaded with those values."""
+    if stack.reload is None or (await asyncio.to_thread(stack.reload, {})).specs != stack.specs:
+        raise Invalid(
+            f"stack {stack.name} needs generated values, and its specs changed after loading: call "
+            "`Client.generate_variables` first, and pass the variables to `load` as `stored`"
+        )
+    recipes = [VariableRecipe(name=name, **recipe._asdict()) for name, recipe in missing(stack).items()]
+    await client.generate_variables(stack.name, recipes)
+    stored = await client.variables(stack.name, reveal=True)
+    loaded = await asyncio.to_thread(stack.reload, {name: stored.get(name, "") for name in missing(stack)})
+    return replace(stack, specs=loaded.specs, project=loaded.project, sources=loaded.sources)
+
+
+async def hide_in_plan(client: Client, stack: Stack, plan: StackPlan) -> StackPlan:
+    """Return the plan with placeholders instead of the generated values in its changed fields."""
+    if not any(change.fields for change in plan.changes):
+        return plan
+    loaded: Mapping[str, str] = stack.project.recipe_values if stack.project else {}
+    stored: Mapping[str, str] = {}
+    with suppress(Feature.STORED_VARIABLES.refusal, PermissionDenied):
+        stored = await client.generated_variables(stack.name)
+
+    def hide_field(field: FieldChange) -> FieldChange:
+        field = hide_values(field, stored, loaded)
+        had_unknown_value = field.old and PLACEHOLDER in str(field.new) and PLACEHOLDER not in str(field.old)
+        return replace(field, old="(hidden)") if had_unknown_value else field
+
+    def hide(change: Change) -> Change:
+        return replace(change, fields=tuple(map(hide_field, change.fields)))
+
+    waves = tuple(tuple(map(hide, wave)) for wave in plan.waves)
+    return replace(plan, waves=waves, changes=tuple(map(hide, plan.changes)))
