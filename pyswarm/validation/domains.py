@@ -136,7 +136,7 @@ def invalid_fields(spec: ServiceSpec) -> Problems:
         )
     seen: set[str] = set()
     for index, route in enumerate(spec.domains):
-        for path, text in (*_address(route), *_options(route), *_tls(route)):
+        for path, text in route_problems(route):
             yield FieldProblem(("domains", index, *path), text)
         if route.address in seen:
             yield FieldProblem(("domains", index), f"{route.address} is listed twice")
@@ -144,6 +144,11 @@ def invalid_fields(spec: ServiceSpec) -> Problems:
 
 
 _Found = Iterator[tuple[FieldPath, str]]
+
+
+def route_problems(route: Route) -> _Found:
+    """Yield the field and text of every problem with one route."""
+    yield from (*_address(route), *_options(route), *_tls(route))
 
 
 def _address(route: Route) -> _Found:

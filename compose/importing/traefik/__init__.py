@@ -1,0 +1,1 @@
+"""Converts Traefik's labels into domains."""

@@ -1,0 +1,103 @@
+"""Chooses the candidates that can be published without opening a way around a restriction.
+
+Traefik picks the matching router with the highest priority, and compares prefixes letter by letter. The proxy picks the
+longest prefix of whole segments. Where variables leave the outcome open, the worse one counts."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections import Counter
+from collections.abc import Sequence
+
+from compose.importing.traefik.routers import Candidate
+from compose.importing.traefik.settings import VARIABLE, canonical, has_variable
+
+_LONGEST_VALUE = 253
+
+
+def select(candidates: Sequence[Candidate]) -> list[Candidate]:
+    """Return one candidate for each address, with its TLS options. Those that are refused get a `problem`."""
+    live = [candidate for candidate in candidates if not _mark_if_hidden(candidate, candidates)]
+    guards = [candidate for candidate in live if candidate.restrictions and not candidate.internal and not candidate.upgrades]
+    serving = [candidate for candidate in live if not candidate.problem and not candidate.upgrades]
+    chosen: dict[tuple[str, str], Candidate] = {}
+    for candidate in sorted(serving, key=lambda candidate: (not candidate.tls, -len(candidate.restrictions))):
+        first = chosen.setdefault(candidate.address, candidate)
+        if first is not candidate and (first.service, first.options) != (candidate.service, candidate.options):
+            candidate.problem = f"router {first.router} has the same address"
+    # A refused route's requests fall to a shorter path, so the longer paths are decided first.
+    for candidate in sorted(chosen.values(), key=lambda candidate: -len(candidate.match.path)):
+        reasons = (_bypass(candidate, guard, chosen.get(guard.address)) for guard in guards)
+        candidate.problem = next(filter(None, reasons), "")
+    published = [candidate for candidate in chosen.values() if not candidate.problem]
+    for plain in serving:
+        if not plain.tls and not plain.problem:
+            first = chosen[plain.address]
+            if first is plain:
+                first.options["tls"] = "off"
+            elif first.tls and not any(_bypass(plain, guard, chosen.get(guard.address)) for guard in guards):
+                first.options["https_redirect"] = False
+    return published
+
+
+def _mark_if_hidden(candidate: Candidate, candidates: Sequence[Candidate]) -> bool:
+    """Return whether another router takes all of a candidate's requests, and if so record that as its problem."""
+    for other in candidates:
+        if other.public and other.match.covers(candidate.match) and _outranks(other, candidate):
+            # The author meant a restriction to apply, even if Traefik never got to it.
+            if other.upgrades:
+                candidate.upgrades = True
+            elif candidate.restrictions <= other.restrictions:
+                candidate.problem = f"router {other.router} has a higher priority, and takes all its requests"
+            else:
+                continue
+            return True
+    return False
+
+
+def _bypass(route: Candidate, guard: Candidate, replacement: Candidate | None) -> str:
+    """Explain how `route` would get requests that `guard` restricts, or return "".
+
+    `replacement` is the candidate that was chosen for the guard's address."""
+    if guard.restrictions <= route.restrictions or "redirect" in route.options or (route.tls and not guard.tls and guard.public):
+        return ""
+    same_service = route.service == guard.service
+    same_host = guard.address[0] in ("", route.address[0])
+    if not (same_host or (same_service and "redirect" not in guard.options and route.match.may_share_host(guard.match))):
+        return ""
+    if not route.match.may_share_path(guard.match):
+        return ""
+    path, reason = guard.match.path, f"which router {guard.router} restricts"
+    if route.match.path.startswith(path) and _outranks(route, guard):
+        widened = route.address[1] != route.match.path and route.address[1].startswith(path)
+        return f"it would also serve {route.address[1]}, {reason}: remove the final / of its prefix" if widened else ""
+    if replacement and not replacement.problem and guard.restrictions <= replacement.restrictions:
+        if not same_host and guard.address[1] == route.address[1]:
+            return ""  # a deploy refuses two domains with one address
+        if guard.address[1].startswith(f"{route.address[1]}/"):
+            if path.endswith("/") or not same_service or guard.match.condition or "redirect" in guard.options:
+                return ""
+            return f"it would serve paths such as {path}.php, {reason}: if they may be open, write PathPrefix(`{path}/`) there"
+    return f"it would serve requests for {path}, {reason}"
+
+
+def _outranks(one: Candidate, other: Candidate) -> bool:
+    """Return whether Traefik prefers `one`, whatever values the variables have."""
+    if one.tls != other.tls:
+        return False
+    return _priorities(one, other)[0] > _priorities(other, one)[1]
+
+
+def _priorities(candidate: Candidate, rival: Candidate) -> tuple[float, float]:
+    """Return the lowest and highest possible priority. The default is the length of the rule."""
+    if candidate.priority != "0":
+        known = re.fullmatch(r"-?[0-9]{1,19}", candidate.priority)
+        return (int(candidate.priority),) * 2 if known else (-math.inf, math.inf)
+    if not has_variable(candidate.rule):
+        return (len(candidate.rule),) * 2
+    variables = Counter(VARIABLE.findall(canonical(candidate.rule)))
+    if rival.priority == "0":
+        variables -= Counter(VARIABLE.findall(canonical(rival.rule)))
+    shortest = len(VARIABLE.sub("x", candidate.rule))
+    return shortest, shortest + variables.total() * _LONGEST_VALUE

@@ -1,0 +1,37 @@
+"""Warns about routes in Traefik labels that nothing in the cluster serves. Does no I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+
+from pyswarm.specs import ServiceSpec
+
+_IMAGE = re.compile(r"(?:^|/|:-)traefik(?:[:@}][^/]{0,250})?$")
+_FLAGS = ("--providers.docker", "--providers.swarm")
+
+
+def is_traefik(image: str, arguments: Iterable[str]) -> bool:
+    """Return whether a container with this image and command runs Traefik."""
+    return bool(_IMAGE.search(image)) or any(word.lower().startswith(_FLAGS) for word in arguments)
+
+
+def traefik_warnings(deployed: Iterable[ServiceSpec], cluster: Iterable[ServiceSpec]) -> Iterator[str]:
+    """Yield a warning if deployed services have a Traefik rule and no domain, and no service runs Traefik."""
+    names = sorted(spec.name for spec in deployed if not spec.domains and _has_rule(spec))
+    if names and not any(map(_runs_traefik, cluster)):
+        yield (
+            f"nothing serves the routes in the Traefik labels of {', '.join(names)}, because no service runs "
+            "Traefik: convert them to domains with `pyswarm stack import FILE`"
+        )
+
+
+def _runs_traefik(spec: ServiceSpec) -> bool:
+    container = spec.task.container
+    arguments = (*(container.command or ()), *(container.args or ()))
+    return spec.name.rpartition("_")[2] == "traefik" or is_traefik(container.image, arguments)
+
+
+def _has_rule(spec: ServiceSpec) -> bool:
+    labels = {key.lower(): value.lower() for key, value in (*spec.task.container.labels.items(), *spec.labels.items())}
+    return labels.get("traefik.enable") != "false" and any(key.startswith("traefik.") and key.endswith(".rule") for key in labels)
