@@ -86,6 +86,7 @@ nav:
       - Rules and limits:
           - reference/bind-mounts.md
           - reference/domains.md
+          - reference/traefik-labels.md
           - reference/releases.md
           - reference/volumes.md
           - reference/backups.md

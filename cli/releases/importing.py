@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
 from typing import BinaryIO
 
 import click
@@ -29,9 +32,20 @@ def import_(file: BinaryIO, domains: tuple[str, ...]) -> None:
     from compose.read import MAX_BYTES, decode
 
     source = decode(file.read(MAX_BYTES + 1), getattr(file, "name", "<stdin>"))
-    imported = import_file(source, domains)
+    imported = import_file(source, domains, partial(read_beside, Path(source.name)))
     click.echo(imported.text if is_terminal() else imported.text.encode(), nl=False)
     for note in imported.notes:
         warn(str(note))
     if imported.text == source.text and not imported.notes:
         warn(f"note: {source.name} needs no conversion")
+
+
+def read_beside(file: Path, relative: str) -> str | None:
+    """Return the text of a file that the Compose file mounts, or None if it cannot be read."""
+    from compose.read import MAX_BYTES, decode
+
+    path = file.parent / relative
+    with suppress(OSError, ValueError):
+        if path.is_file() and path.stat().st_size <= MAX_BYTES:
+            return decode(path.read_bytes(), str(path)).text
+    return None

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from compose.errors import Position, Source, refusal
 from compose.importing.coolify import convert_coolify
 from compose.importing.document import Document, Note
+from compose.importing.traefik.conversion import convert_traefik
+from compose.importing.traefik.entry_points import ReadFile
 from compose.importing.writing import write
 
 MAX_CHARACTERS = 512 * 1024
@@ -22,13 +24,16 @@ class Imported:
     notes: tuple[Note, ...]
 
 
-def import_file(source: Source, domains: Sequence[str] = ()) -> Imported:
-    """Convert a file. `domains` are the values of `--domain`. Raises Invalid."""
+def import_file(
+    source: Source, domains: Sequence[str] = (), read_file: ReadFile = lambda path: None
+) -> Imported:
+    """Convert a file. `domains` are the values of `--domain`, and `read_file` reads mounted files. Raises Invalid."""
     if len(source.text) > MAX_CHARACTERS:
         raise refusal(
             f"file is too large to import: the limit is {MAX_CHARACTERS >> 10} KiB", Position(source)
         )
     document = Document(source)
     convert_coolify(document, domains)
+    convert_traefik(document, read_file)
     text = write(document)
     return Imported(text, tuple(dict.fromkeys(document.notes)))

@@ -44,6 +44,7 @@ from pyswarm.risks.database_ports import database_warnings
 from pyswarm.risks.encryption import plain_text_warnings
 from pyswarm.risks.ignored_limits import limit_warnings
 from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
+from pyswarm.risks.traefik_labels import traefik_warnings
 from pyswarm.specs import (
     STACK_LABEL,
     VERSION_OF_LABEL,
@@ -113,6 +114,9 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     warnings += database_warnings(changed_specs, list(tx.view.nodes()))
     warnings += limit_warnings(list(tx.view.nodes()), existing)
     warnings += [*schedule_warnings(tx.view, existing), *ended_pauses(tx, request.stack)]
+    warnings += traefik_warnings(
+        request.services, (service.spec for service in tx.view.services() if not service.pending_delete)
+    )
     warnings += plain_text_warnings(tx.view.cluster, tx.view.nodes())
     leftovers.start_after_removed(tx, (service.id for service in existing if service.id in changed))
     left, copied = left_behind(tx, request.stack)

@@ -33,5 +33,10 @@ def _runs_traefik(spec: ServiceSpec) -> bool:
 
 
 def _has_rule(spec: ServiceSpec) -> bool:
-    labels = {key.lower(): value.lower() for key, value in (*spec.task.container.labels.items(), *spec.labels.items())}
-    return labels.get("traefik.enable") != "false" and any(key.startswith("traefik.") and key.endswith(".rule") for key in labels)
+    labels = {
+        key.lower(): value.lower()
+        for key, value in (*spec.task.container.labels.items(), *spec.labels.items())
+    }
+    return labels.get("traefik.enable") != "false" and any(
+        key.startswith("traefik.") and key.endswith(".rule") for key in labels
+    )

@@ -11,14 +11,25 @@ from compose.importing.traefik.entry_points import ReadFile, entry_points, stati
 from compose.importing.traefik.removal import remove_traefik
 from compose.importing.traefik.routers import Candidate, Routers
 from compose.importing.traefik.selection import select
-from compose.importing.traefik.settings import Settings, Unconvertible, canonical, has_variable, is_on, is_true, read_labels, sections
+from compose.importing.traefik.settings import (
+    Settings,
+    Unconvertible,
+    canonical,
+    has_variable,
+    is_on,
+    is_true,
+    read_labels,
+    sections,
+)
 from pyswarm.errors import Invalid
 from pyswarm.risks.traefik_labels import is_traefik
 from pyswarm.validation.domains import basic_auth_users
 
-MAX_CANDIDATES = 400
-"""Each candidate is compared with every other."""
-_UNDERSTOOD = re.compile(r"traefik\.(enable$|constraint|docker\.|swarm\.|http\.(routers|services|middlewares)\.)")
+MAX_CANDIDATES, MAX_LABELS = 400, 2000
+"""Limits on the work, as each candidate is compared with every other."""
+_UNDERSTOOD = re.compile(
+    r"traefik\.(enable$|constraint|docker\.|swarm\.|http\.(routers|services|middlewares)\.)"
+)
 
 
 def convert_traefik(document: Document, read_file: ReadFile) -> None:
@@ -33,7 +44,9 @@ def convert_traefik(document: Document, read_file: ReadFile) -> None:
     try:
         candidates = _read_candidates(document, proxies, labels, read_file)
     except Unconvertible as error:
-        document.not_converted("services", f"no Traefik router is published, as its restrictions are unknown: {error}")
+        document.not_converted(
+            "services", f"no Traefik router is published, as its restrictions are unknown: {error}"
+        )
         return
     published = select(candidates)
     for candidate in candidates:
@@ -45,28 +58,47 @@ def convert_traefik(document: Document, read_file: ReadFile) -> None:
     if published:
         remove_traefik(document, next(iter(proxies), None), labels)
         if not proxies:
-            document.note("services", "Traefik is not in this file: if its entry points or a firewall restricted access, add `allow` or `basic_auth` to the domains before you deploy")
+            document.note(
+                "services",
+                "Traefik is not in this file: if its entry points or a firewall restricted access, "
+                "add `allow` or `basic_auth` to the domains before you deploy",
+            )
 
 
 def _runs_traefik(name: str, service: Data) -> bool:
-    return name == "traefik" or is_traefik(str(service.get("image")), map(str, as_list(service.get("command"))))
+    return name == "traefik" or is_traefik(
+        str(service.get("image")), map(str, as_list(service.get("command")))
+    )
 
 
-def _read_candidates(document: Document, proxies: list[str], labels: Mapping[str, Settings], read_file: ReadFile) -> list[Candidate]:
+def _read_candidates(
+    document: Document, proxies: list[str], labels: Mapping[str, Settings], read_file: ReadFile
+) -> list[Candidate]:
+    if sum(map(len, labels.values())) > MAX_LABELS:
+        raise Unconvertible(f"the file has more than {MAX_LABELS} labels")
     if len(proxies) > 1:
         raise Unconvertible(f"both {proxies[0]} and {proxies[1]} run Traefik")
     services = document.services
     traefik = services[proxies[0]] if proxies else None
     static = {} if traefik is None else static_settings(document, traefik, read_file)
     if is_on(static, "providers.file"):
-        document.not_converted(f"services.{proxies[0]}", "the file provider's routers and TLS options: check them for restrictions before you deploy")
+        document.not_converted(
+            f"services.{proxies[0]}",
+            "the file provider's routers and TLS options: check them for restrictions before you deploy",
+        )
     providers = sections(static, "providers.")
     provider = providers.get("docker", {}) | providers.get("swarm", {})
     default = {"traefik.enable": provider.get("exposedbydefault", "true")}
-    enabled = {name: settings for name, settings in labels.items() if is_on(default | dict(settings), "traefik.enable")}
+    enabled = {
+        name: settings
+        for name, settings in labels.items()
+        if is_on(default | dict(settings), "traefik.enable")
+    }
     for name, settings in enabled.items():
         _report_other_labels(document, name, settings)
-    candidates = list(islice(Routers(enabled, entry_points(static, traefik)).candidates(), MAX_CANDIDATES + 1))
+    candidates = list(
+        islice(Routers(enabled, entry_points(static, traefik)).candidates(), MAX_CANDIDATES + 1)
+    )
     if len(candidates) > MAX_CANDIDATES:
         raise Unconvertible(f"the labels have more than {MAX_CANDIDATES} routes")
     for candidate in candidates:
@@ -97,9 +129,13 @@ def _report_other_labels(document: Document, service: str, labels: Settings) -> 
     others = {key: value for key, value in labels.items() if not _UNDERSTOOD.match(key)}
     for kind in sections(others, "traefik."):
         if kind in ("tcp", "udp"):
-            document.not_converted(path, f"traefik.{kind}: domains serve only HTTP; publish the port with `ports`")
+            document.not_converted(
+                path, f"traefik.{kind}: domains serve only HTTP; publish the port with `ports`"
+            )
         else:
-            document.not_converted(path, f"traefik.{kind}: only the HTTP routers of Traefik 2 and 3 are converted")
+            document.not_converted(
+                path, f"traefik.{kind}: only the HTTP routers of Traefik 2 and 3 are converted"
+            )
     if is_true(labels.get("traefik.enable")) and not any(key.endswith(".rule") for key in labels):
         document.note(path, "no router has a rule: add a domain if the service needs an address")
 
@@ -114,7 +150,9 @@ def _add_domain(document: Document, candidate: Candidate) -> None:
     if "basic_auth" in domain:
         domain["basic_auth"] = _add_users(document, domain["basic_auth"], candidate.users)
     if any(map(has_variable, domain.get("allow", ()))):
-        document.note(f"services.{candidate.service}.x-pyswarm", "each variable in `allow` must hold one range")
+        document.note(
+            f"services.{candidate.service}.x-pyswarm", "each variable in `allow` must hold one range"
+        )
     if candidate.dropped:
         _report(document, candidate, f"is published without {', '.join(candidate.dropped)}")
     document.add_domain(candidate.service, domain)

@@ -9,7 +9,17 @@ from dataclasses import dataclass
 
 from compose.errors import ComposeErrors, Source
 from compose.importing.document import Data, Document, as_list, pairs, plain
-from compose.importing.traefik.settings import VARIABLE, Settings, Unconvertible, flatten, is_on, is_true, read_labels, sections, split
+from compose.importing.traefik.settings import (
+    VARIABLE,
+    Settings,
+    Unconvertible,
+    flatten,
+    is_on,
+    is_true,
+    read_labels,
+    sections,
+    split,
+)
 from compose.read import documents
 
 ReadFile = Callable[[str], str | None]
@@ -18,10 +28,12 @@ ReadFile = Callable[[str], str | None]
 WEB_PORTS = ("80", "443")
 _USUAL_PORTS = {
     **dict.fromkeys(("web", "http", "insecure"), "80"),
-    **dict.fromkeys(("websecure", "web-secure", "web-secured", "https", "secure"), "443"),
+    **dict.fromkeys(("websecure", "websecured", "web-secure", "web-secured", "https", "secure"), "443"),
 }
 _PRIVATE = re.compile(r"intern|intra|priv|local|admin|vpn|tail|(?<![a-z])lan(?![a-z])")
-_STATIC_FILES = [f"{folder}/traefik.{kind}" for folder in ("/etc/traefik", "") for kind in ("toml", "yaml", "yml")]
+_STATIC_FILES = [
+    f"{folder}/traefik.{kind}" for folder in ("/etc/traefik", "") for kind in ("toml", "yaml", "yml")
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +85,11 @@ def _mounted(document: Document, traefik: Data, target: str, read_file: ReadFile
 
 def _parse_file(text: str, name: str) -> Settings:
     try:
-        return dict(flatten(tomllib.loads(text) if name.endswith(".toml") else plain(documents(Source(name, text))[0])))
+        return dict(
+            flatten(
+                tomllib.loads(text) if name.endswith(".toml") else plain(documents(Source(name, text))[0])
+            )
+        )
     except (ComposeErrors, ValueError, IndexError, RecursionError):
         raise Unconvertible(f"{name} is invalid") from None
 
@@ -81,7 +97,10 @@ def _parse_file(text: str, name: str) -> Settings:
 def entry_points(settings: Settings, traefik: Data | None) -> dict[str, EntryPoint]:
     """Return the entry points by name. For a Traefik outside the file, only the usual names count as public."""
     if traefik is None:
-        return {name: EntryPoint(name, port, tls=port == "443", default=name in ("web", "websecure")) for name, port in _USUAL_PORTS.items()}
+        return {
+            name: EntryPoint(name, port, tls=port == "443", default=name in ("web", "websecure"))
+            for name, port in _USUAL_PORTS.items()
+        }
     return {
         name: EntryPoint(
             name,
@@ -89,7 +108,9 @@ def entry_points(settings: Settings, traefik: Data | None) -> dict[str, EntryPoi
             tls=is_on(options, "http.tls"),
             upgrades=is_on(options, "http.redirections"),
             default=is_true(options.get("asdefault")),
-            middlewares=tuple(item for key in options if key.startswith("http.middlewares") for item in split(options[key])),
+            middlewares=tuple(
+                item for key in options if key.startswith("http.middlewares") for item in split(options[key])
+            ),
             tls_options=options.get("http.tls.options", ""),
         )
         for name, options in (sections(settings, "entrypoints.") or {"http": {"address": ":80"}}).items()

@@ -8,9 +8,17 @@ from dataclasses import dataclass, field
 
 from compose.importing.document import Data
 from compose.importing.traefik.rules import Match
-from compose.importing.traefik.settings import Settings, Unconvertible, canonical, has_variable, is_true, sections, split
+from compose.importing.traefik.settings import (
+    Settings,
+    Unconvertible,
+    canonical,
+    has_variable,
+    is_true,
+    sections,
+    split,
+)
 
-MAX_MIDDLEWARES = 100
+MAX_MIDDLEWARES = 32
 _HEADER_SWITCHES = {
     "framedeny": ("X-Frame-Options", "DENY"),
     "contenttypenosniff": ("X-Content-Type-Options", "nosniff"),
@@ -127,7 +135,7 @@ def _redirect_scheme(effect: Effect, name: str, settings: Settings) -> None:
 def _redirect_regex(effect: Effect, name: str, settings: Settings) -> None:
     """Convert the usual redirects between hosts. The file's expression is never run: it could take any time."""
     pattern = settings.get("regex", "").replace("\\", "").removeprefix("^").rstrip("$")
-    if "/.well-known/" in pattern:
+    if "/.well-known" in pattern:
         effect.dropped.append(f"middleware {name} (a redirect under /.well-known)")
         return
     source = re.fullmatch(r"(http|https|https\?)://(\(\?:www\.\)\?)?([^/()|*+\[]*/?)\(\.[*+]\)", pattern)

@@ -21,11 +21,15 @@ def remove_traefik(document: Document, name: str | None, labels: Mapping[str, Se
             if name:
                 ports = as_list(traefik.get("ports"))
                 traefik["ports"] = [port for port in ports if set(port_fields(port)).isdisjoint(WEB_PORTS)]
-                document.note(f"services.{name}", f"kept for {user}, without ports 80 and 443, which domains need")
+                document.note(
+                    f"services.{name}", f"kept for {user}, without ports 80 and 443, which domains need"
+                )
             return
     if name:
         del document.data["services"][name]
-        document.note(f"services.{name}", "removed: pyswarm's proxy serves the domains and gets their certificates")
+        document.note(
+            f"services.{name}", "removed: pyswarm's proxy serves the domains and gets their certificates"
+        )
         used = {volume for service in document.services.values() for volume in _volumes(service)}
         _discard(document.data, "volumes", _volumes(traefik) - used)
     for service in document.services.values():
@@ -44,19 +48,30 @@ def remove_traefik(document: Document, name: str | None, labels: Mapping[str, Se
 
 def _volumes(service: Data) -> set[str]:
     mounts = as_list(service.get("volumes"))
-    return {"".join(split(mount, ":")[:1]) if isinstance(mount, str) else str(pairs(mount).get("source")) for mount in mounts}
+    return {
+        "".join(split(mount, ":")[:1]) if isinstance(mount, str) else str(pairs(mount).get("source"))
+        for mount in mounts
+    }
 
 
 def _remove_labels(parent: Data) -> None:
-    _discard(parent, "labels", {key for key in pairs(parent.get("labels")) if key.lower().startswith("traefik.")})
+    _discard(
+        parent, "labels", {key for key in pairs(parent.get("labels")) if key.lower().startswith("traefik.")}
+    )
 
 
 def _remove_network(document: Document, name: str) -> None:
     """Remove a network, unless its services need it to reach each other or the internet."""
     networks = document.mapping(document.data, "networks")
-    members = [service for service in document.services.values() if name in pairs(service.get("networks") or ["default"])]
+    members = [
+        service
+        for service in document.services.values()
+        if name in pairs(service.get("networks") or ["default"])
+    ]
     joined = [pairs(service.get("networks")) for service in members]
-    others = (key for key in ("default", *networks) if key != name and not pairs(networks.get(key)).get("internal"))
+    others = (
+        key for key in ("default", *networks) if key != name and not pairs(networks.get(key)).get("internal")
+    )
     replaceable = any(all(key in own for own in joined) for key in others)
     only_network = len(members) == len(document.services) and all(len(own) <= 1 for own in joined)
     external = pairs(networks[name]).get("external")
@@ -66,7 +81,10 @@ def _remove_network(document: Document, name: str) -> None:
     elif external:
         networks[name] = {}
     if external:
-        document.note(f"networks.{name}", "Traefik's external network is no longer used: restore it to reach other stacks")
+        document.note(
+            f"networks.{name}",
+            "Traefik's external network is no longer used: restore it to reach other stacks",
+        )
 
 
 def _discard(parent: Data, key: str, names: Collection[str | None]) -> None:

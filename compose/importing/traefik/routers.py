@@ -9,11 +9,29 @@ from dataclasses import dataclass
 from compose.importing.traefik.entry_points import EntryPoint
 from compose.importing.traefik.middlewares import Effect, apply_middlewares, local_name, number
 from compose.importing.traefik.rules import parse_rule
-from compose.importing.traefik.settings import VARIABLE, Settings, Unconvertible, canonical, has_variable, is_on, sections, split
+from compose.importing.traefik.settings import (
+    VARIABLE,
+    Settings,
+    Unconvertible,
+    canonical,
+    has_variable,
+    is_on,
+    sections,
+    split,
+)
 from pyswarm.specs import Route
 from pyswarm.validation.domains import route_problems, split_address
 
-_ROUTER_KEYS = ("rule", "rulesyntax", "entrypoints", "middlewares", "service", "priority", "tls", "observability")
+_ROUTER_KEYS = (
+    "rule",
+    "rulesyntax",
+    "entrypoints",
+    "middlewares",
+    "service",
+    "priority",
+    "tls",
+    "observability",
+)
 _PLATFORM_MIDDLEWARES = {"redirect-to-https@file": {"redirectscheme.scheme": "https"}}
 """Dokploy defines this one for every project."""
 
@@ -33,7 +51,7 @@ class Candidate(Effect):
 
     @property
     def address(self) -> tuple[str, str]:
-        return canonical(self.match.host), self.match.path.rstrip("/")
+        return self.match.host_key, self.match.path.rstrip("/")
 
 
 class Routers:
@@ -45,7 +63,9 @@ class Routers:
         self._backends: dict[str, dict[str, Settings]] = {}
         for service, settings in labels.items():
             for name, middleware in sections(settings, "traefik.http.middlewares.").items():
-                self._middlewares[name] = middleware if self._middlewares.get(name, middleware) == middleware else {}
+                self._middlewares[name] = (
+                    middleware if self._middlewares.get(name, middleware) == middleware else {}
+                )
             for name, backend in sections(settings, "traefik.http.services.").items():
                 self._backends.setdefault(name, {})[service] = backend
 
@@ -58,18 +78,31 @@ class Routers:
     def _entries(self, router: Settings) -> list[EntryPoint]:
         """Return a router's entry points, without those on which no browser can reach it."""
         known = self._entry_points
-        named = [known.get(name, EntryPoint(name)) for name in split(canonical(router.get("entrypoints", "")))]
+        named = [
+            known.get(name, EntryPoint(name)) for name in split(canonical(router.get("entrypoints", "")))
+        ]
         entries = named or [entry for entry in known.values() if entry.default] or list(known.values())
-        usable = [entry for entry in entries if entry.port == ("443" if entry.tls or is_on(router, "tls") else "80")]
+        usable = [
+            entry for entry in entries if entry.port == ("443" if entry.tls or is_on(router, "tls") else "80")
+        ]
         return usable or entries
 
     def _expand(self, service: str, name: str, router: Settings, entry: EntryPoint) -> Iterator[Candidate]:
         rule, tls = router.get("rule", ""), entry.tls or entry.port == "443" or is_on(router, "tls")
         for match in parse_rule(rule):
             candidate = Candidate(
-                match, tls, entry.upgrades and not tls, router=name, service=service, rule=rule, priority=router.get("priority", "0"), public=bool(entry.port)
+                match,
+                tls,
+                entry.upgrades and not tls,
+                router=name,
+                service=service,
+                rule=rule,
+                priority=router.get("priority", "0"),
+                public=bool(entry.port),
             )
-            apply_middlewares(candidate, (*entry.middlewares, *split(router.get("middlewares", ""))), self._middlewares)
+            apply_middlewares(
+                candidate, (*entry.middlewares, *split(router.get("middlewares", ""))), self._middlewares
+            )
             unknown = [key for key in sections(router) if key not in _ROUTER_KEYS]
             if router.get("tls.options", entry.tls_options) not in ("", "default"):
                 unknown.append("tls.options")
@@ -93,9 +126,15 @@ class Routers:
             candidate.internal = True
             raise Unconvertible("leads to Traefik itself")
         own = list(sections(self._labels[candidate.service], "traefik.http.services.").values()) or [{}]
-        backends = list(self._backends.get(name, {}).items()) if name else [(candidate.service, backend) for backend in own]
+        backends = (
+            list(self._backends.get(name, {}).items())
+            if name
+            else [(candidate.service, backend) for backend in own]
+        )
         if len(backends) != 1:
-            candidate.restrictions.add(f"service {name}")  # a router without a service is a way to block a path
+            candidate.restrictions.add(
+                f"service {name}"
+            )  # a router without a service is a way to block a path
             raise Unconvertible("does not lead to exactly one service of this file")
         [(candidate.service, backend)] = backends
         for key, value in backend.items():

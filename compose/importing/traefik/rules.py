@@ -5,17 +5,20 @@ from __future__ import annotations
 import re
 from collections import deque
 from dataclasses import dataclass
-from os.path import commonprefix
+from functools import cached_property
+from itertools import takewhile
+from operator import eq
 
 from compose.importing.traefik.settings import VARIABLE, canonical, has_variable
 
 MAX_LENGTH, MAX_MATCHES, MAX_DEPTH = 8192, 200, 20
+EXACT_PATH = "an exact Path"
 _STRING = r'`[^`]*`|"[^"]*"'
 _TOKEN = re.compile(rf"\w++\s*\((?:{_STRING}|[\s,])*\)|&&|\|\||\w+|\S")
 _ANY_HOST = re.compile(r"\^?\.[*+]\$*|\{\w+:\.[*+]\}")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Match:
     """One alternative of a rule. It matches no request outside its host and path prefix."""
 
@@ -25,18 +28,25 @@ class Match:
     condition: str = ""
     """A further condition, which a domain cannot express."""
 
+    @cached_property
+    def host_key(self) -> str:
+        return canonical(self.host).rstrip(".")
+
     def covers(self, other: Match) -> bool:
         """Return whether this is certain to match all the requests of `other`."""
-        same_host = canonical(self.host) in ("", canonical(other.host))
-        return same_host and not self.condition and other.path.startswith(self.path)
+        return (
+            self.host_key in ("", other.host_key) and not self.condition and other.path.startswith(self.path)
+        )
 
     def may_share_host(self, other: Match) -> bool:
         """Return whether some values of the variables make the hosts equal."""
         if not self.host or not other.host:
             return True
-        hosts = [re.findall(r"\$\{\w+\}|.", canonical(match.host).rstrip(".")) for match in (self, other)]
+        if "$" not in self.host + other.host:
+            return self.host_key == other.host_key
+        hosts = [re.findall(r"\$\{\w+\}|.", match.host_key) for match in (self, other)]
         for _end in ("left", "right"):
-            shared = len(commonprefix(hosts))
+            shared = sum(takewhile(bool, map(eq, hosts[0], hosts[1])))
             hosts = [host[shared:][::-1] for host in hosts]
         if not all(hosts):
             return not any(hosts)
@@ -44,7 +54,7 @@ class Match:
 
     def may_share_path(self, other: Match) -> bool:
         paths = [match.path.partition("$")[0] for match in (self, other)]
-        return commonprefix(paths) in paths
+        return max(paths).startswith(min(paths))
 
 
 def parse_rule(rule: str) -> list[Match]:
@@ -96,7 +106,7 @@ def _matcher(name: str, argument: str) -> Match:
     if kind in ("path", "pathprefix"):
         if "{" in literal:
             return Match(path=argument.partition("{")[0], condition="a path pattern")
-        return Match(path=argument, condition="an exact Path" if kind == "path" else "")
+        return Match(path=argument, condition=EXACT_PATH if kind == "path" else "")
     return Match(condition=name)
 
 

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from compose.importing.traefik.routers import Candidate
+from compose.importing.traefik.rules import EXACT_PATH
 from compose.importing.traefik.settings import VARIABLE, canonical, has_variable
 
 _LONGEST_VALUE = 253
@@ -19,17 +20,17 @@ _LONGEST_VALUE = 253
 def select(candidates: Sequence[Candidate]) -> list[Candidate]:
     """Return one candidate for each address, with its TLS options. Those that are refused get a `problem`."""
     live = [candidate for candidate in candidates if not _mark_if_hidden(candidate, candidates)]
-    guards = [candidate for candidate in live if candidate.restrictions and not candidate.internal and not candidate.upgrades]
+    guards = [
+        candidate
+        for candidate in live
+        if candidate.restrictions and not candidate.internal and not candidate.upgrades
+    ]
     serving = [candidate for candidate in live if not candidate.problem and not candidate.upgrades]
-    chosen: dict[tuple[str, str], Candidate] = {}
-    for candidate in sorted(serving, key=lambda candidate: (not candidate.tls, -len(candidate.restrictions))):
-        first = chosen.setdefault(candidate.address, candidate)
-        if first is not candidate and (first.service, first.options) != (candidate.service, candidate.options):
-            candidate.problem = f"router {first.router} has the same address"
+    chosen = _one_per_address(serving)
     # A refused route's requests fall to a shorter path, so the longer paths are decided first.
     for candidate in sorted(chosen.values(), key=lambda candidate: -len(candidate.match.path)):
         reasons = (_bypass(candidate, guard, chosen.get(guard.address)) for guard in guards)
-        candidate.problem = next(filter(None, reasons), "")
+        candidate.problem = next(filter(None, reasons), "") or _diversion(candidate, live)
     published = [candidate for candidate in chosen.values() if not candidate.problem]
     for plain in serving:
         if not plain.tls and not plain.problem:
@@ -41,17 +42,32 @@ def select(candidates: Sequence[Candidate]) -> list[Candidate]:
     return published
 
 
+def _one_per_address(serving: Sequence[Candidate]) -> dict[tuple[str, str], Candidate]:
+    """Choose among the candidates of each address: HTTPS first, then the most restricted."""
+    chosen: dict[tuple[str, str], Candidate] = {}
+    for candidate in sorted(serving, key=lambda candidate: (not candidate.tls, -len(candidate.restrictions))):
+        first = chosen.setdefault(candidate.address, candidate)
+        if first is not candidate and (first.service, first.options) != (
+            candidate.service,
+            candidate.options,
+        ):
+            candidate.problem = f"router {first.router} has the same address"
+            candidate.upgrades = first.tls and not candidate.tls
+            if candidate.upgrades:
+                first.dropped.append("its different route for plain HTTP, which now redirects to HTTPS")
+    return chosen
+
+
 def _mark_if_hidden(candidate: Candidate, candidates: Sequence[Candidate]) -> bool:
     """Return whether another router takes all of a candidate's requests, and if so record that as its problem."""
     for other in candidates:
         if other.public and other.match.covers(candidate.match) and _outranks(other, candidate):
-            # The author meant a restriction to apply, even if Traefik never got to it.
             if other.upgrades:
                 candidate.upgrades = True
             elif candidate.restrictions <= other.restrictions:
                 candidate.problem = f"router {other.router} has a higher priority, and takes all its requests"
             else:
-                continue
+                continue  # a restriction is kept, even if Traefik never got to it
             return True
     return False
 
@@ -60,26 +76,54 @@ def _bypass(route: Candidate, guard: Candidate, replacement: Candidate | None) -
     """Explain how `route` would get requests that `guard` restricts, or return "".
 
     `replacement` is the candidate that was chosen for the guard's address."""
-    if guard.restrictions <= route.restrictions or "redirect" in route.options or (route.tls and not guard.tls and guard.public):
+    if (
+        guard.restrictions <= route.restrictions
+        or "redirect" in route.options
+        or (route.tls and not guard.tls and guard.public)
+    ):
         return ""
     same_service = route.service == guard.service
     same_host = guard.address[0] in ("", route.address[0])
-    if not (same_host or (same_service and "redirect" not in guard.options and route.match.may_share_host(guard.match))):
+    if not (
+        same_host
+        or (same_service and "redirect" not in guard.options and route.match.may_share_host(guard.match))
+    ):
         return ""
     if not route.match.may_share_path(guard.match):
         return ""
     path, reason = guard.match.path, f"which router {guard.router} restricts"
     if route.match.path.startswith(path) and _outranks(route, guard):
         widened = route.address[1] != route.match.path and route.address[1].startswith(path)
-        return f"it would also serve {route.address[1]}, {reason}: remove the final / of its prefix" if widened else ""
+        return (
+            f"it would also serve {route.address[1]}, {reason}: remove the final / of its prefix"
+            if widened
+            else ""
+        )
     if replacement and not replacement.problem and guard.restrictions <= replacement.restrictions:
         if not same_host and guard.address[1] == route.address[1]:
             return ""  # a deploy refuses two domains with one address
         if guard.address[1].startswith(f"{route.address[1]}/"):
-            if path.endswith("/") or not same_service or guard.match.condition or "redirect" in guard.options:
+            if (
+                path.endswith("/")
+                or not same_service
+                or guard.match.condition == EXACT_PATH
+                or "redirect" in guard.options
+            ):
                 return ""
-            return f"it would serve paths such as {path}.php, {reason}: if they may be open, write PathPrefix(`{path}/`) there"
+            advice = f"if they may be open, give that router PathPrefix(`{path}/`)"
+            return f"it would serve paths such as {path}.php, {reason}: {advice}"
     return f"it would serve requests for {path}, {reason}"
+
+
+def _diversion(route: Candidate, live: Sequence[Candidate]) -> str:
+    """Explain how `route` would get another service's requests, or return "". That service may be a sign-in proxy."""
+    for other in live:
+        lost = other.problem and other.public and not other.internal and not other.upgrades
+        overlaps = other.address[0] in ("", route.address[0]) and route.match.may_share_path(other.match)
+        rival = other.service != route.service and other.tls == route.tls
+        if lost and overlaps and rival and not _outranks(route, other):
+            return f"it would get the requests that router {other.router} sends to {other.service}"
+    return ""
 
 
 def _outranks(one: Candidate, other: Candidate) -> bool:

@@ -48,7 +48,10 @@ def flatten(value: object, key: str = "") -> Iterator[tuple[str, str]]:
             yield from flatten(child, f"{key}.{name}" if key else name)
     else:
         items = as_list(True if value == {} else cast(object, value))  # undoes the narrowing
-        yield canonical(key), ",".join(str(item).lower() if isinstance(item, bool) else str(item) for item in items)
+        yield (
+            canonical(key),
+            ",".join(str(item).lower() if isinstance(item, bool) else str(item) for item in items),
+        )
 
 
 def read_labels(labels: object) -> dict[str, str]:

@@ -1,0 +1,171 @@
+"""`stack import` turns Traefik's labels into domains, and never opens a route that Traefik restricted."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from compose.errors import Source
+from compose.importing.conversion import import_file
+from compose.importing.document import Document
+
+R, M = "traefik.http.routers.", "traefik.http.middlewares."
+HOST = "Host(`a.test`)"
+DEFINED = [
+    "traefik.http.services.gate.loadbalancer.server.port=4180",
+    f"{M}auth.basicAuth.users=ann:$$6$$salt$$hash",
+    f"{M}old.basicauth.users=ann:$$apr1$$salt$$hash",
+    f"{M}lan.ipWhiteList.sourceRange=10.0.0.0/8, 192.0.2.1",
+    f"{M}sso.forwardauth.address=http://sso",
+    f"{M}both.chain.middlewares=auth@docker,lan",
+    f"{M}loop.chain.middlewares=loop,loop",
+    f"{M}strip.stripprefix.prefixes=/api",
+    f"{M}secure.redirectscheme.scheme=https",
+    f"{M}safe.headers.frameDeny=true",
+    M + r"bare.redirectregex.regex=^https://www\.(.*)",
+    M + "bare.redirectregex.replacement=https://$${1}",
+]
+LAN = ["10.0.0.0/8", "192.0.2.1"]
+
+
+def router(name="a", rule=HOST, **settings):
+    return [
+        f"{R}{name}.{key}={value}"
+        for key, value in {"rule": rule, "entryPoints": "websecure", **settings}.items()
+    ]
+
+
+def under(path, **settings):
+    return router("b", f"{HOST} && PathPrefix(`{path}`)", **settings)
+
+
+def traefik(*flags, port="443:443", **more):
+    return {
+        "image": "traefik:3",
+        "command": ["--entryPoints.websecure.address=:443", *flags],
+        "ports": [port],
+        **more,
+    }
+
+
+def convert(file, files=None):
+    imported = import_file(Source("f", json.dumps(file)), read_file=(files or {}).get)
+    return Document(Source("f", imported.text)).data, "\n".join(map(str, imported.notes))
+
+
+def domains(labels, files=None, **services):
+    data, notes = convert(
+        {"services": {"app": {"deploy": {"labels": labels}}, "other": {"labels": DEFINED}, **services}}, files
+    )
+    return data["services"]["app"].get("x-pyswarm", {}).get("domains", []), notes
+
+
+@pytest.mark.parametrize(
+    ("labels", "expected"),
+    [
+        (router(rule="Host(`a.test`,`b.test`)"), [{}, {"host": "b.test"}]),
+        (router("${S?no. a=b}", "Host(`${D:-a.test}`)"), [{"host": "${D:-a.test}"}]),
+        (
+            {
+                f"{R}A.Rule".upper(): HOST,
+                f"{R}a.tls": True,
+                "traefik.http.services.s.loadBalancer.server.port": 81,
+            },
+            [{"port": 81}],
+        ),
+        (router(entryPoints="web"), [{"tls": "off"}]),
+        (router() + router("b", entryPoints="web"), [{"https_redirect": False}]),
+        (router() + router("b", entryPoints="web", middlewares="secure"), [{}]),
+        (router(middlewares="both"), [{"basic_auth": "auth-users", "allow": LAN}]),
+        (router(middlewares="old"), [{"basic_auth": "old-users"}]),
+        (router(middlewares="lan") + router("b", entryPoints="web"), [{"allow": LAN}]),
+        (router(middlewares="safe"), [{"response_headers": {"X-Frame-Options": "DENY"}}]),
+        (under("/api", middlewares="strip"), [{"path": "/api", "strip_prefix": True}]),
+        (
+            router(rule=f"Host(`www.a.test`) || {HOST}", middlewares="bare"),
+            [{"host": "www.a.test", "redirect": "https://a.test"}, {}],
+        ),
+        (under("/admin/", middlewares="lan") + router(), [{"path": "/admin", "allow": LAN}, {}]),
+        (router(middlewares="sso") + under("/hook"), [{"path": "/hook"}]),
+        (router(rule="Host(`$D`)") + router("b", "Host(`x.${D}`)", middlewares="sso"), [{"host": "$D"}]),
+        ([*router(), "traefik.enable=False"], []),
+    ],
+)
+def test_routers_become_domains(labels, expected):
+    assert domains(labels)[0] == [{"host": "a.test", **domain} for domain in expected]
+
+
+@pytest.mark.parametrize(
+    ("labels", "reason"),
+    [
+        (router(middlewares="sso"), "forwardauth"),
+        (router(middlewares="auth@file"), "no single definition"),
+        (router(middlewares="${AUTH:-safe}"), "no single definition"),
+        (router(middlewares="loop"), "too long"),
+        (router(middlewares="auth,old"), "second"),
+        (router(entryPoints="vpn"), "may be private"),
+        (router(**{"tls.options": "mtls@file"}), "tls.options"),
+        (router(**{"middlewares[0]": "sso"}), "may restrict"),
+        (router(rule=f"{HOST} && ClientIP(`10.0.0.0/8`)"), "ClientIP"),
+        (router(rule=f"{HOST} && !PathPrefix(`/admin`)"), "negation"),
+        (router(rule=f"{HOST} && Path(`/`)"), "exact Path"),
+        (router(rule="(" * 5000), "unreadable"),
+        (router() + under("/admin/", middlewares="sso"), "router b restricts"),
+        (router() + under("/admin/", service="noop@internal"), "router b restricts"),
+        (router() + under("/admin", middlewares="lan"), "/admin.php"),
+        (router() + under("/admin${X}/", middlewares="sso"), "router b restricts"),
+        (router() + router("b", "PathRegexp(`\\.php$$`)", middlewares="lan"), "router b restricts"),
+        (router(middlewares="lan", priority=99) + under("/hook"), "higher priority"),
+        (router(middlewares="lan", priority="$P") + under("/hook"), "router a restricts"),
+        (router(middlewares="lan") + under("/hook/"), "final /"),
+        (router(rule="Host(`$D`)") + under("/admin/", middlewares="sso"), "router b restricts"),
+        (router() + router("b", f"{HOST} && Method(`POST`)", service="gate"), "sends to other"),
+        ([*router(), "${AUTH_LABEL}"], "more labels"),
+        (["traefik.frontend.rule=Host:a.test"], "Traefik 2 and 3"),
+    ],
+)
+def test_no_route_gets_around_a_restriction(labels, reason):
+    published, notes = domains(labels)
+    assert all(domain.get("allow") == LAN for domain in published)
+    assert reason in notes
+
+
+@pytest.mark.parametrize(
+    ("proxy", "allowed"),
+    [
+        (traefik(), [None]),
+        (traefik("--entrypoints.websecure.http.middlewares", "lan@docker"), [LAN]),
+        (traefik(volumes=["./conf:/etc/traefik:ro"]), [LAN]),
+        (traefik(volumes=["./missing.yml:/traefik.yml"]), []),
+        (traefik(volumes=["./missing:/etc/traefik"], command=[]), []),
+        (traefik(port="127.0.0.1:443:443"), []),
+        (traefik(port={"host_ip": "${IP:-0.0.0.0}", "published": 443, "target": 443}), []),
+        (traefik("--providers.docker.exposedByDefault=false"), []),
+        (traefik("--providers.docker.constraints=Label(`zone`,`public`)"), []),
+    ],
+)
+def test_traefiks_own_settings_apply(proxy, allowed):
+    files = {"./conf/traefik.yml": "entryPoints: {websecure: {address: ':443', http: {middlewares: [lan]}}}"}
+    assert [domain.get("allow") for domain in domains(router(), files, proxy=proxy)[0]] == allowed
+
+
+def test_traefik_goes_with_its_network_and_volume_unless_it_routes_tcp():
+    app = {"labels": [*router(), "team=a"], "networks": ["edge", "back"], "depends_on": ["proxy"]}
+    file = {
+        "services": {"app": app, "proxy": traefik(networks=["edge"], volumes=["acme:/acme"])},
+        "networks": {"edge": {"external": True}, "back": None},
+        "volumes": {"acme": None},
+    }
+    assert convert(file)[0] == {
+        "services": {
+            "app": {
+                "labels": ["team=a"],
+                "networks": ["back"],
+                "x-pyswarm": {"domains": [{"host": "a.test"}]},
+            }
+        },
+        "networks": {"back": None},
+    }
+    app["labels"].append("traefik.tcp.routers.ssh.rule=HostSNI(`*`)")
+    assert convert(file)[0]["services"]["proxy"]["ports"] == []
