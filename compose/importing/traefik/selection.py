@@ -137,9 +137,9 @@ def _priorities(candidate: Candidate, rival: Candidate) -> tuple[float, float]:
     """Return the lowest and highest possible priority. The default is the length of the rule."""
     if candidate.priority != "0":
         known = re.fullmatch(r"-?[0-9]{1,19}", candidate.priority)
-        return (int(candidate.priority),) * 2 if known else (-math.inf, math.inf)
+        return (int(known[0]), int(known[0])) if known else (-math.inf, math.inf)
     if not has_variable(candidate.rule):
-        return (len(candidate.rule),) * 2
+        return len(candidate.rule), len(candidate.rule)
     variables = Counter(VARIABLE.findall(canonical(candidate.rule)))
     if rival.priority == "0":
         variables -= Counter(VARIABLE.findall(canonical(rival.rule)))
