@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections import ChainMap
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import cast
 
 from compose.budget import Budget, byte_size
@@ -40,6 +40,8 @@ class LockedSource(Source):
 class DecryptedSource(Source):
     """A decrypted env file. Errors do not quote it, because they reach logs and notifications."""
 
+    values: set[str] = field(default_factory=set[str], repr=False)
+    """Collects the parsed values, so that they can be hidden elsewhere too."""
     is_rendered: bool = False
     """Whether `render` made the text from a YAML or JSON file."""
 
@@ -154,7 +156,13 @@ def parse_raw(source: Source, lookup: Lookup = nothing, budget: Budget | None = 
         elif (inherited := lookup(name)) is not None:
             budget.spend(position, size=byte_size(inherited))
             found[name] = inherited
-    return found
+    return _collect(source, found)
+
+
+def _collect(source: Source, variables: dict[str, str]) -> dict[str, str]:
+    if isinstance(source, DecryptedSource):
+        source.values.update(variables.values())
+    return variables
 
 
 def _with_line_feeds(source: Source) -> Source:
@@ -220,7 +228,7 @@ class _Parser:
                     raise _not_utf8(self._source, line, name)
             if not name[:1].isdigit():
                 found[name] = value
-        return found
+        return _collect(self._source, found)
 
     def _to_statement(self) -> bool:
         """Advance to the next statement, skipping blank lines and comments.

@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 import json
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal
 
@@ -133,6 +133,15 @@ class StackPlan:
     """All changes, including unchanged objects, in wave order."""
     dns_records: tuple[PlannedRecords, ...] = ()
     """The records at the cluster's DNS provider. They follow from the services, and so do not count as changes."""
+
+    def map_fields(self, convert: Callable[[FieldChange], FieldChange]) -> StackPlan:
+        """Return the plan with each changed field converted for display."""
+
+        def converted(change: Change) -> Change:
+            return replace(change, fields=tuple(map(convert, change.fields)))
+
+        waves = tuple(tuple(map(converted, wave)) for wave in self.waves)
+        return replace(self, waves=waves, changes=tuple(map(converted, self.changes)))
 
     @property
     def empty(self) -> bool:

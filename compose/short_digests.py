@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from compose.plan import Change, FieldChange, StackPlan
+from compose.plan import FieldChange, StackPlan
 from pyswarm.objects import StackRevision
 from pyswarm.rules.revisions import short_commit
 
@@ -24,11 +24,7 @@ def with_short_digests(plan: StackPlan, history: Sequence[StackRevision]) -> Sta
         for image in revision.images
     }
 
-    def shorten(change: Change) -> Change:
-        return replace(change, fields=tuple(_shorten_field(field, commits) for field in change.fields))
-
-    waves = tuple(tuple(map(shorten, wave)) for wave in plan.waves)
-    return replace(plan, waves=waves, changes=tuple(map(shorten, plan.changes)))
+    return plan.map_fields(lambda field: _shorten_field(field, commits))
 
 
 def _shorten_field(field: FieldChange, commits: Mapping[str, str]) -> FieldChange:

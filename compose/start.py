@@ -249,17 +249,20 @@ def read_env_file(
         return dotenv.LockedSource(name, source.text, error=sops.locked_error(name, reason))
     except Altered as error:
         raise refusal(str(error), asked_at or NOWHERE) from None
-    if plaintext is None:
+    if keyring is None or plaintext is None:
         return source
     if plaintext.is_nested:
         message = f"{name} has nested values, so it cannot be an env file: use it as a secret's file"
         raise refusal(message, asked_at or NOWHERE)
     if plaintext.entries is not None:
-        return dotenv.DecryptedSource(name, dotenv.render(plaintext.entries), is_rendered=True)
+        return dotenv.DecryptedSource(
+            name, dotenv.render(plaintext.entries), values=keyring.env_values, is_rendered=True
+        )
     try:
-        return dotenv.DecryptedSource(name, decode(plaintext.data, name, errors="surrogateescape").text)
+        text = decode(plaintext.data, name, errors="surrogateescape").text
     except ComposeErrors:
         raise refusal(f"{name} is not text after decryption", asked_at or NOWHERE) from None
+    return dotenv.DecryptedSource(name, text, values=keyring.env_values)
 
 
 def decrypt_secret(path: str, data: bytes, disk: Files) -> bytes:

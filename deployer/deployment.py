@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from compose import deployment as requests
-from deployer import credentials, defaults, generation, lfs, ownership, target, variables
+from deployer import credentials, decrypted_values, defaults, generation, lfs, ownership, target, variables
 from deployer.anonymous_volumes import with_renewal
 from deployer.binds import bundles, nodes, project_files
 from deployer.binds.copying import copied
@@ -158,6 +158,9 @@ class Deployment:
         request = replace(self.request, skips_builds=skips_builds)
         planner = partial(asyncio.to_thread, plan_stack)
         planned = await requests.planned(self.client, self.stack.specs, self.options.prune, planner, request)
+        planned = replace(
+            planned, plan=decrypted_values.hide_in_plan(planned.plan, self.stack.decrypted_values)
+        )
         warnings = dict.fromkeys((*planned.warnings, *await platform_warnings(self.client, self.stack.specs)))
         plan = await generation.hide_in_plan(self.client, self.stack, planned.plan)
         return replace(

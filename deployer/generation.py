@@ -28,7 +28,7 @@ from pyswarm.objects import SLOT_OF_LABEL, Volume
 from pyswarm.specs import STACK_LABEL, ServiceSpec
 
 if TYPE_CHECKING:
-    from compose.plan import Change, FieldChange, StackPlan
+    from compose.plan import FieldChange, StackPlan
     from pyswarm.client import Client
 
 
@@ -136,8 +136,4 @@ async def hide_in_plan(client: Client, stack: Stack, plan: StackPlan) -> StackPl
         had_unknown_value = field.old and PLACEHOLDER in str(field.new) and PLACEHOLDER not in str(field.old)
         return replace(field, old="(hidden)") if had_unknown_value else field
 
-    def hide(change: Change) -> Change:
-        return replace(change, fields=tuple(map(hide_field, change.fields)))
-
-    waves = tuple(tuple(map(hide, wave)) for wave in plan.waves)
-    return replace(plan, waves=waves, changes=tuple(map(hide, plan.changes)))
+    return plan.map_fields(hide_field)

@@ -27,7 +27,7 @@ from compose.start import (
     read_variables,
 )
 from deployer.binds.content import DiskReader, Reader
-from deployer.decryption import build_warnings
+from deployer.decrypted_values import build_warnings, hidden_in_errors, hide_in_problems
 from deployer.events import Notice
 from pyswarm.api import StackSources
 from pyswarm.generated_values import is_value, placeholder
@@ -55,6 +55,8 @@ class Stack:
     """Which stored variables override local values, are overridden by them, or are not used."""
     reload: Callable[[Mapping[str, str]], Stack] | None = field(default=None, compare=False, repr=False)
     """Loads the stack again with values in place of the placeholders of `x-pyswarm.generate`."""
+    decrypted_values: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
+    """The values from env files that are encrypted with SOPS."""
 
     @property
     def name(self) -> str:
@@ -223,19 +225,22 @@ class Loader:
             return specs_of(project, name or project.name, compose_style=self._compose_style)
 
         recorder, stdin = Recorder(self._disk), self._stdin
-        project = load_project(
-            self._paths,
-            project_directory=self._directory,
-            env_files=self._env_files,
-            profiles=self._profiles,
-            environ=environ,
-            strict=self._strict,
-            stdin=stdin and (lambda: recorder.stdin(stdin())),
-            disk=recorder,
-            use=convert,
-            dotenv_overrides=dotenv_overrides,
-        )
-        specs = convert(project)
+        decrypted = self.keyring.env_values
+        with hidden_in_errors(decrypted):
+            project = load_project(
+                self._paths,
+                project_directory=self._directory,
+                env_files=self._env_files,
+                profiles=self._profiles,
+                environ=environ,
+                strict=self._strict,
+                stdin=stdin and (lambda: recorder.stdin(stdin())),
+                disk=recorder,
+                use=convert,
+                dotenv_overrides=dotenv_overrides,
+            )
+            specs = convert(project)
+        specs = replace(specs, warnings=hide_in_problems(specs.warnings, decrypted))
         if self._strict and specs.warnings:
             raise ComposeErrors(specs.warnings)
         return Stack(
@@ -247,7 +252,8 @@ class Loader:
             derived_name=not (self._stack_name or environ.get("COMPOSE_PROJECT_NAME")),
             compose_defaults=self._stack_name is None or not self._paths,
             reader=DiskReader(Path(project.directory)) if self._local else None,
-            notices=build_warnings(specs, self.keyring),
+            notices=build_warnings(specs, decrypted),
+            decrypted_values=frozenset(decrypted),
         )
 
 

@@ -34,6 +34,8 @@ class Keyring:
         """The stack's public key, once it is known."""
         self.decrypted: dict[bytes, Plaintext] = {}
         """The files that were decrypted, by their ciphertext."""
+        self.env_values: set[str] = set()
+        """The values of those that are env files. Their parser adds them."""
 
     @property
     def has_locked_files(self) -> bool:

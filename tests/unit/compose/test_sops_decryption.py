@@ -93,6 +93,12 @@ def test_errors_do_not_quote_plain_text(tmp_path, name):
     assert "opensesame" not in str(raised.value) + position.source.line(position.line)
 
 
+def test_an_error_hides_an_interpolated_value(tmp_path):
+    with pytest.raises(ComposeErrors, match="hidden") as raised:
+        load_with(tmp_path, "app.env", "ports: ['$PASSWORD']")
+    assert "opensesame" not in str(raised.value)
+
+
 def test_a_config_stays_encrypted_and_a_build_argument_gets_a_warning(tmp_path):
     attributes = "configs: [c], build: {args: {AUTH: 'Bearer $PASSWORD'}}"
     stack = load_with(tmp_path, "app.env", attributes, "configs: {c: {file: .env}}")

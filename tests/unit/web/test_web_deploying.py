@@ -6,8 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from pyswarm.client import Client
 from pyswarm.objects import Node, NodeState, NodeStatus, TaskState, TaskStatus
 from pyswarm.specs import NodeSpec
+from tests.sops_files import encrypted_to
 from tests.unit.web_client import web_client_over
 from web import deploying
 
@@ -76,6 +78,14 @@ async def test_variables_of_the_servers_process_are_not_filled_in(
         assert "process" not in str(found)
         assert str(Path.cwd()) not in str(found)
         assert any("TOKEN" in each["text"] for each in found["warnings"])
+
+
+async def test_an_upload_is_decrypted_with_the_stacks_key(tmp_path: Path) -> None:
+    async with web_client_over(tmp_path, NODE) as ui, Client.local(tmp_path / "pyswarm.sock") as client:
+        key = await client.stack_key("shop", create=True)
+        files = {"compose.yml": SHOP, "app.env": encrypted_to(key, "app.env")}
+        await ui("POST", "/api/compose/deploy", {"stack": "shop", "files": files, "resolve": False})
+        assert any("PASSWORD=opensesame" in s.spec.task.container.env for s in await client.services())
 
 
 NEEDY = """

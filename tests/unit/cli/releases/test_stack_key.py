@@ -24,6 +24,9 @@ def test_only_its_own_stack_decrypts_a_file_and_records_the_ciphertext(swarm, pr
     swarm("stack", "env", "set", "shop", "PASSWORD=stored")
     swarm("stack", "deploy", "-c", "saved/compose.yml", "shop")
     assert "PASSWORD=stored" in specs(swarm)["shop_web"].task.container.env
+    swarm("stack", "env", "set", "shop", "PASSWORD=pin")
+    plan = swarm("stack", "plan", "--format", "json").stdout
+    assert "env.PASSWORD" in plan and '"stored"' not in plan and '"pin"' not in plan
     swarm("stack", "rollback", "shop")
     assert "PASSWORD=opensesame" in specs(swarm)["shop_web"].task.container.env
     swarm("stack", "env", "unset", "shop", "--all")
