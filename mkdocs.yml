@@ -55,6 +55,7 @@ nav:
           - guides/images.md
           - guides/web-ui.md
           - guides/remote-access.md
+          - guides/import.md
           - guides/migrating-from-swarm.md
           - guides/troubleshooting.md
       - Clusters:

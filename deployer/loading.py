@@ -13,6 +13,7 @@ from typing import Literal
 from compose.convert import StackSpecs
 from compose.deployment import specs_of
 from compose.errors import ComposeErrors, refusal
+from compose.importing.coolify import hints_in_errors, import_hints, is_coolify_variable
 from compose.load import load_name, load_project
 from compose.project import Project
 from compose.sources import Recorder
@@ -226,7 +227,7 @@ class Loader:
 
         recorder, stdin = Recorder(self._disk), self._stdin
         decrypted = self.keyring.env_values
-        with hidden_in_errors(decrypted):
+        with hidden_in_errors(decrypted), hints_in_errors():
             project = load_project(
                 self._paths,
                 project_directory=self._directory,
@@ -243,6 +244,8 @@ class Loader:
         specs = replace(specs, warnings=hide_in_problems(specs.warnings, decrypted))
         if self._strict and specs.warnings:
             raise ComposeErrors(specs.warnings)
+        if any(map(is_coolify_variable, project.blank_variables)):
+            specs = replace(specs, warnings=(*specs.warnings, *import_hints([project.tree.pos.source])))
         return Stack(
             specs,
             project,

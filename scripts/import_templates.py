@@ -41,7 +41,7 @@ async def failure(template: Source, directory: Path) -> str:
         problem = errors.problems[0]
         return "needs a value from the user" if problem.variables else problem.message
     except PyswarmError as error:
-        return str(error)
+        return str(error).partition("\n")[0]
 
 
 async def main(templates: Path) -> int:

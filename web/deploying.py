@@ -6,13 +6,14 @@ manager's web UI works on a different machine.
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import binascii
 import json
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
@@ -314,6 +315,23 @@ async def check(call: Call) -> web.StreamResponse:
     return json_response(found.serialized)
 
 
+async def import_(call: Call) -> web.StreamResponse:
+    """Convert the main Compose file as `pyswarm stack import` does. `domains` holds the values of `--domain`."""
+    from compose.importing.conversion import import_file
+    from compose.read import decode
+
+    body = await call.body()
+    given = read(body)
+
+    def read_upload(path: str) -> str | None:
+        name = posixpath.normpath(posixpath.join(posixpath.dirname(given.main), path))
+        return decode(given.files[name], name).text if name in given.files else None
+
+    source = decode(given.files[given.main], given.main)
+    imported = await asyncio.to_thread(import_file, source, Form(body).texts("domains"), read_upload)
+    return json_response({"text": imported.text, "notes": [asdict(note) for note in imported.notes]})
+
+
 async def _prepare(call: Call) -> tuple[Loaded, Deployment]:
     """Load the uploaded files for a deploy. Raises Invalid with all errors.
 
@@ -400,6 +418,7 @@ async def deploy(call: Call) -> web.StreamResponse:
 
 ROUTES = (
     Route("POST", "/api/compose/check", check, needs="operator"),
+    Route("POST", "/api/compose/import", import_, needs="operator"),
     Route("POST", "/api/compose/plan", plan, needs="operator"),
     Route("POST", "/api/compose/deploy", deploy, needs="operator"),
 )

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from compose.errors import Position, Source, refusal
-from compose.importing.coolify import convert_coolify
+from compose.importing.coolify import convert_coolify, expand_list_merges
 from compose.importing.document import Document, Note
 from compose.importing.traefik.conversion import convert_traefik
 from compose.importing.traefik.entry_points import ReadFile
@@ -28,6 +28,7 @@ def import_file(
     source: Source, domains: Sequence[str] = (), read_file: ReadFile = lambda path: None
 ) -> Imported:
     """Convert a file. `domains` are the values of `--domain`, and `read_file` reads mounted files. Raises Invalid."""
+    source = expand_list_merges(source)
     if len(source.text) > MAX_CHARACTERS:
         raise refusal(
             f"file is too large to import: the limit is {MAX_CHARACTERS >> 10} KiB", Position(source)

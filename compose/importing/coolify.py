@@ -3,31 +3,72 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Collection, Generator, Iterable, Sequence
+from contextlib import contextmanager, suppress
 
-from compose.errors import ComposeErrors, Position, Problem, Source
+from compose.budget import Budget
+from compose.errors import ComposeErrors, Position, Problem, Source, refusal
 from compose.importing.coolify_addresses import Addresses, declares_address
 from compose.importing.coolify_mounts import MOUNT_KEYS, convert_mounts, declare_volumes, undeclared_volumes
-from compose.importing.coolify_variables import ADDRESS, RANDOM, Rewriter, generate_entry, uses, variable_name
+from compose.importing.coolify_variables import (
+    ADDRESS,
+    RANDOM,
+    Rewriter,
+    Use,
+    generate_entry,
+    uses,
+    variable_name,
+)
 from compose.importing.document import Data, Document, as_list, pairs
 
+MAX_ENTRIES = 2000
 _HEADER = re.compile(r"^# slogan:", re.MULTILINE)
+_PREFILLED = re.compile(r"\$\{\w+:\?(\d+|true|false)\}")
+_SIGNS = re.compile(r"# slogan:|SERVICE_|exclude_from_hc|content:|is_?[dD]irectory")
+"""A file without any of these is no template, and need not be parsed again for a hint."""
 _READ_IN_CONTAINER = re.compile(r"\$\$\{?(\w+)")
 _WITHOUT_EQUIVALENT = re.compile(r"SERVICE_SUPABASE(ANON|SERVICE)_\w+|COOLIFY_\w+")
+_ANCHORED_LIST = re.compile(r": &([\w-]+) *\n((?: *(?:[-#].*)?\n)+)")
+_MERGE = re.compile(r"^( +)<<: \*([\w-]+) *\n((?:\1\w+: [\w$/].*\n)*)", re.MULTILINE)
+
+
+def expand_list_merges(source: Source) -> Source:
+    """Write out each `<<: *list` of a template. Coolify's parser accepts it, but it is invalid YAML."""
+    text, budget = source.text.replace("\r\n", "\n"), Budget()
+    lists = dict(_ANCHORED_LIST.findall(text)) if _HEADER.search(text) else {}
+
+    def expand(merge: re.Match[str]) -> str:
+        indent, anchor, entries = merge.groups()
+        block = lists.get(anchor, "")
+        lines = [line.strip() for line in block.splitlines()]
+        budget.spend(Position(source), values=len(lines), size=len(block) + len(indent) * len(lines))
+        if not (items := [line for line in lines if line.startswith("- ")]):
+            return merge[0]
+        items += ["- " + entry.strip().replace(": ", "=", 1) for entry in entries.splitlines()]
+        return "".join(f"{indent}{item}\n" for item in items)
+
+    expanded = _MERGE.sub(expand, text)
+    return source if expanded == text else Source(source.name, expanded)
 
 
 def is_template(document: Document) -> bool:
     """Return whether the file relies on something that only Coolify does."""
-    generated = _generated(document)
+    # A variable that always has a default or a message is the user's own, whatever its name.
+    expected = {use.name for use in uses(document.data) if not use.operator}
+    expected.update(*map(_unfilled, document.services.values()))
     services = document.services.values()
     mounts = (mount for service in services for mount in as_list(service.get("volumes")))
     return (
-        any(is_coolify_variable(name) and name not in generated for name in _variables(document))
+        any(map(is_coolify_variable, expected - _generated(document)))
         or any("exclude_from_hc" in service for service in services)
         or any(isinstance(mount, dict) and mount.keys() & MOUNT_KEYS for mount in mounts)
-        or bool(_HEADER.search(document.source.text) and undeclared_volumes(document))
+        or bool(_has_coolify_style(document) and undeclared_volumes(document))
     )
+
+
+def _has_coolify_style(document: Document) -> bool:
+    """Return whether the file has the catalogue's header, or a value where Compose has a message: `${PORT:?80}`."""
+    return bool(_HEADER.search(document.source.text) or _PREFILLED.search(document.source.text))
 
 
 def is_coolify_variable(name: str) -> bool:
@@ -40,10 +81,23 @@ def import_hints(sources: Iterable[Source]) -> list[Problem]:
     hints: list[Problem] = []
     for source in dict.fromkeys(sources):
         with suppress(ComposeErrors):
-            if is_template(Document(source)):
-                message = "this looks like a Coolify template: convert it with `pyswarm stack import FILE --domain HOST`"
+            if _SIGNS.search(source.text) and is_template(Document(expand_list_merges(source))):
+                message = (
+                    "this looks like a Coolify template: first run `pyswarm stack import FILE --domain HOST`"
+                )
                 hints.append(Problem(message, "", Position(source)))
     return hints
+
+
+@contextmanager
+def hints_in_errors() -> Generator[None]:
+    """Add `import_hints` to the ComposeErrors that the block raises."""
+    try:
+        yield
+    except ComposeErrors as errors:
+        if hints := import_hints(problem.position.source for problem in errors.problems):
+            raise ComposeErrors((*errors.problems, *hints), errors.warnings) from None
+        raise
 
 
 def convert_coolify(document: Document, domains: Sequence[str]) -> None:
@@ -56,9 +110,14 @@ def convert_coolify(document: Document, domains: Sequence[str]) -> None:
         if "include" not in document.data:
             declare_volumes(document)
         return
+    mounts = sum(len(as_list(service.get("volumes"))) for service in document.services.values())
+    if len(_variables(document)) + mounts > MAX_ENTRIES:
+        raise refusal(
+            f"the template has more than {MAX_ENTRIES} variables and mounts", Position(document.source)
+        )
     convert_mounts(document)
-    declare_volumes(document)
     _convert_variables(document, Addresses(document, domains))
+    declare_volumes(document)
     for service in document.services.values():
         if service.pop("exclude_from_hc", False):  # Coolify's mark for a service that may end
             service.setdefault("restart", "on-failure")
@@ -93,22 +152,38 @@ def _convert_variables(document: Document, addresses: Addresses) -> None:
     for name in variables:
         if name not in generated and (entry := generate_entry(name)):
             document.append(document.mapping(document.data, "x-pyswarm"), "generate", entry)
+        elif name.startswith("COOLIFY_VOLUME_"):
+            replacements[name] = name.removeprefix("COOLIFY_VOLUME_").lower()
         elif _WITHOUT_EQUIVALENT.fullmatch(name):
             document.not_converted(
                 name, "pyswarm cannot make this value: set it with `pyswarm stack env set`"
             )
             replacements[name] = f"${{{name}:?Coolify makes this value, but pyswarm cannot}}"
-    # Coolify stores a variable's first default as its value for all services.
-    defaults: dict[str, str] = {}
-    for use in uses([service.get("environment") for service in document.services.values()]):
-        if "-" in use.operator and use.operand and not is_coolify_variable(use.name):
-            defaults.setdefault(use.name, use.operand)
+    defaults = _shared_defaults(document)
+    required = {use.name for use in uses(document.data) if "?" in use.operator} - defaults.keys()
+    if missing := sorted(name for name in required if not is_coolify_variable(name)):
+        document.note(", ".join(missing), "required: set with `pyswarm stack env set` before the deploy")
     filled = {*defaults, *replacements, *filter(RANDOM.fullmatch, variables)}
     for service in document.services.values():
         _fill_environment(document, service, filled, addresses)
     rewriter = Rewriter(lambda name: addresses.value(name) or replacements.get(name), defaults)
     document.data = rewriter.rewrite(document.data)
     addresses.add_domains()
+
+
+def _shared_defaults(document: Document) -> dict[str, str]:
+    """Return each variable's first default, which Coolify stores as its value for all services.
+
+    Coolify reads the text of `${NAME:?text}` as a default too. In other files that text is usually a message,
+    which must not become a password."""
+    operators = ("-", "?") if _has_coolify_style(document) else ("-",)
+    first: dict[str, Use] = {}
+    for use in uses([service.get("environment") for service in document.services.values()]):
+        if use.operator.endswith(operators) and use.operand and not is_coolify_variable(use.name):
+            first.setdefault(use.name, use)
+    if prefilled := [name for name, use in first.items() if "?" in use.operator]:
+        document.note(", ".join(prefilled), "the text after ? is now the default, as in Coolify: check it")
+    return {name: use.operand for name, use in first.items()}
 
 
 def _fill_environment(

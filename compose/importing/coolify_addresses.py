@@ -14,7 +14,7 @@ from pyswarm.errors import Invalid
 from pyswarm.validation.domains import canonical_host, is_plain_host
 
 _HEADER_PORT = re.compile(r"^# port: *(\d{1,5})\b", re.MULTILINE)
-_MIDDLEWARE = re.compile(r"traefik\..*middlewares|^caddy.*auth", re.IGNORECASE)
+_MIDDLEWARE = re.compile(r"^(coolify\.)?traefik\..*middlewares|^caddy.*auth", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +119,11 @@ class Addresses:
             document.not_converted(
                 path,
                 f"address {route.name} is not published, because {label} may restrict it: add the domain yourself",
+            )
+            return
+        if service.get("network_mode") == "host":
+            document.not_converted(
+                path, f"address {route.name} is not published: the proxy cannot reach the host network"
             )
             return
         # Coolify removes the prefix for every app but Appwrite.

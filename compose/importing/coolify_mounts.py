@@ -6,6 +6,8 @@ import posixpath
 import re
 from pathlib import PurePosixPath
 
+from compose.budget import Budget
+from compose.errors import Position
 from compose.importing.document import Data, Document, as_list, pairs
 
 MOUNT_KEYS = ("content", "is_directory", "isDirectory")
@@ -46,6 +48,7 @@ def convert_mounts(document: Document) -> None:
         for _, mount in mounts
         if id(mount) in own and _ends(mount)[0]
     }
+    Budget().spend(Position(document.source), values=len(mounts) * len(own))
     for name, mount in mounts:
         service = document.data["services"][name]
         source, target = _ends(mount)
@@ -54,6 +57,9 @@ def convert_mounts(document: Document) -> None:
             service["volumes"] = [other for other in as_list(service.get("volumes")) if other is not mount]
             if not service["volumes"]:
                 del service["volumes"]
+        elif isinstance(mount, str) and source.endswith("/") and _VOLUME_NAME.fullmatch(source[:-1]):
+            named = mount.replace("/", "", 1)
+            service["volumes"] = [named if other == mount else other for other in as_list(service["volumes"])]
         elif source.startswith("."):
             for path, config in files.items():
                 if path.is_relative_to(source):

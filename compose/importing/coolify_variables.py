@@ -99,8 +99,8 @@ class Rewriter:
         name, operator, operand = use[:3]
         if replacement := self._replacement(name):
             return self.rewrite(operand, (*within, name)) if "+" in operator else replacement
-        if name in self._defaults and name not in within and operator in ("", "-", ":-"):
-            operator, operand = operator or ":-", self._defaults[name]
+        if name in self._defaults and name not in within and "+" not in operator:
+            operator, operand = operator.replace("?", "-") or ":-", self._defaults[name]
         return f"${{{name}{operator}{self.rewrite(operand, (*within, name))}}}" if operator else None
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from compose.errors import Position, Source, refusal
-from compose.read import documents
+from compose.read import MAX_DEPTH, documents
 from compose.tree import Node
 
 Data = dict[str, Any]
@@ -76,11 +76,13 @@ class Document:
         self.notes.append(Note(path, message, lost=False))
 
 
-def plain(node: Node) -> Any:  # any YAML value
+def plain(node: Node, depth: int = 0) -> Any:  # any YAML value
     """Return a copy of a tree that consists of dicts, lists and scalars."""
+    if depth > MAX_DEPTH:
+        raise refusal(f"aliases nest the YAML more than {MAX_DEPTH} levels deep", node.pos)
     if isinstance(node.value, dict):
-        return {key: plain(child) for key, child in node.value.items()}
-    return [plain(child) for child in node.value] if isinstance(node.value, list) else node.value
+        return {key: plain(child, depth + 1) for key, child in node.value.items()}
+    return [plain(child, depth + 1) for child in node.value] if isinstance(node.value, list) else node.value
 
 
 def as_list(value: object) -> list[Any]:  # any YAML values

@@ -11,17 +11,19 @@ import warnings
 from contextlib import suppress
 from typing import Any  # ruamel.yaml's nodes are untyped
 
-from ruamel.yaml import YAML, MappingNode, ScalarNode, SequenceNode, YAMLError
+from ruamel.yaml import YAML, MappingNode, ScalarNode, SequenceNode
 from ruamel.yaml.anchor import Anchor
 from ruamel.yaml.tokens import CommentToken
 
-from compose.errors import ComposeErrors, Source
+from compose.errors import Source
 from compose.importing.document import Data, Document
 from compose.read import resolve_plain
 
 _TAG = "tag:yaml.org,2002:"
 _AMBIGUOUS = re.compile(r"(?i:y|n|yes|no|on|off)|[0-9:]+")
 """Strings that YAML 1.1 reads as booleans or numbers."""
+_UNWRITABLE_FOLD = re.compile(r"(?<!\S)\a|\a(?! \S)")
+"""ruamel.yaml marks each line break of a folded scalar with BEL, but can write only those between two words."""
 
 
 def write(document: Document) -> str:
@@ -29,7 +31,8 @@ def write(document: Document) -> str:
     if document.data == document.original:
         return document.source.text
     text = document.source.text.replace("\r\n", "\n")
-    with suppress(YAMLError, ComposeErrors, LookupError, NotImplementedError), warnings.catch_warnings():
+    # ruamel.yaml reads some unusual YAML differently from the loader, which leads to errors of any type.
+    with suppress(Exception), warnings.catch_warnings():
         warnings.simplefilter("ignore")  # ruamel.yaml warns about an anchor that is defined again
         text = _serialize(_Patcher().patch(YAML().compose(text), document.original, document.data))
         if Document(Source(document.source.name, text)).data == document.data:
@@ -84,6 +87,8 @@ class _Patcher:
             patched.value, patched.style = new, node.style or _build(new).style
         elif old != new:
             patched = _build(new)
+        elif isinstance(node, ScalarNode) and node.style == ">":
+            patched.value = _UNWRITABLE_FOLD.sub("", node.value)
         if node.anchor and node not in self._anchored:
             anchor: Any = Anchor()
             anchor.value, anchor.always_dump = node.anchor, True

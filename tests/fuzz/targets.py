@@ -17,6 +17,7 @@ import yaml
 from compose import dotenv, interpolate, short_syntax, units
 from compose.convert import convert_stack
 from compose.errors import NOWHERE, ComposeErrors
+from compose.importing.conversion import import_file
 from compose.load import load_project
 from compose.read import decode
 from compose.tree import Node
@@ -278,6 +279,15 @@ TARGETS = {
             "{{with $x := index .M \"k\"}}{{$x = slice $x 0 1}}{{pad $x 1 2}}{{end}}{{and .Z (or 0x1 'a')}}",
             '{{join (split .S " ") `,` | title | html | js | urlquery | len}}{{truncate "\\u00e9" 1}}{{(.R).N}}',
             "{{range 3}}{{lt . 2}}{{not nil}}{{println $.T 1e3}}{{call $.Z}}{{end}}",
+        ),
+    ),
+    "coolify": Target(
+        lambda data: import_file(decode(data, "template.yml"), ["app.test"]),
+        (Invalid,),
+        texts(
+            "# slogan: a\n# port: 80\nservices:\n  a: &a\n    environment: &e\n      - SERVICE_URL_A_1=/a # c\n"
+            "      - B=${B:?$SERVICE_HEX_64_B}\n\n  b:\n    <<: *a\n    environment:\n      <<: *e\n"
+            "    volumes: [v:/v, .:/d, {source: ./f, target: /f, content: $B}]\n    command: >\n      a\n      b\n"
         ),
     ),
     "dockerfile": Target(translate_dockerfile, (Invalid,), dockerfile_seeds),

@@ -51,3 +51,19 @@ def test_variables_are_entered_and_a_crash_takes_one_row(swarm, project, tmp_pat
         crash.get_by_text("earlier step").click()
         expect(crash.get_by_text("was assigned")).to_be_visible()
         check(page, "events")
+
+
+def test_a_template_is_converted_in_the_editor(swarm, tmp_path):
+    template = "services:\n  web:\n    image: app\n    environment: [SERVICE_URL_WEB_80]\n    volumes: [data:/data]\n"
+    with open_web_ui({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
+        visit(page, "/deploy")
+        page.get_by_label("compose.yml").fill(template)
+        expect(page.locator(".file-status")).to_contain_text("Coolify template")
+        card = page.get_by_role("region", name="Conversion")
+        card.get_by_label("Domain").fill("shop.test")
+        check(page, "convert")
+        press(page, "Convert")
+        expect(card).to_contain_text("https://shop.test")
+        expect(page.get_by_text("The file is valid")).to_be_visible()
+        press(page, "Undo")
+        expect(page.get_by_label("compose.yml")).to_have_value(template)

@@ -20,6 +20,9 @@ const EXAMPLE = `services:
       replicas: 2
 `;
 
+// Signs of a Coolify template or of Traefik's labels. The server decides what there is to convert.
+const CONVERTIBLE = /^# slogan:|SERVICE_(URL|FQDN|PASSWORD|USER|BASE64)_|exclude_from_hc|is_directory|traefik\.(http|enable)/im;
+
 // The draft is kept while the user visits other views. `deployed` is set if its files are those of a revision.
 // `base` is the `{stack, number}` of the revision that was current when they were opened or last deployed.
 // `variables` holds the entered values by name, and `fields` the `{name, required, hint}` that have an input field.
@@ -50,6 +53,8 @@ customElements.define(
     #stream = null;
     #finished = false;
     #note = ""; // why the stack's deployed files are not shown
+    #domains = "";
+    #imported = null; // the last conversion: {before, text, notes}
 
     opened() {
       const stack = this.route.query.get("stack");
@@ -152,6 +157,16 @@ customElements.define(
       this.#changed();
     }
 
+    #convert = async () => {
+      const before = draft.files.get(draft.main);
+      // Traefik's own configuration may be in the dropped folder, also if errors kept the check from asking for it.
+      for (const [name, file] of draft.pool) if (/traefik\.(ya?ml|toml)$/.test(name) && !draft.files.has(name)) draft.files.set(name, await content(file));
+      const imported = await act("POST", "/api/compose/import", { ...this.#body, domains: this.#domains.split(/[\s,]+/).filter(Boolean) });
+      if (!imported || draft.files.get(draft.main) !== before) return;
+      this.#imported = { before, ...imported };
+      this.#write(draft.main, imported.text);
+    };
+
     // ------------------------------------------------------------------------------ the deploy
 
     async #post(operation, path, start) {
@@ -242,6 +257,7 @@ customElements.define(
               : h("p", { class: "muted binary" }, "This is a binary file."),
             isText && !text && h("p", { class: "muted empty" }, "Drop a Compose file or its folder here, write one, or ", h("button", { type: "button", class: "link", onclick: () => this.#write(this.#open, EXAMPLE) }, "start from an example"), "."),
           ),
+          this.#conversion(),
           this.#fileStatus(problems, warnings),
           this.#variableFields(),
           h(
@@ -268,6 +284,22 @@ customElements.define(
 
     #choice(name, text) {
       return h("label", { class: "choice" }, h("input", { type: "checkbox", checked: draft[name], onchange: (event) => ((draft[name] = event.target.checked), this.#changed()) }), h("span", {}, text));
+    }
+
+    /** Offers the conversion of `stack import`, and afterwards shows its notes. */
+    #conversion() {
+      const text = draft.files.get(draft.main);
+      const card = (title, ...children) => h("section", { class: "card stack", key: "conversion", "aria-label": "Conversion" }, h("h2", {}, title), children);
+      const button = (label, onclick) => h("button", { type: "button", class: "button", onclick }, label);
+      if (this.#imported && this.#imported.text === text) {
+        const { before, notes } = this.#imported;
+        const row = ({ path, message, lost }) => h("li", { class: lost ? "bad" : "busy" }, h("span", {}, lost ? "Not converted: " : "", h("code", {}, path), ": ", withCode(message)));
+        return card(before === text ? "Nothing was converted" : "The file is converted", notes.length > 0 && h("ul", { class: "diagnostics", tabindex: 0 }, notes.map(row)), before !== text && h("div", { class: "row" }, button("Undo", () => this.#write(draft.main, before))));
+      }
+      if (!CONVERTIBLE.test(text) || /^\s*x-pyswarm:/m.test(text)) return null;
+      const onkeydown = (event) => event.key === "Enter" && (event.preventDefault(), this.#convert());
+      const domain = h("label", { class: "name" }, h("span", {}, "Domain"), h("input", { value: this.#domains, placeholder: "app.example.com", autocomplete: "off", spellcheck: "false", onkeydown, oninput: (event) => (this.#domains = event.target.value) }));
+      return card("Convert from Coolify or Traefik", h("div", { class: "row" }, /SERVICE_(URL|FQDN)_/.test(text) && domain, button("Convert", this.#convert)));
     }
 
     #variableFields() {

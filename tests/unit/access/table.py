@@ -368,6 +368,7 @@ WEB = (
     Web("- + + + + - -", "GET /terminal/library.css"),
 
     Web("- + + + + - -", "POST /api/compose/check", COMPOSE),
+    Web("- + + + + - -", "POST /api/compose/import", COMPOSE),
     Web("- + + + + - -", "POST /api/compose/plan", COMPOSE),
     Web("- + - + + - -", "POST /api/compose/deploy", COMPOSE),
     Web("- + - + + - -", "DELETE /api/stacks/shop"),
