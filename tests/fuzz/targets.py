@@ -304,6 +304,11 @@ TARGETS = {
         (Invalid,),
         texts(*sops_files.ENCRYPTED.values()),
     ),
+    "traefik": Target(
+        lambda data: import_file(decode(data, "compose.yml")),
+        (Invalid,),
+        texts((Path(__file__).parents[1] / "tools/traefik_projects/shop/compose.yml").read_text()),
+    ),
     "dns": Target(answer_query, (), query_seeds),
     "bundle": Target(unpack_chunk, (Invalid,), chunk_seeds),
     "http2": Target(read_response, (PyswarmError, sync_grpc.NotUnderstood), response_seeds),
