@@ -15,7 +15,7 @@ import yaml
 from pyswarm.sops import Plaintext
 from pyswarm.sops.values import Decryptor, KeyPath, Value
 
-ERRORS = (ValueError, RecursionError, yaml.YAMLError)
+ERRORS = (ValueError, OverflowError, RecursionError, yaml.YAMLError)
 _Json: TypeAlias = "dict[str, _Json] | list[_Json] | str | int | float | bool | None"
 _Location = tuple[str | int, ...]
 """The mapping keys and list positions that lead to a value."""
@@ -208,5 +208,6 @@ def _decimal(number: float) -> str:
 
 
 def _structured(text: str, values: Mapping[_Location, str]) -> Plaintext:
+    "".join([text, *values.values()]).encode(errors="surrogateescape")  # refuses escapes of lone surrogates
     entries = {str(location[0]): value for location, value in values.items() if len(location) == 1}
     return Plaintext(text, entries, is_nested=len(entries) < len(values))

@@ -47,6 +47,8 @@ def test_the_result_is_that_of_sops(name):
         ("flat.yaml", "type:str", "type:int"),
         ("flat.yaml", r"\Z", "ADDED: x\n"),
         ("flat.yaml", r"\A", "a: &a [*a]\n"),
+        ("flat.yaml", r"\A", r'a: "\\UFFFFFFFF"\n'),
+        ("flat.json", "{", r'{"\\ud800": null,'),
         ("tree.json", r"-2\.5", "2.5"),
         ("key.der", "data:", "data:AAAA"),
         ("key.der", "YWdl", "AAAA"),
