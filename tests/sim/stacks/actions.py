@@ -9,6 +9,7 @@ from random import Random
 from cli.backups import recovery, volumes
 from cli.backups.survivors import Survey
 from pyswarm.objects import Node, VolumeBackups
+from tests import sops_files
 from tests.sim import faults
 from tests.sim.stacks import storm
 from tests.sim.stacks.cluster import ADMIN
@@ -30,6 +31,9 @@ def set_up(team: Team) -> None:
     if "cluster backups" in features:
         team.must("secret create offsite -", input="RESTIC_PASSWORD=cluster")
         team.must("backup --to sftp:offsite.invalid:/b --secret offsite")
+    if "encrypted env file" in features:
+        key = re.findall(r"age1\w+", team.terminal.run(f"stack key {STACK}", ADMIN, "").text)[0]
+        team.project = replace(team.project, encrypted_env=sops_files.encrypted_to(key, "app.env"))
     _deploy(team, "")
     assert team.web_versions(), "the first deploy fails"
     if "operator" in features:

@@ -59,7 +59,6 @@ METHODS_LEFT_OUT = {
         ("RemoveChannel", "TestChannel"), "the model needs its channel, and nothing is delivered"
     ),
     **dict.fromkeys(("PlanGit", "Figures"), _READS),
-    "StackKey": "the unit tests of `stack key` cover it",
     "DomainCA": _TRUST,
     "AbandonDeploy": "it follows a failed build; `tests.sim.releases` generates those",
     "Exec": "the simulated containers have no processes",

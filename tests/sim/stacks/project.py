@@ -43,7 +43,7 @@ FILE_FEATURES = (
     ),
 )
 """A deploy may turn them on and off."""
-VARIABLE_FEATURES = ("generated value",)
+VARIABLE_FEATURES = ("generated value", "encrypted env file")
 """They hold for a whole history too, and do not affect which steps a seed chooses."""
 FEATURES = (*FIXED_FEATURES, *FILE_FEATURES, *VARIABLE_FEATURES)
 
@@ -64,10 +64,12 @@ class Project:
     job_replicas: int = 1
     concurrency: str = "forbid"
     migration: str = "pass"
+    encrypted_env: str = ""
 
     def write(self, directory: Path) -> None:
         (directory / "site").mkdir(exist_ok=True, parents=True)
         (directory / "site/index.html").write_text(self.web)
+        (directory / "web.env").write_text(self.encrypted_env)
         (directory / "compose.yml").write_text(json.dumps(self.compose()))
 
     def compose(self) -> dict:
@@ -87,7 +89,7 @@ class Project:
         services |= {} if "per-slot volumes" in self.features else self._with("volumes_from", dump=reader)
         updates = {"auto_update": {"every": f"{POLL}s"}}
         services |= self._with("auto_update", api={"image": image("api", "latest"), "x-pyswarm": updates})
-        generate = {"generate": [{"name": "PASSWORD", "length": 24, "alphabet": "symbols"}]}
+        generate = {"generate": [{"name": "DB_PASSWORD", "length": 24, "alphabet": "symbols"}]}
         return {
             "services": services,
             "volumes": dict.fromkeys(self._volumes().values(), self._volume()),
@@ -109,6 +111,7 @@ class Project:
             ),
             **self._with("depends_on", depends_on=[self.db_name]),
             **self._with("shipped files", volumes=[{**site, "read_only": True}]),
+            **self._with("encrypted env file", env_file="web.env"),
             "environment": {"GREETING": "${GREETING:-hello}"},
             "deploy": {
                 **({} if "autoscale" in self.features else {"replicas": self.replicas}),
@@ -142,7 +145,7 @@ class Project:
     def _db(self) -> dict:
         return {
             "image": image("db", self.db),
-            **self._with("generated value", environment={"PASSWORD": "${PASSWORD:?}"}),
+            **self._with("generated value", environment={"DB_PASSWORD": "${DB_PASSWORD:?}"}),
             "restart": "always",
             "volumes": [f"{name}:{path}" for path, name in self._volumes().items()],
             "x-pyswarm": self._with("per-slot volumes", volumes_per_slot=True) if self._volumes() else {},

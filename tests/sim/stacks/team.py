@@ -121,10 +121,14 @@ class Team:
         self._after_error, self.disturbed = None, False
 
     def _check_passwords(self) -> None:
-        """A generated value never changes by itself, and no command or notification shows it."""
+        """A generated value never changes by itself and is in no output, and an encrypted one arrives decrypted."""
         for task in self.cluster.server.world.tasks.values():
             entries = (entry.partition("=") for entry in task.spec.container.env)
-            self._passwords |= {value for name, _, value in entries if name == "PASSWORD"}
+            self._passwords |= {value for name, _, value in entries if name == "DB_PASSWORD"}
+        if "encrypted env file" in self.project.features and (web := self.spec(WEB)):
+            require(
+                "password", "PASSWORD=opensesame" in web.task.container.env, "web lacks the decrypted value"
+            )
         expected = int("generated value" in self.project.features)
         require("password", len(self._passwords) == expected, f"tasks have had {sorted(self._passwords)}")
         for password in self._passwords:

@@ -12,7 +12,7 @@ from pyswarm.api.methods import of_service
 from tests.sim.stacks import actions, coverage
 from tests.sim.stacks.history import History, Step, play
 from tests.sim.stacks.mutants import MUTANTS, storm
-from tests.sim.stacks.project import FEATURES, Project
+from tests.sim.stacks.project import FEATURES, VARIABLE_FEATURES, Project
 from tests.suites import parameters
 
 BATCHES = range(0, 200, 10)
@@ -63,7 +63,7 @@ def test_each_compose_key_is_generated_or_has_a_reason() -> None:
 def test_each_changing_method_is_called_or_has_a_reason() -> None:
     steps = (*map(Step, actions.COMMANDS), Step(actions.remove_stack, 1))
     exercised = passed(History(("cluster backups", "build"), steps)).exercised
-    exercised |= passed(History(("git", "generated value"), (Step(actions.deploy),))).exercised
+    exercised |= passed(History(("git", *VARIABLE_FEATURES), (Step(actions.deploy),))).exercised
     changing = {method.name for method in of_service("Control") if method not in READS}
     assert {
         name for name in changing if f"method: {name}" not in exercised

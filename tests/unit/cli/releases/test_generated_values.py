@@ -20,6 +20,7 @@ from pyswarm.errors import Invalid
 from pyswarm.generated_values import PLACEHOLDER, make_value
 from pyswarm.objects import Cluster, Grant, Secret, StackVariables
 from pyswarm.transport.rpc import Peer
+from tests import sops_files
 from tests.unit.leader_parts import call
 from tests.unit.stack_releases import NODES, running, service, specs, write
 from tests.unit.web_client import web_client_over
@@ -168,6 +169,16 @@ def test_a_local_value_that_goes_missing_is_not_replaced(swarm, project, monkeyp
             (project / ".env").write_text(f"KEY={value}")
         output = swarm(*DEPLOY, code=code).stderr
     assert "it had one in revision 1" in output and not stored(swarm)
+
+
+def test_an_encrypted_value_counts_as_a_local_one(swarm, project):
+    key = swarm("stack", "key", "shop").stdout.strip()
+    (project / ".env").write_text(sops_files.encrypted_to(key, "app.env"))
+    write_app(project, ["KEY", "PASSWORD"], environment=["KEY=$KEY/$PASSWORD"])
+    swarm(*DEPLOY)
+    assert deployed(swarm) == f"{stored(swarm)}/opensesame"
+    (project / ".env").unlink()
+    assert "it had one in revision 1" in swarm(*DEPLOY, code=1).stderr
 
 
 def test_an_empty_value_counts_as_none(swarm, project, monkeypatch):
