@@ -88,6 +88,7 @@ class Recorder:
             compose_files=tuple(map(name, project.given_files)),
             env_files=tuple(name(path) for path in env_files if _normal(path) in files),
             profiles=tuple(profiles),
+            recipe_variables=tuple(sorted(project.recipes)),
             variables={key: _text(environ[key]) for key in sorted(used)},
             secret_variables={key: secrets[key] for key in sorted(secrets.keys() & environ.keys() - used)},
             files=tuple(map(kept, sorted(files))),

@@ -71,7 +71,11 @@ async def refusal(client: Client, stack: Stack) -> str:
     if await client.services([("label", f"{STACK_LABEL}={stack.name}")]):
         number, sources = await variables.deployed_sources(client, stack.name)
         earlier = await asyncio.to_thread(variables.values_in, sources)
-        causes |= {name: f"it had one in revision {number}" for name in recipes if earlier.get(name)}
+        causes |= {
+            name: f"it had one in revision {number}"
+            for name in recipes
+            if earlier.get(name) or name in sources.recipe_variables
+        }
     # Read last: a simultaneous first deploy stores its values before it creates its volumes.
     stored = await variables.stored(client, stack.name)
     return "\n".join(

@@ -53,6 +53,8 @@ class StackSources(Message):
     variables also appear in the field `variables`, with placeholders instead of their values."""
     stored_variables: tuple[str, ...] = ()
     """The variables whose values were those stored with the stack."""
+    recipe_variables: tuple[str, ...] = ()
+    """The variables of `x-pyswarm.generate`. Each had a value, which may have come from an encrypted file."""
     generated_variables: tuple[str, ...] = ()
     """The `variables` whose values the leader made. The leader sets this, and hides those values from clients."""
 

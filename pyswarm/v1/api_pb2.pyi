@@ -420,7 +420,7 @@ class SourceFile(_message.Message):
     def __init__(self, name: _Optional[str] = ..., kind: _Optional[str] = ..., data: _Optional[bytes] = ..., source: _Optional[str] = ...) -> None: ...
 
 class StackSources(_message.Message):
-    __slots__ = ("root", "directory", "compose_files", "env_files", "profiles", "variables", "files", "secret_variables", "stored_variables", "generated_variables")
+    __slots__ = ("root", "directory", "compose_files", "env_files", "profiles", "variables", "files", "secret_variables", "stored_variables", "recipe_variables", "generated_variables")
     class VariablesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -444,6 +444,7 @@ class StackSources(_message.Message):
     FILES_FIELD_NUMBER: _ClassVar[int]
     SECRET_VARIABLES_FIELD_NUMBER: _ClassVar[int]
     STORED_VARIABLES_FIELD_NUMBER: _ClassVar[int]
+    RECIPE_VARIABLES_FIELD_NUMBER: _ClassVar[int]
     GENERATED_VARIABLES_FIELD_NUMBER: _ClassVar[int]
     root: str
     directory: str
@@ -454,8 +455,9 @@ class StackSources(_message.Message):
     files: _containers.RepeatedCompositeFieldContainer[SourceFile]
     secret_variables: _containers.ScalarMap[str, str]
     stored_variables: _containers.RepeatedScalarFieldContainer[str]
+    recipe_variables: _containers.RepeatedScalarFieldContainer[str]
     generated_variables: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ..., stored_variables: _Optional[_Iterable[str]] = ..., generated_variables: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ..., stored_variables: _Optional[_Iterable[str]] = ..., recipe_variables: _Optional[_Iterable[str]] = ..., generated_variables: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Release(_message.Message):
     __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "git_warnings", "build_log", "commit_author", "min_wait", "start", "build_node", "git_given")
