@@ -18,6 +18,7 @@ from compose.errors import ComposeErrors
 from compose.read import decode
 from deployer.decryption import fetch_keys, load_with_keys
 from deployer.loading import Stack
+from pyswarm import sops
 from pyswarm.api import GitInputs, SourceFile, StackSources
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid, PermissionDenied
@@ -131,7 +132,7 @@ async def overreach(client: Client, stack: Stack) -> str:
 
 
 def values_in(sources: StackSources) -> dict[str, str]:
-    """Return the variables with which a revision's files were interpolated."""
+    """Return the variables with which a revision's files were interpolated. Encrypted ones have a mark as value."""
     files = {file.name: file for file in sources.files}
     # A `.env` elsewhere may be only a service's `env_file`, unless an included Compose file is beside it.
     directories = [posixpath.dirname(name) for name in files if name.endswith((".yml", ".yaml"))]
@@ -142,6 +143,7 @@ def values_in(sources: StackSources) -> dict[str, str]:
     for name in sources.env_files or defaults:
         if name in files:
             values |= _parsed(files[name], {**values, **sources.variables})
+            values |= dict.fromkeys(sops.encrypted_names(sops.text_of(files[name].data)), sops.MARK)
     return {**values, **sources.variables}
 
 

@@ -51,6 +51,12 @@ def is_encrypted(text: str) -> bool:
     return MARK in text and _ENCRYPTED_ENTRY.search(text.removeprefix("\ufeff")) is not None
 
 
+def encrypted_names(text: str) -> set[str]:
+    """Return the names of an env file's encrypted variables, which need no key. SOPS encrypts no empty value."""
+    entry = r"""^[ \t]*(?:export )?"?([\w.-]+)"?[ \t]*[=:][ \t]*"?""" + re.escape(MARK)
+    return set(re.findall(entry, text, re.MULTILINE)) - {"mac", "sops_mac"}
+
+
 def env_file_error(file: str) -> str:
     return (
         f"{file} is encrypted with SOPS, so its ciphertext would be used as values: "

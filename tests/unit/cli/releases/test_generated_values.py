@@ -181,6 +181,15 @@ def test_an_encrypted_value_counts_as_a_local_one(swarm, project):
     assert "it had one in revision 1" in swarm(*DEPLOY, code=1).stderr
 
 
+def test_a_deploy_does_not_blank_the_value_of_a_missing_encrypted_file(swarm, project):
+    key = swarm("stack", "key", "shop").stdout.strip()
+    (project / ".env").write_text(sops_files.encrypted_to(key, "app.env"))
+    write_app(project, environment=["KEY=$KEY/$PASSWORD"])
+    swarm(*DEPLOY)
+    (project / ".env").unlink()
+    assert "would blank PASSWORD, which" in swarm(*DEPLOY, code=1).stderr
+
+
 def test_an_empty_value_counts_as_none(swarm, project, monkeypatch):
     write_app(project)
     monkeypatch.setenv("KEY", "")
