@@ -410,7 +410,8 @@ class Domain(Part, extensions=False):
     host = need(TEXT)
     """The host name, optionally with a path: `shop.example.com/api`. `*.example.com` matches any one label."""
     path = TEXT
-    """A prefix of whole path segments. The longest matching prefix wins. Default: `/`."""
+    """A prefix of whole path segments; with a final `*`, `/api*` also matches `/apix`.
+    The longest matching prefix wins. Default: `/`."""
     port = Int(low=1)
     """The container's port. Default: the first HTTP port of `expose`, `ports` or the image's `EXPOSE`; else 80."""
     protocol = Enum("http", "https", "h2c")

@@ -160,4 +160,7 @@ class Feature:
     STACK_KEYS = _by_version("0.6.0", "with such a manager, `stack key` creates no key")
     DATA_KEYS = Refused("0.6.0", "only the user's own key decrypts SOPS files", UnknownRequest)
     VOLUME_COPY = _by_version("0.6.0", "`volume copy` is refused, and a volume that gets a name starts empty")
+    WILDCARD_PATHS = _by_version(
+        "0.6.0", "a new path with `*` is refused; while one exists, it runs no proxy"
+    )
     REPLACED_BINDS = Refused("0.6.0", "a deploy does not warn about a replaced bind source", Invalid)

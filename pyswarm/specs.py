@@ -572,7 +572,7 @@ class Route(Message):
     host: str
     """A lower-case DNS name in ASCII. `*.example.com` matches any one label in place of the `*`."""
     path: str = "/"
-    """A prefix of whole path segments: `/api` matches `/api` and `/api/users`, but not `/apix`."""
+    """A prefix of whole path segments: `/api` matches `/api` and `/api/users`, but not `/apix`, as `/api*` does."""
     port: int = 0
     """The container's port; 0 is the service's first TCP target port, else the image's lowest `EXPOSE`, else 80."""
     protocol: Literal["http", "https", "h2c"] = "http"
@@ -614,6 +614,10 @@ class Route(Message):
     def address(self) -> str:
         """Return the host and path as users write them: `shop.example.com` or `shop.example.com/api`."""
         return self.host + self.path.rstrip("/")
+
+    @property
+    def has_wildcard_path(self) -> bool:
+        return self.path.endswith("*")
 
     @property
     def secrets(self) -> tuple[str, ...]:

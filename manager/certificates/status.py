@@ -12,7 +12,7 @@ from manager.dns_records import status as dns_status
 from manager.orchestrator.certificates import due_at, is_paused
 from manager.routing import certificate_sources, ui_domain
 from manager.routing.members import healthy
-from manager.routing.proxy_nodes import proxy_nodes
+from manager.routing.proxy_nodes import proxy_nodes, understands_routes
 from manager.routing.reachability import Reach, Reachability
 from manager.state import View
 from pyswarm.api import Domain, DomainState
@@ -123,7 +123,7 @@ class _Proxies:
             routes = {(each.service_id, each.host, each.path) for each in report.routes}
             self._proxies.append(_Proxy(routes, set(report.certificates), report.problems))
         for node in view.nodes():
-            if view.is_ready(node.id) and not supports(node, Feature.DOMAINS):
+            if view.is_ready(node.id) and not understands_routes(view, node):
                 outdated = reason(Code.PROXY_NEEDS_UPGRADE, version=node.description.engine_version)
                 self._nodes_by_problem[outdated].append(view.hostname(node.id))
 

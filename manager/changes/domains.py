@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from manager.planner import HIDDEN_NAME, Transaction
 from manager.state import View
-from pyswarm.compatibility import Feature, manager_without
+from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service
 from pyswarm.rules.revisions import recorded_stack
@@ -19,7 +19,7 @@ def check_domains(tx: Transaction, service: Service) -> None:
 
     - another service already uses the same host and path, or the web UI uses the host;
     - a service publishes port 80 or 443, which the reverse proxies need as soon as any service has a domain;
-    - a manager runs a version that does not support domains.
+    - a manager runs a version that does not support domains, or any node one that cannot match a new path.
 
     Releases before 0.5.0 allowed those ports in host mode beside domains. Such services can still be changed, so a port
     in host mode conflicts only if the request adds it, or gives a service its first domain.
@@ -35,6 +35,7 @@ def check_domains(tx: Transaction, service: Service) -> None:
         _check_ui_domain(view.settings.ui_domain, spec, own_port)
     if spec.domains and not (service.previous_spec and service.previous_spec.domains):
         _check_managers(view, spec)
+    _check_wildcard_paths(view, before, spec)
     for address in (route.address for route in spec.domains):
         for other in _staying(view.services_at_address(address)):
             if other.id != service.id:
@@ -77,6 +78,17 @@ def _check_managers(view: View, spec: ServiceSpec) -> None:
             f"{node.description.engine_version}, which does not support domains; none would be served "
             "while that manager is the leader: run `pyswarm upgrade` first"
         )
+
+
+def _check_wildcard_paths(view: View, before: ServiceSpec | None, spec: ServiceSpec) -> None:
+    added = {route.address for route in spec.domains if route.has_wildcard_path}
+    added -= {route.address for route in (before.domains if before else ())}
+    for node in view.nodes() if added else ():
+        if not supports(node, Feature.WILDCARD_PATHS):
+            raise Conflict(
+                f"service {spec.name}: node {view.hostname(node.id)} runs pyswarm "
+                f"{node.description.engine_version}, which cannot match {min(added)}: run `pyswarm upgrade` first"
+            )
 
 
 def check_ui_domain(host: str, spec: ServiceSpec) -> None:

@@ -52,7 +52,7 @@ class Site:
     @property
     def key(self) -> str:
         """Return the site's key in `routes.map`. The final `/` keeps `/api` from matching `/apix`."""
-        return f"{self.route.address}/"
+        return f"{self.route.address}/".removesuffix("*/")
 
 
 @dataclass(frozen=True)

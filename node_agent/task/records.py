@@ -31,6 +31,8 @@ from pyswarm.transport import wire
 _ENCRYPTED_MARK = b"\0"
 """Precedes an assignment with encrypted paths. No protobuf message starts like this, so an agent before 0.4.0 ignores
 the file, instead of sending plain text to the nodes in it."""
+_WILDCARD_MARK = b"\1"
+"""Likewise hides an assignment with wildcard paths from an agent before 0.6.0, which would not restrict them."""
 
 _log = logging.getLogger(__name__)
 _T = TypeVar("_T")
@@ -51,7 +53,7 @@ class SavedTask:
     """
 
 
-def _read(path: Path, cls: type[_T], mark: bytes = b"") -> _T | None:
+def _read(path: Path, cls: type[_T], marks: bytes = b"") -> _T | None:
     """Read a record. Returns None if the file is missing or damaged.
 
     Damage is only logged, because the managers have the task's state anyway. Other read errors are raised, because
@@ -62,7 +64,7 @@ def _read(path: Path, cls: type[_T], mark: bytes = b"") -> _T | None:
     except FileNotFoundError:
         return None
     try:
-        return wire.from_bytes(cls, data.removeprefix(mark))
+        return wire.from_bytes(cls, data.lstrip(marks))
     except Exception:  # protobuf raises its own DecodeError, and ValueError for bad text
         _log.warning("the task record %s is damaged and is ignored", path)
         return None
@@ -236,8 +238,11 @@ class Records:
         table, data = assignment.peers, wire.to_bytes(assignment)
         if table is not None and any(needs_tunnel(table.policy.send, peer) for peer in table.peers):
             data = _ENCRYPTED_MARK + data
+        services = assignment.proxy.services if assignment.proxy else ()
+        if any(route.has_wildcard_path for service in services for route in service.routes):
+            data = _WILDCARD_MARK + data
         self._write_best_effort(f"{self._directory}/assignment", data)
 
     def load_assignment(self) -> Assignments | None:
         """Return the assignment that `save_assignment` stored."""
-        return _read(self._directory / "assignment", Assignments, _ENCRYPTED_MARK)
+        return _read(self._directory / "assignment", Assignments, _WILDCARD_MARK + _ENCRYPTED_MARK)

@@ -59,7 +59,7 @@ class Domain(Message):
 
     @property
     def url(self) -> str:
-        return f"{'http' if self.tls == 'off' else 'https'}://{self.address}"
+        return f"{'http' if self.tls == 'off' else 'https'}://{self.address.removesuffix('*')}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -358,7 +358,7 @@ TEXT: dict[str, Template] = {
     Code.PROXY_NOT_INSTALLED: "HAProxy is not installed",
     Code.PROXY_PORT_HELD: _with("port {port} is held", "holder", " by {holder}"),
     Code.PROXY_FAILED: "the proxy failed: {detail}",
-    Code.PROXY_NEEDS_UPGRADE: "pyswarm {version} does not support domains",
+    Code.PROXY_NEEDS_UPGRADE: "pyswarm {version} does not support the cluster's domains",
     Code.PROXY_PASSWORDS_INVALID: "all requests are refused, because the basic_auth secret {secret} is "
     "invalid: {detail}",
     Code.PROXY_CERTIFICATE_INVALID: "OpenSSL rejects the certificate of {host}: it is damaged or too weak, or does not "

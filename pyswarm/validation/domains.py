@@ -34,7 +34,7 @@ MAX_RATE_REQUESTS, MAX_RATE_PERIOD = 1_000_000, 24 * 3600
 _RATE = re.compile(r"([0-9]{1,9})/([0-9]{0,9})([smh])")
 _LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _HOST = re.compile(rf"(?:\*\.)?(?:{_LABEL}\.)*{_LABEL}")
-_PATH = re.compile(r"/|(?:/(?!\.\.?(?:/|\Z))[A-Za-z0-9._~@:+=-]+)+")
+_PATH = re.compile(r"/|(?:/(?!\.\.?(?:/|\Z))[A-Za-z0-9._~@:+=-]+)+\*?")
 _URL = re.compile(r"https?://[A-Za-z0-9.:\[\]-]+(?:/[A-Za-z0-9._~@:+=%/-]*)?")
 _HEADER = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 _FRAMING = ("connection", "content-length", "te", "transfer-encoding", "upgrade")
@@ -66,7 +66,8 @@ def split_address(text: str, path: str = "") -> tuple[str, str]:
     if "://" in text:
         return text, "/"
     host, _, prefix = text.partition("/")
-    return canonical_host(host), "/" + "/".join(filter(None, (prefix.strip("/"), path.strip("/"))))
+    joined = "/" + "/".join(filter(None, (prefix.strip("/"), path.strip("/"))))
+    return canonical_host(host), joined.removesuffix("/*") or "/"
 
 
 def redirect_url(text: str) -> str:
@@ -159,8 +160,13 @@ def _address(route: Route) -> _Found:
     elif host.rpartition(".")[2].isdecimal():
         yield ("host",), f"{host} is an IP address: use a name, or publish a port instead"
     if len(route.path) > 255 or not _PATH.fullmatch(route.path):
-        text = "write a prefix such as /api, with letters, digits and `._~@:+=-`"
+        text = "write a prefix such as /api or /api*, with letters, digits and `._~@:+=-`"
         yield ("path",), f"{route.path[:255]!r} is not a path: {text}"
+    elif route.has_wildcard_path and route.strip_prefix:
+        yield (
+            ("strip_prefix",),
+            "cannot be used with a path that ends in `*`: only whole segments are removed",
+        )
     if not 0 <= route.port <= 65535:
         yield ("port",), f"{route.port} is not a port: use 1 to 65535"
 

@@ -12,6 +12,7 @@ from compose.importing.document import Document
 
 R, M = "traefik.http.routers.", "traefik.http.middlewares."
 HOST = "Host(`a.test`)"
+EXACT = f"{HOST} && Path(`/metrics`)"
 DEFINED = [
     "traefik.http.services.gate.loadbalancer.server.port=4180",
     f"{M}auth.basicAuth.users=ann:$$6$$salt$$hash",
@@ -87,6 +88,12 @@ def domains(labels, files=None, **services):
             [{"host": "www.a.test", "redirect": "https://a.test"}, {}],
         ),
         (under("/admin/", middlewares="lan") + router(), [{"path": "/admin", "allow": LAN}, {}]),
+        (under("/admin", middlewares="lan") + router(), [{"path": "/admin*", "allow": LAN}, {}]),
+        (
+            under("/api", middlewares="lan,strip") + router(),
+            [{"path": "/api", "allow": LAN, "strip_prefix": True}, {"path": "/api*", "allow": LAN}, {}],
+        ),
+        (router("b", EXACT, middlewares="lan") + router(), [{"path": "/metrics", "allow": LAN}, {}]),
         (router(middlewares="sso") + under("/hook"), [{"path": "/hook"}]),
         (router(rule="Host(`$D`)") + router("b", "Host(`x.${D}`)", middlewares="sso"), [{"host": "$D"}]),
         ([*router(), "traefik.enable=False"], []),
@@ -113,7 +120,16 @@ def test_routers_become_domains(labels, expected):
         (router(rule="(" * 5000), "unreadable"),
         (router() + under("/admin/", middlewares="sso"), "router b restricts"),
         (router() + under("/admin/", service="noop@internal"), "router b restricts"),
-        (router() + under("/admin", middlewares="lan"), "/admin.php"),
+        (router() + router("b", f"{EXACT} && Method(`GET`)", middlewares="lan"), "Method"),
+        (router(middlewares="lan") + router("b", EXACT), "exact Path"),
+        (router() + router("b", EXACT, service="gate"), "exact Path"),
+        (router("b", EXACT), "exact Path"),
+        (
+            router()
+            + under("/admin/", middlewares="both")
+            + router("c", f"{HOST} && PathPrefix(`/admin`)", middlewares="lan"),
+            "router c restricts",
+        ),
         (router() + under("/admin${X}/", middlewares="sso"), "router b restricts"),
         (router() + router("b", "PathRegexp(`\\.php$$`)", middlewares="lan"), "router b restricts"),
         (router(middlewares="lan", priority=99) + under("/hook"), "higher priority"),

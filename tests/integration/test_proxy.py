@@ -90,6 +90,18 @@ async def test_the_longest_prefix_of_the_most_exact_host_gets_the_request(rig):
     assert {address: (await rig.fetch(address)).status for address in refused} == refused
 
 
+async def test_a_wildcard_path_matches_letter_by_letter_and_the_longest_match_wins(rig):
+    app = await rig.app("web")
+    routes = [plain("a.test"), plain("a.test/admin*", allow=("192.0.2.1",)), plain("a.test/admin-help")]
+    await rig.serve(service("web", routes, app))
+    expected = dict.fromkeys(("admin", "admin/a", "admin.php", "%61dminx", "/admin;a", "admin-helpx"), 403)
+    expected |= dict.fromkeys(("", "admi", "admin-help/a"), 200)
+    assert {path: (await rig.fetch(f"a.test/{path}")).status for path in expected} == expected
+    await rig.serve(service("web", [*routes, plain("a.test/admin"), plain("a.test/ad*")], app))
+    expected |= {"admin": 200, "admin/a": 200}
+    assert {path: (await rig.fetch(f"a.test/{path}")).status for path in expected} == expected
+
+
 async def test_a_rollback_does_not_take_an_address_back(rig):
     previous = service("a", [plain("shop.test")], await rig.app("former"), rolled_back=True)
     await rig.serve(previous, service("b", [plain("shop.test")], await rig.app("owner")))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from copy import deepcopy
 from itertools import islice
 
 from compose.importing.document import Data, Document, as_list, pairs
@@ -155,6 +156,11 @@ def _add_domain(document: Document, candidate: Candidate) -> None:
         )
     if candidate.dropped:
         _report(document, candidate, f"is published without {', '.join(candidate.dropped)}")
+    if candidate.needs_wildcard:
+        if "strip_prefix" in domain:  # a wildcard path cannot be stripped, so it takes only the other paths
+            document.add_domain(candidate.service, deepcopy(domain))
+            del domain["strip_prefix"]
+        domain["path"] += "*"
     document.add_domain(candidate.service, domain)
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from compose.importing.traefik.entry_points import EntryPoint
 from compose.importing.traefik.middlewares import Effect, apply_middlewares, local_name, number
-from compose.importing.traefik.rules import parse_rule
+from compose.importing.traefik.rules import EXACT_PATH, parse_rule
 from compose.importing.traefik.settings import (
     VARIABLE,
     Settings,
@@ -52,6 +52,12 @@ class Candidate(Effect):
     @property
     def address(self) -> tuple[str, str]:
         return self.match.host_key, self.match.path.rstrip("/")
+
+    @property
+    def needs_wildcard(self) -> bool:
+        """Return whether it restricts paths that only begin like its last segment, as `/admin` does `/admin.php`."""
+        whole_segments = self.match.path.endswith("/") or self.match.condition == EXACT_PATH
+        return bool(self.restrictions) and not whole_segments
 
 
 class Routers:
@@ -154,10 +160,12 @@ class Routers:
 def _validate(candidate: Candidate) -> None:
     """Raise Unconvertible if no domain can express the candidate. Values with variables are left to the deploy."""
     match = candidate.match
-    if match.condition:
+    if match.condition not in ("", EXACT_PATH):
         raise Unconvertible(f"depends on {match.condition}, and a domain has only a host and a path prefix")
     if not match.host:
         raise Unconvertible("names no host: add Host(`NAME`) to its rule")
+    if "*" in VARIABLE.sub("", match.path):
+        raise Unconvertible("has a path with `*`, which is no wildcard in Traefik")
     if not re.match("[/$]", match.path):
         raise Unconvertible("has a path that does not start with /")
     host, path = split_address(VARIABLE.sub("x", match.host), VARIABLE.sub("x", match.path))

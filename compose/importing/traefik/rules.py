@@ -113,5 +113,6 @@ def _matcher(name: str, argument: str) -> Match:
 def _both(left: Match, right: Match) -> Match:
     shorter, longer = sorted((left.path, right.path), key=len)
     conflict = (left.host and right.host) or not (shorter == "/" or longer.startswith(shorter))
-    condition = left.condition or right.condition or ("two hosts or paths at once" if conflict else "")
+    conditions = [left.condition, right.condition, "two hosts or paths at once" if conflict else ""]
+    condition = min(filter(None, conditions), key=lambda text: text == EXACT_PATH, default="")
     return Match(left.host or right.host, longer, condition)

@@ -1,7 +1,8 @@
 """Chooses the candidates that can be published without opening a way around a restriction.
 
 Traefik picks the matching router with the highest priority, and compares prefixes letter by letter. The proxy picks the
-longest prefix of whole segments. Where variables leave the outcome open, the worse one counts."""
+longest prefix of whole segments, so restricted prefixes get a final `*`.
+Where variables leave the outcome open, the worse one counts."""
 
 from __future__ import annotations
 
@@ -25,6 +26,9 @@ def select(candidates: Sequence[Candidate]) -> list[Candidate]:
         for candidate in live
         if candidate.restrictions and not candidate.internal and not candidate.upgrades
     ]
+    for candidate in live:
+        if candidate.match.condition == EXACT_PATH and not candidate.problem:
+            _widen_exact_path(candidate, live)
     serving = [candidate for candidate in live if not candidate.problem and not candidate.upgrades]
     chosen = _one_per_address(serving)
     # A refused route's requests fall to a shorter path, so the longer paths are decided first.
@@ -40,6 +44,28 @@ def select(candidates: Sequence[Candidate]) -> list[Candidate]:
             elif first.tls and not any(_bypass(plain, guard, chosen.get(guard.address)) for guard in guards):
                 first.options["https_redirect"] = False
     return published
+
+
+def _widen_exact_path(exact: Candidate, live: Sequence[Candidate]) -> None:
+    """Accept an exact path as a prefix if it only adds options to the routers that serve the paths below it."""
+    others = [
+        other
+        for other in live
+        if other is not exact and other.tls == exact.tls
+        if other.match.may_share_host(exact.match) and other.match.may_share_path(exact.match)
+    ]
+    only_adds = not exact.options.keys() & {"redirect", "strip_prefix"} and all(
+        not (other.problem or other.upgrades)
+        and other.address != exact.address
+        and (other.service, other.options.get("port")) == (exact.service, exact.options.get("port"))
+        and other.restrictions <= exact.restrictions
+        and other.options.items() <= exact.options.items()
+        for other in others
+    )
+    if only_adds and any(other.match.covers(exact.match) for other in others):
+        exact.dropped.append(f"{EXACT_PATH}: its options also apply below {exact.match.path}")
+    else:
+        exact.problem = f"it depends on {EXACT_PATH}, and a domain would also serve the paths below it"
 
 
 def _one_per_address(serving: Sequence[Candidate]) -> dict[tuple[str, str], Candidate]:
@@ -102,16 +128,9 @@ def _bypass(route: Candidate, guard: Candidate, replacement: Candidate | None) -
     if replacement and not replacement.problem and guard.restrictions <= replacement.restrictions:
         if not same_host and guard.address[1] == route.address[1]:
             return ""  # a deploy refuses two domains with one address
-        if guard.address[1].startswith(f"{route.address[1]}/"):
-            if (
-                path.endswith("/")
-                or not same_service
-                or guard.match.condition == EXACT_PATH
-                or "redirect" in guard.options
-            ):
-                return ""
-            advice = f"if they may be open, give that router PathPrefix(`{path}/`)"
-            return f"it would serve paths such as {path}.php, {reason}: {advice}"
+        longer = guard.address[1] != route.address[1] and guard.address[1].startswith(route.address[1])
+        if longer and (replacement.needs_wildcard or not guard.needs_wildcard):
+            return ""
     return f"it would serve requests for {path}, {reason}"
 
 

@@ -16,7 +16,7 @@ from pyswarm.errors import Unavailable
 from pyswarm.objects import Node
 from pyswarm.operations.events import NodeUpgraded, OnUpgradeEvent, UpgradePlanned, ignore
 from pyswarm.operations.upgrades import packages
-from pyswarm.operations.upgrades.rolling import Upgrade, check_keeps_encryption
+from pyswarm.operations.upgrades.rolling import Upgrade, check_keeps_encryption, check_keeps_routes
 from pyswarm.risks.encryption import plain_text_warnings
 from pyswarm.self_update.installing import RECONNECT_TIMEOUT
 
@@ -50,6 +50,8 @@ async def upgrade_cluster(
         can_encrypt = Feature.PEER_TABLE.is_in(chosen.version)
         if not can_encrypt:
             check_keeps_encryption((await client.info()).cluster, await client.nodes(), chosen.version)
+        if not Feature.WILDCARD_PATHS.is_in(chosen.version):
+            check_keeps_routes(await client.services(), chosen.version)
         run = Upgrade(
             client, chosen, clock or SystemClock(), timeout=timeout, scratch=Path(scratch), on_event=on_event
         )

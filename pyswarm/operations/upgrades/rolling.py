@@ -17,7 +17,7 @@ from pyswarm.clock import Clock
 from pyswarm.compatibility import Feature, release_numbers
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, PyswarmError
-from pyswarm.objects import Cluster, Node, NodeState, TaskState
+from pyswarm.objects import Cluster, Node, NodeState, Service, TaskState
 from pyswarm.operations.events import NodeUpgraded, NodeUpgrading, OnUpgradeEvent, UpgradeStage
 from pyswarm.operations.upgrades import fetching, legacy_upgrade, wheels
 from pyswarm.operations.upgrades.packages import Packages, read_chunks
@@ -91,6 +91,14 @@ def downgrade_warning(nodes: Iterable[Node], version: str) -> str:
         f"Warning: {version} is a downgrade for {names}. An older version ignores newer settings, and its managers "
         "refuse to lead if the stored state has a newer schema. Run `pyswarm backup` first."
     )
+
+
+def check_keeps_routes(services: Iterable[Service], old_version: str) -> None:
+    """Raise Conflict if a domain has a wildcard path, whose requests `old_version` would give to a shorter path."""
+    if addresses := [
+        route.address for service in services for route in service.routes if route.has_wildcard_path
+    ]:
+        raise Conflict(f"{old_version} cannot match {', '.join(addresses)}: first remove the final `*`")
 
 
 def check_keeps_encryption(cluster: Cluster | None, nodes: Iterable[Node], old_version: str) -> None:

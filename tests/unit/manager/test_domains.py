@@ -31,6 +31,7 @@ from pyswarm.objects import (
     TaskState,
     TaskStatus,
 )
+from pyswarm.operations.upgrades.rolling import check_keeps_routes
 from pyswarm.rules import route_ports
 from pyswarm.rules.up_to_date import same_work
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig, ProxySettings, Route, SecretSpec, ServiceSpec
@@ -124,6 +125,8 @@ def test_the_file_the_flag_and_an_export_give_the_same_route(stack, tmp_path, en
         ("{host: a.test, path: /a/../b}", "path", "not a path"),
         ("{host: a.test, port: 70000}", "port", "not a port"),
         ("{host: a.test, redirect: a.test}", "redirect", "to itself"),
+        ("{host: a.test/x*, strip_prefix: true}", "strip_prefix", "ends in"),
+        ("{host: a.test, path: /x*/y}", "path", "not a path"),
         ("{host: a.test/x, strip_prefix: true, redirect: a.test/x}", "redirect", "to itself"),
         ("{host: a.test, redirect: 'b.test/?a=b'}", "redirect", "without a query"),
         ('{host: a.test, request_headers: {A: "b\\r\\nC: d"}}', "request_headers.A", "one line"),
@@ -213,8 +216,8 @@ async def test_the_proxys_ports_cannot_also_be_published(order):
             await c.create(ROOT, service=second)
 
 
-def of_previous_release(node):
-    return replace(node, description=replace(node.description, engine_version="0.2.0"))
+def of_previous_release(node, version="0.2.0"):
+    return replace(node, description=replace(node.description, engine_version=version))
 
 
 async def test_a_domain_is_refused_while_a_manager_runs_the_previous_release():
@@ -223,6 +226,31 @@ async def test_a_domain_is_refused_while_a_manager_runs_the_previous_release():
             await c.create(ROOT, service=routed(service(), "a.test"))
     async with cluster(of_previous_release(rounds.node("a"))) as c:
         await c.create(ROOT, service=routed(service(), "a.test"))
+
+
+async def test_a_wildcard_path_is_refused_while_any_node_would_not_match_it():
+    async with cluster(of_previous_release(rounds.node("a"), "0.5.0")) as c:
+        with pytest.raises(Conflict, match=r"node host-a runs pyswarm 0\.5\.0.*pyswarm upgrade"):
+            await c.create(ROOT, service=routed(service(), "a.test/admin*"))
+
+
+def test_a_wildcard_path_blocks_a_downgrade():
+    check_keeps_routes([Service(id="s", spec=routed(service(), "*.a.test/a"))], "0.5.0")
+    with pytest.raises(Conflict, match="cannot match"):
+        check_keeps_routes([Service(id="s", spec=routed(service(), "a.test/a*"))], "0.5.0")
+
+
+def test_an_older_agent_gets_no_routes_while_there_is_a_wildcard_path():
+    cell = TrackedCluster()
+    current, owner = cell.rounds.view.node("a"), rounds.service("web")
+    older = of_previous_release(current, "0.5.0")
+    plain, wildcard = (replace(owner, spec=routed(owner.spec, name)) for name in ("a.test/a", "a.test/a*"))
+    cell.rounds.put(older, plain)
+    cell.open("a", "b")
+    for change, served in ((wildcard, False), (current, True), (older, False), (plain, True)):
+        cell.rounds.put(change)
+        cell.deltas()
+        assert [bool(cell.tables[id].proxy.services) for id in "ab"] == [served, True]
 
 
 def test_an_agent_of_the_previous_release_gets_routes_and_keys_only_after_its_upgrade():

@@ -22,7 +22,7 @@ services:
       - traefik.http.routers.web.priority=1
       - traefik.http.middlewares.bare.redirectregex.regex=^https?://www\.(.+)
       - traefik.http.middlewares.bare.redirectregex.replacement=https://$${1}
-      - traefik.http.routers.admin.rule=Host(`shop.test`) && PathPrefix(`/admin/`)
+      - traefik.http.routers.admin.rule=Host(`shop.test`) && PathPrefix(`/admin`)
       - traefik.http.routers.admin.middlewares=staff
       - traefik.http.routers.office.rule=Host(`office.test`)
       - traefik.http.routers.office.middlewares=office

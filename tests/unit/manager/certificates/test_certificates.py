@@ -319,7 +319,7 @@ def test_a_node_of_the_previous_release_is_named_and_not_waited_for() -> None:
     planning = Planning(plain_http(HOST))
     planning.put(replace(NODE, id="old", description=NodeDescription(engine_version="0.2.0")))
     assert served(planning, "web") == {
-        f"web@{HOST}": ("warning", "on old, pyswarm 0.2.0 does not support domains")
+        f"web@{HOST}": ("warning", "on old, pyswarm 0.2.0 does not support the cluster's domains")
     }
 
 

@@ -1,4 +1,4 @@
-"""After a downgrade, an agent must not rebuild encrypted paths as plain ones from the saved tables."""
+"""After a downgrade, an agent must not use saved tables whose protections it cannot keep."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from google.protobuf.message import DecodeError
 
 from node_agent.interfaces import Paths
 from node_agent.task.records import Records
-from pyswarm.objects import Assignments, EncryptionPolicy, PeerEntry, PeerTable
+from pyswarm.objects import Assignments, EncryptionPolicy, PeerEntry, PeerTable, ProxyService, ProxyTable
+from pyswarm.specs import Route
 from pyswarm.transport import wire
 
 
@@ -24,3 +25,13 @@ def test_older_agents_can_read_the_assignment_only_if_no_path_is_encrypted(tmp_p
     assert wire.from_bytes(Assignments, saved(private=True)).peers
     with pytest.raises(DecodeError):
         wire.from_bytes(Assignments, saved(private=False))
+
+
+def test_older_agents_cannot_read_an_assignment_with_a_wildcard_path(tmp_path):
+    records = Records(Paths(run=tmp_path, state=tmp_path))
+    service = ProxyService(service_id="s", name="web", routes=(Route(host="a.test", path="/admin*"),))
+    assignment = Assignments(proxy=ProxyTable(services=(service,)))
+    records.save_assignment(assignment)
+    assert records.load_assignment() == assignment
+    with pytest.raises(DecodeError):
+        wire.from_bytes(Assignments, (tmp_path / "agent" / "assignment").read_bytes().removeprefix(b"\0"))
