@@ -6,7 +6,7 @@ attributes that a cluster treats differently from a single machine."""
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Literal, cast
 
 from compose import convert_domains, convert_fields, model, spec_validation
@@ -74,7 +74,8 @@ class StackSpecs:
     external_secrets: tuple[str, ...] = ()
     external_configs: tuple[str, ...] = ()
     builds: tuple[Build, ...] = ()
-    warnings: tuple[Problem, ...] = ()
+    warnings: tuple[Problem, ...] = field(default=(), compare=False)
+    """They are no part of the state, and those of two loads are never equal."""
 
 
 def convert_stack(

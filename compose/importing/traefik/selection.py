@@ -118,6 +118,8 @@ def _bypass(route: Candidate, guard: Candidate, replacement: Candidate | None) -
     if not route.match.may_share_path(guard.match):
         return ""
     path, reason = guard.match.path, f"which router {guard.router} restricts"
+    if not same_host:
+        reason += " (a variable could make their hosts equal, so write its value in the rule)"
     if route.match.path.startswith(path) and _outranks(route, guard):
         widened = route.address[1] != route.match.path and route.address[1].startswith(path)
         return (

@@ -190,6 +190,13 @@ def test_a_deploy_does_not_blank_the_value_of_a_missing_encrypted_file(swarm, pr
     assert "would blank PASSWORD, which" in swarm(*DEPLOY, code=1).stderr
 
 
+def test_a_file_with_a_warning_gets_its_values(swarm, project):
+    write_app(project, environment=["KEY=$KEY", "OPTIONAL=$NOT_SET"])
+    for _ in range(2):
+        assert "NOT_SET" in swarm(*DEPLOY).stderr
+        assert deployed(swarm) == stored(swarm)
+
+
 def test_an_empty_value_counts_as_none(swarm, project, monkeypatch):
     write_app(project)
     monkeypatch.setenv("KEY", "")
