@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import cast
 
 from compose.budget import Budget, byte_size
-from compose.errors import ComposeErrors, Position, Source, refusal
+from compose.errors import ComposeErrors, Position, Problem, Source, refusal
 from compose.interpolate import Substitution, TemplateError
 from pyswarm import sops
 
@@ -78,27 +78,35 @@ def parse(
     above: Mapping[str, str] | None = None,
     blank: set[str] | None = None,
     budget: Budget | None = None,
+    advice: list[Problem] | None = None,
 ) -> dict[str, str]:
     """Parse an environment file, and return its variables. Raises ComposeErrors with the line number.
 
     A `${NAME}` in a value is looked up in the surrounding environment (`lookup`) first. `above` holds the variables of
     the env files that were read before this one, which values may also refer to. The names of unset variables
     that values refer to are added to `blank`. `budget` is that of the load; without it, the file gets its own.
+    `advice` collects a warning for each value that loses a part to an unset variable.
     """
     source = _with_line_feeds(source)
     _refuse_encrypted(source)
-    return _Parser(source, lookup, above or {}, set() if blank is None else blank, budget or Budget()).parse()
+    return _Parser(source, lookup, above or {}, set() if blank is None else blank, budget or Budget()).parse(
+        advice
+    )
 
 
 def parse_for_interpolation(
-    source: Source, lookup: Lookup, above: Mapping[str, str], budget: Budget
+    source: Source,
+    lookup: Lookup,
+    above: Mapping[str, str],
+    budget: Budget,
+    advice: list[Problem] | None = None,
 ) -> dict[str, str]:
     """Like `parse`, but return encrypted values as `sops.Ciphertext`, which the loader refuses where they are used.
 
     A project may leave them unused, or override them as `sops exec-env` does."""
     source = _with_line_feeds(source)
     try:
-        values = _Parser(source, lookup, above, set(), budget).parse()
+        values = _Parser(source, lookup, above, set(), budget).parse(advice)
     except ComposeErrors:
         _refuse_encrypted(source)
         raise
@@ -203,8 +211,10 @@ class _Parser:
         self._at = 0
         self._position = Position(source, 1, 1)
         """The line on which the current statement starts."""
+        self._is_cut = False
+        """Whether the current value refers to an unset variable, whose name may be part of a password."""
 
-    def parse(self) -> dict[str, str]:
+    def parse(self, advice: list[Problem] | None) -> dict[str, str]:
         found: dict[str, str] = {}
         environment = _Environment(
             self._lookup, ChainMap(found, cast("dict[str, str]", self._earlier))
@@ -223,9 +233,16 @@ class _Parser:
                     continue
                 self._budget.spend(self._position, size=byte_size(value))
             else:
+                self._is_cut = False
                 value = self._value(environment)
                 if _INVALID_BYTES.search(name + value):
                     raise _not_utf8(self._source, line, name)
+                if self._is_cut and advice is not None:
+                    message = (
+                        f"{self._source.name}: the value of {name} refers to an unset variable, so that part is "
+                        "left out: put a value with a literal $ in single quotes"
+                    )
+                    advice.append(Problem(message))
             if not name[:1].isdigit():
                 found[name] = value
         return _collect(self._source, found)
@@ -318,6 +335,7 @@ class _Parser:
             (problem,) = _error(self._source, self._position.line, str(error)).problems
             raise ComposeErrors([replace(problem, variables=substitution.missing)]) from None
         self._blank |= substitution.blank
+        self._is_cut = bool(substitution.unset)
         return filled
 
 

@@ -124,6 +124,7 @@ class Report:
     def __init__(self) -> None:
         self.problems: list[Problem] = []
         self.warnings: list[Problem] = []
+        self.advice: list[Problem] = []
         self.blank_variables: set[str] = set()
         """The variables that were used while they had neither a value nor a default."""
         self.templates = False

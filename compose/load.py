@@ -243,7 +243,7 @@ class _Loader:
         self._variables: dict[str, Variable] = {}
         self._extended: dict[tuple[str, int], Node] = {}
         self._flat: dict[int, tuple[Node, dict[str, Node | None]]] = {}
-        start = begin(files, project_directory, env_files, environ, disk, self._budget)
+        start = begin(files, project_directory, env_files, environ, disk, self._budget, self._report.advice)
         self._files = start.files
         self._directory = start.directory
         self._environment = dict(start.environment)
@@ -634,7 +634,9 @@ class _Loader:
         try:
             for file in files:
                 source = read_env_file(file, entry.pos, self._disk, self._budget)
-                found |= dotenv.parse_for_interpolation(source, layer.environment.get, found, self._budget)
+                found |= dotenv.parse_for_interpolation(
+                    source, layer.environment.get, found, self._budget, self._report.advice
+                )
             for name, value in found.items():
                 if (
                     isinstance(value, sops.Ciphertext)
@@ -717,7 +719,14 @@ class _Loader:
                     values |= (
                         dotenv.parse_raw(source, lookup, self._budget)
                         if raw
-                        else dotenv.parse(source, lookup, values, self._report.blank_variables, self._budget)
+                        else dotenv.parse(
+                            source,
+                            lookup,
+                            values,
+                            self._report.blank_variables,
+                            self._budget,
+                            self._report.advice,
+                        )
                     )
             size = sum(byte_size(key + value) for key, value in overrides.items())
             self._budget.spend(file.pos, values=len(overrides), size=size)
@@ -786,6 +795,7 @@ class _Loader:
             models=Typed(root.get("models"), model.LanguageModel, "models"),
             environment=self._environment,
             warnings=without_values(self._report.warnings, self.recipe_values),
+            advice=tuple(dict.fromkeys(self._report.advice)),
             recipes=self._recipes,
             recipe_values=self.recipe_values,
             files=tuple(self._read),

@@ -55,6 +55,8 @@ class Project:
     given_files: tuple[str, ...] = ()
     """The files that were named or found, in order; `-` is standard input."""
     variables: tuple[Variable, ...] = ()
+    advice: tuple[Problem, ...] = ()
+    """Warnings that `--strict` does not turn into errors."""
     blank_variables: frozenset[str] = frozenset()
     """The variables that the files use, and that have neither a value nor a default."""
     recipes: Mapping[str, Recipe] = field(default_factory=dict[str, Recipe])

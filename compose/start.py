@@ -18,9 +18,8 @@ from typing import Protocol, runtime_checkable
 
 from compose import dotenv
 from compose.budget import Budget
-from compose.errors import NOWHERE, ComposeErrors, Position, Source, refusal
+from compose.errors import NOWHERE, ComposeErrors, Position, Problem, Source, refusal
 from compose.read import MAX_BYTES, decode
-from pyswarm import sops
 from pyswarm.sops.keyring import Altered, Keyring, Locked
 
 DEFAULT_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
@@ -140,6 +139,7 @@ def begin(
     environ: Mapping[str, str],
     disk: Files = DISK,
     budget: Budget | None = None,
+    advice: list[Problem] | None = None,
 ) -> Start:
     """Determine a project's Compose files, directory and variables. If `files` is empty, search for the Compose files.
 
@@ -147,13 +147,13 @@ def begin(
     """
     given = [Path(path).absolute() for path in env_files]
     first = _directory(files, project_directory)
-    environment = load_environment(first, given, environ, disk, budget)
+    environment = load_environment(first, given, environ, disk, budget, advice)
     if not files:
         named = environment.get("COMPOSE_FILE")
         files = find_files(Path.cwd() if named else first, environment)
     directory = _directory(files, project_directory)
     if directory != first and not given and not environ.get("COMPOSE_ENV_FILES"):
-        environment = load_environment(directory, (), environment, disk, budget)
+        environment = load_environment(directory, (), environment, disk, budget, advice)
     return Start(tuple(str(file) for file in files), directory, environment)
 
 
@@ -194,6 +194,7 @@ def load_environment(
     environ: Mapping[str, str],
     disk: Files = DISK,
     budget: Budget | None = None,
+    advice: list[Problem] | None = None,
 ) -> dict[str, str]:
     """Return the variables for interpolation: those from the env files, overridden by `PWD` and `environ`.
 
@@ -207,11 +208,15 @@ def load_environment(
     if not paths and environ.get("COMPOSE_DISABLE_ENV_FILE", "").lower() not in ("1", "t", "true"):
         default = Path(directory) / ".env"
         paths = [str(default)] if disk.is_file(str(default)) else []
-    return {**read_variables(paths, environ, disk, budget), "PWD": str(Path.cwd()), **environ}
+    return {**read_variables(paths, environ, disk, budget, advice), "PWD": str(Path.cwd()), **environ}
 
 
 def read_variables(
-    paths: Sequence[Path | str], environ: Mapping[str, str], disk: Files, budget: Budget | None = None
+    paths: Sequence[Path | str],
+    environ: Mapping[str, str],
+    disk: Files,
+    budget: Budget | None = None,
+    advice: list[Problem] | None = None,
 ) -> dict[str, str]:
     """Return the variables that env files set. Their values can refer to `environ` and to earlier files."""
     variables: dict[str, str] = {}
@@ -219,7 +224,7 @@ def read_variables(
     for path in map(str, paths):
         if path != "/dev/null":
             variables |= dotenv.parse_for_interpolation(
-                read_env_file(path, None, disk, budget), environ.get, variables, budget=budget
+                read_env_file(path, None, disk, budget), environ.get, variables, budget, advice
             )
     return variables
 
@@ -246,7 +251,7 @@ def read_env_file(
     try:
         plaintext = keyring.decrypt(name, data) if keyring else None
     except Locked as reason:
-        return dotenv.LockedSource(name, source.text, error=sops.locked_error(name, reason))
+        return dotenv.LockedSource(name, source.text, error=reason.error(name))
     except Altered as error:
         raise refusal(str(error), asked_at or NOWHERE) from None
     if keyring is None or plaintext is None:
@@ -276,7 +281,7 @@ def decrypt_secret(path: str, data: bytes, disk: Files) -> bytes:
     except Locked as reason:
         if not keyring.stack_key:
             return data
-        message = sops.locked_error(shown_path(path), reason)
+        message = reason.error(shown_path(path))
         raise refusal(f"{message}. If its service decrypts it, make it a config") from None
     except Altered as error:
         raise refusal(str(error)) from None

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
@@ -33,9 +32,13 @@ async def load_with_keys(client: Client, stack: str, keyring: Keyring, load: Cal
 
 
 async def fetch_keys(client: Client, stack: str, keyring: Keyring) -> bool:
-    """Ask the managers for the keys of the locked files, and return whether any is new. A viewer gets none."""
-    before = keyring.key_count
+    """Ask the managers for the keys of the locked files, and return whether the answer is new."""
+    before = keyring.key_count, keyring.is_denied
     if stack and keyring.has_locked_files:
-        with suppress(Feature.DATA_KEYS.refusal, PermissionDenied):
+        try:
             await keyring.add_stack_key(await client.stack_key(stack), partial(client.data_key, stack))
-    return keyring.key_count > before
+        except Feature.DATA_KEYS.refusal:
+            pass
+        except PermissionDenied:
+            keyring.is_denied = True
+    return (keyring.key_count, keyring.is_denied) != before

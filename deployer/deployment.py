@@ -145,8 +145,9 @@ class Deployment:
             for text in credentials.expiry_warnings(specs.services):
                 on_event(Notice(text))
         stack = replace(stack, specs=specs)
-        for notice in generation.notices(stack, [copy.volume for copy in files.copies]):
-            on_event(notice)
+        if not await generation.refusal(client, stack):
+            for notice in generation.notices(stack, [copy.volume for copy in files.copies]):
+                on_event(notice)
         return cls(client, stack, options, on_event, files, start=start, _loaded=loaded)
 
     async def plan(self, *, skips_builds: bool = False) -> requests.Planned:

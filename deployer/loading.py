@@ -30,7 +30,7 @@ from compose.start import (
 from deployer.binds.content import DiskReader, Reader
 from deployer.decrypted_values import build_warnings, hidden_in_errors, hide_in_problems
 from deployer.events import Notice
-from pyswarm.api import StackSources
+from pyswarm.api import KEPT_SECRET, StackSources
 from pyswarm.generated_values import is_value, placeholder
 from pyswarm.sops.keyring import Keyring
 from pyswarm.validation.stacks import check_name
@@ -162,7 +162,7 @@ class Loader:
         else:
             stack = self._with_stored(stored, interpolate_only, self._environ)
         assert stack.project is not None
-        names, known = stack.project.ungenerated, stored or {}
+        recipes, names, known = stack.project.recipes, stack.project.ungenerated, stored or {}
 
         def reload(generated: Mapping[str, str]) -> Stack:
             """Load with the values as if from the shell, so that they beat empty ones and reach the env files."""
@@ -174,7 +174,9 @@ class Loader:
 
         if names:
             stack = replace(reload({}), reload=reload)
-        return replace(stack, loader=self if stored is None else None)
+        local = [name for name in recipes if name not in names and name not in known]
+        notes = _notice("variables with a local value are neither generated nor stored", local, "note")
+        return replace(stack, notices=(*stack.notices, *notes), loader=self if stored is None else None)
 
     def _with_stored(
         self, stored: Mapping[str, str], interpolate_only: Collection[str], environ: dict[str, str]
@@ -199,9 +201,12 @@ class Loader:
         defaults = self._read_defaults(stack.project)
         shadowed = {name for name in applied if defaults.get(name, stored[name]) != stored[name]}
         shadowed -= {name for name in stack.project.recipes if not is_value(defaults.get(name))}
+        kept = {name for name, value in explicit.items() if value.startswith(KEPT_SECRET.decode())}
         notices = (
             *stack.notices,
-            *_notice("local values override stored variables", usable.keys() - winning.keys(), "warning"),
+            *_notice(
+                "local values override stored variables", usable.keys() - winning.keys() - kept, "warning"
+            ),
             *_notice("stored variables override .env", shadowed, "note"),
             *_notice("stored variables that the files do not use", winning.keys() - used, "note"),
         )
@@ -244,6 +249,7 @@ class Loader:
         specs = replace(specs, warnings=hide_in_problems(specs.warnings, decrypted))
         if self._strict and specs.warnings:
             raise ComposeErrors(specs.warnings)
+        specs = replace(specs, warnings=(*specs.warnings, *project.advice))
         if any(map(is_coolify_variable, project.blank_variables)):
             specs = replace(specs, warnings=(*specs.warnings, *import_hints([project.tree.pos.source])))
         return Stack(

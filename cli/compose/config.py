@@ -82,7 +82,7 @@ def config(
         _print("" if quiet else rendered(model, format), output)
         return
     project = sources.project(_passes(options))
-    show_warnings(project.warnings)
+    show_warnings((*project.warnings, *project.advice))
     if names:
         project = _select_services(project, names)
     if _digests(options):

@@ -376,5 +376,5 @@ def config(format: str, skip_interpolation: bool, **options: Any) -> None:
         click.echo(rendered(sources.template(), format), nl=False)
         return
     project = sources.project()
-    show_warnings(project.warnings)
+    show_warnings((*project.warnings, *project.advice))
     click.echo(rendered(project.canonical(), format), nl=False)

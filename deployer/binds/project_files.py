@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -20,9 +21,12 @@ from deployer.binds.mounts import Layout
 from deployer.binds.owners import Owners
 from deployer.events import BindDecided, Listener, Notice
 from deployer.loading import Stack
+from pyswarm import sops
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker import human
+from pyswarm.host import listed_files
 from pyswarm.objects import NodeState
+from pyswarm.sops.keyring import MAX_BYTES
 from pyswarm.specs import ServiceSpec
 
 if TYPE_CHECKING:
@@ -83,6 +87,9 @@ async def convert(
             wording.other_stacks(bind, decision, facts),
             wording.stays_behind(bind, decision, facts),
             wording.stops_first(bind, decision),
+            await asyncio.to_thread(_sops_warning, bind, layout)
+            if bundle is not None and facts.contents[bind.path].kind == "file"
+            else "",
             *(await _lfs_warnings(bind, layout) if facts.is_local and bundle is not None else ()),
         )
         for warning in filter(None, warnings):
@@ -94,6 +101,15 @@ async def convert(
     owners = Owners(stack, {bind.path: (bind.source, facts.contents[bind.path]) for bind in facts.binds})
     specs = await _with_owners(owners, layout.rewrite(specs, ids), running, on_event)
     return specs, ProjectFiles(tuple(packed.values()), copies)
+
+
+def _sops_warning(bind: Bind, layout: Layout) -> str:
+    """Check the bind of a single file. Directories are not searched, to keep deploys fast."""
+    source = next(iter(layout.entries(bind).values()), None)
+    if isinstance(source, Path):
+        with suppress(OSError), listed_files.open_file(source) as file:
+            source = file.read(MAX_BYTES)
+    return sops.file_warning(bind.path, source[:MAX_BYTES]) if isinstance(source, bytes) else ""
 
 
 async def _lfs_warnings(bind: Bind, layout: Layout) -> list[str]:

@@ -64,13 +64,6 @@ def env_file_error(file: str) -> str:
     )
 
 
-def locked_error(file: str, reason: object) -> str:
-    return (
-        f"{file} is encrypted with SOPS, and {reason}: encrypt it to the key that `pyswarm stack key STACK` prints, "
-        "or use the output of `sops --decrypt`"
-    )
-
-
 def file_warning(file: str, data: bytes) -> str:
     """Return a warning if the data of a secret or config is encrypted, or "". Its service may have the key."""
     if not is_encrypted(text_of(data)):

@@ -17,6 +17,17 @@ _OTHER_KEY_TYPES = {"pgp", "kms", "gcp_kms", "hckms", "azure_kv", "hc_vault"}
 class Locked(Invalid):
     """No available key decrypts the file. The message is a clause that says why."""
 
+    remedy = (
+        "encrypt it to the key that `pyswarm stack key STACK` prints, or use the output of `sops --decrypt`"
+    )
+
+    def error(self, file: str) -> str:
+        return f"{file} is encrypted with SOPS, and {self}: {self.remedy}"
+
+
+class _Denied(Locked):
+    remedy = "ask for that role, or name your own key in SOPS_AGE_KEY_FILE"
+
 
 class Altered(Invalid):
     """The file is encrypted to an available key, but is not as SOPS wrote it."""
@@ -32,6 +43,8 @@ class Keyring:
         self._locked: list[Mapping[str, str]] = []
         self.stack_key = ""
         """The stack's public key, once it is known."""
+        self.is_denied = False
+        """Whether the managers refused this user the stack's key."""
         self.decrypted: dict[bytes, Plaintext] = {}
         """The files that were decrypted, by their ciphertext."""
         self.env_values: set[str] = set()
@@ -102,6 +115,8 @@ class Keyring:
                 return self._data_keys[wrapped_key]
             if recipient in own_keys:
                 return age.unwrap(wrapped_key, own_keys[recipient])
+        if self.is_denied and not problem:
+            raise _Denied("only users with the operator role for the stack may use its key")
         recipients = " or ".join(list(wrapped_keys)[:3])
         reason = problem or f"neither the stack nor SOPS_AGE_KEY_FILE gave the key for {recipients}"
         raise self._lock(reason, wrapped_keys)

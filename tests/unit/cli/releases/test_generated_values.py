@@ -146,6 +146,7 @@ def test_no_value_is_made_silently_for_an_existing_volume(swarm, project, use):
     write_app(project, volumes=["data:/data"], **use)
     error = swarm(*DEPLOY, code=1).stderr
     assert "volume shop_data may hold data" in error and not stored(swarm)
+    assert "generates and stores" not in error
     swarm(*re.findall("`pyswarm (.*?)`", error)[-1].split())
     swarm(*DEPLOY)
 
@@ -268,3 +269,20 @@ async def test_the_web_ui_generates_a_value_instead_of_asking_for_it(tmp_path):
         assert "KEY" not in str(await ui("GET", "/api/stacks/shop/variables"))
         await ui("POST", "/api/compose/deploy", body)
         assert len((await ui("GET", "/api/stacks/shop/variables/KEY"))["value"]) == 32
+
+
+def test_a_note_says_that_a_local_value_is_not_stored(swarm, project):
+    write_app(project)
+    (project / ".env").write_text("KEY=changeme")
+    assert "neither generated nor stored: KEY" in swarm("stack", "plan").stderr
+    swarm("stack", "env", "generate", "shop", "KEY")
+    assert "neither generated" not in swarm("stack", "plan").stderr
+
+
+def test_an_exports_placeholder_for_a_secret_is_no_override(swarm, project, monkeypatch):
+    write(project, {"web": service(secrets=["key"])}, name="shop", secrets={"key": {"environment": "KEY"}})
+    swarm("stack", "env", "generate", "shop", "KEY")
+    swarm(*DEPLOY)
+    swarm("stack", "export", "shop", "-o", "out")
+    monkeypatch.setenv("KEY", (project / "out/variables.sh").read_text().strip().partition("=")[2])
+    assert "override stored" not in swarm(*DEPLOY, "./out").stderr

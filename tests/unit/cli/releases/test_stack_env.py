@@ -218,3 +218,12 @@ def test_a_variable_that_only_feeds_a_secret_stays_out_of_the_environment(swarm,
     swarm("stack", "env", "set", "shop", "A=1", "KEY=sesame")
     swarm("stack", "deploy", "-d", "shop")
     assert environment(swarm) == ["A=1"]
+
+
+@pytest.mark.parametrize("file", [".env", "web.env"])
+def test_a_value_that_is_cut_at_a_dollar_gets_one_warning_even_with_strict(swarm, project, file):
+    write(project, {"web": service(env_file=file)}, name="shop")
+    (project / file).write_text("DOLLAR=pa$word9$$x\nQUOTED='pa$word9'\nOPTIONAL=${word9:-}\n")
+    for command in (("stack", "plan"), ("compose", "config")):
+        warnings = swarm(*command, "--strict").stderr
+        assert "DOLLAR" in warnings and warnings.count("single quotes") == 1 and "word9" not in warnings

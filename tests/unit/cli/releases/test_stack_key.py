@@ -1,7 +1,11 @@
 """`stack key`, and deploys of files that are encrypted with SOPS."""
 
+from unittest.mock import AsyncMock
+
 import pytest
 
+from pyswarm.client import Client
+from pyswarm.errors import PermissionDenied
 from tests.sops_files import ENCRYPTED, KEY, encrypted_to
 from tests.unit.stack_releases import service, specs, write
 
@@ -58,3 +62,17 @@ def test_the_users_own_key_decrypts(swarm, project, monkeypatch):
     (project / "keys.txt").write_text(f"# created: today\r\n{KEY}\r\n")
     swarm("stack", "deploy", "--env-file", "prod.env")
     assert specs(swarm)["shop_web"].task.container.env == ("PASSWORD=opensesame",)
+
+
+def test_a_bound_file_gets_a_warning(swarm, project):
+    write(project, {"web": service(volumes=["./key.der:/key:ro"])}, name="shop")
+    (project / "key.der").write_text(ENCRYPTED["key.der"])
+    assert "./key.der is encrypted with SOPS" in swarm("stack", "plan").stderr
+
+
+def test_a_user_who_may_not_use_the_key_learns_why(swarm, project, monkeypatch):
+    write(project, {"web": service(env_file=".env")}, name="shop")
+    (project / ".env").write_text(encrypted_to(key_of(swarm, "shop"), "app.env"))
+    monkeypatch.setattr(Client, "stack_key", AsyncMock(side_effect=PermissionDenied("not an operator")))
+    error = swarm("stack", "plan", code=1).stderr
+    assert "operator role" in error and "encrypt it" not in error
