@@ -34,9 +34,11 @@ def copy_image(source: Path, target: Path) -> str:
             (image,) = json.loads(_member(given, INDEX).read(_MAX_INDEX_SIZE))
             wanted = [image["Config"], *(image["Layers"] or ())]
             names = {name: f"file{number}" for number, name in enumerate(dict.fromkeys(wanted))}
+            digests = {name: _digest(_member(given, name)) for name in names}
+            layers = [digests[name] for name in wanted[1:]]
             for name, new in names.items():
                 member = _member(given, name)
-                _add(clean, new, _marked(member) if name == wanted[0] else member)
+                _add(clean, new, _trusted_config(member, layers) if name == wanted[0] else member)
             index = [{"Config": names[wanted[0]], "Layers": [names[name] for name in wanted[1:]]}]
             _add(clean, INDEX, io.BytesIO(json.dumps(index).encode()))
             return hashlib.sha256(_member(given, wanted[0]).read(_MAX_CONFIG_SIZE)).hexdigest()
@@ -52,9 +54,17 @@ def copy_image(source: Path, target: Path) -> str:
         raise Invalid(f"the sandboxed build produced no usable image: {error}") from None
 
 
-def _marked(file: IO[bytes]) -> IO[bytes]:
-    """Return the configuration of an image that was built in the sandbox, with a marker entry appended to its
-    history.
+def _digest(file: IO[bytes]) -> str:
+    digest = hashlib.sha256()
+    while chunk := file.read(1 << 20):
+        digest.update(chunk)
+    return f"sha256:{digest.hexdigest()}"
+
+
+def _trusted_config(file: IO[bytes], layers: list[str]) -> IO[bytes]:
+    """Return the image's configuration with the layers' true digests, and a marker entry at the end of its history.
+
+    buildah does not read a layer whose digest it knows, so a false digest would bring in another image's files.
 
     buildah reuses any image in the node's store as build cache if the image's history matches the build steps. The
     marker prevents that match. Without it, an administrator's build of the same steps would reuse the untrusted
@@ -62,6 +72,7 @@ def _marked(file: IO[bytes]) -> IO[bytes]:
     """
     given = json.loads(file.read(_MAX_CONFIG_SIZE))
     config = {key: value for key, value in given.items() if key.casefold() != "history"}  # Go ignores case
+    config |= {key: {"type": "layers", "diff_ids": layers} for key in given if key.casefold() == "rootfs"}
     if history := given.get("history"):
         config["history"] = [
             *history,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import io
 import json
 import tarfile
@@ -111,6 +112,16 @@ def test_an_image_from_the_sandbox_cannot_pass_for_a_cached_step(tmp_path: Path)
     with tarfile.open(tmp_path / "clean") as tar:
         (history,) = json.load(tar.extractfile("file0")).values()
     assert [each["created_by"] for each in history] == ["/bin/sh -c make", "pyswarm: built in a sandbox"]
+
+
+@pytest.mark.parametrize("key", ["rootfs", "RootFS"])
+def test_an_image_from_the_sandbox_cannot_claim_another_images_layer(tmp_path: Path, key: str) -> None:
+    config = json.dumps({key: {"type": "layers", "diff_ids": ["sha256:" + "1" * 64]}}).encode()
+    given = packed(tmp_path / "given", [{"Config": "c", "Layers": ["a"]}], c=config, a=b"own")
+    copy_image(given, tmp_path / "clean")
+    with tarfile.open(tmp_path / "clean") as tar:
+        (rootfs,) = json.load(tar.extractfile("file0")).values()
+    assert rootfs["diff_ids"] == [f"sha256:{hashlib.sha256(b'own').hexdigest()}"]
 
 
 @pytest.mark.parametrize(
