@@ -6,9 +6,9 @@ import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from pathlib import Path
-from typing import Literal
+from typing import Literal, TypeVar
 
 from compose.convert import StackSpecs
 from compose.deployment import specs_of
@@ -30,10 +30,13 @@ from compose.start import (
 from deployer.binds.content import DiskReader, Reader
 from deployer.decrypted_values import build_warnings, hidden_in_errors, hide_in_problems
 from deployer.events import Notice
+from pyswarm import sops
 from pyswarm.api import KEPT_SECRET, StackSources
 from pyswarm.generated_values import is_value, placeholder
 from pyswarm.sops.keyring import Keyring
 from pyswarm.validation.stacks import check_name
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,9 +132,10 @@ class Loader:
         # On a manager, `environ` comes from a remote user, who must not choose a key file there.
         self.keyring = keyring_of(disk) or Keyring(self._environ if self._local else None)
         self._disk = _ReadOnce(disk, self.keyring)
+        self._located_while_locked: list[tuple[Callable[[Files], object], object]] = []
         if self._local and len(paths) == 1 and Path(paths[0]).is_dir():
             self._environ["PWD"] = os.path.normpath(Path(paths[0]).absolute())
-            paths = _files_in(Path(paths[0]), self._env_files, self._environ, self._disk)
+            paths = self._locate(partial(_files_in, Path(paths[0]), self._env_files, self._environ))
         self._paths = paths
         self._stack_name = stack_name
         self._directory = project_directory
@@ -143,20 +147,48 @@ class Loader:
         """Return the stack's name, which never depends on stored variables. `guess` tolerates invalid YAML."""
         if self._stack_name:
             return self._stack_name
-        return load_name(
-            self._paths,
-            project_directory=self._directory,
-            env_files=self._env_files,
-            environ=self._environ,
-            stdin=self._stdin,
-            disk=self._disk,
-            guess=guess,
-        )[0]
+        return self._locate(
+            lambda disk: load_name(
+                self._paths,
+                project_directory=self._directory,
+                env_files=self._env_files,
+                environ=self._environ,
+                stdin=self._stdin,
+                disk=disk,
+                guess=guess,
+            )[0]
+        )
+
+    def _locate(self, find: Callable[[Files], T]) -> T:
+        """Find the project's name or files. Skip locked env files if needed, because their key depends on the name."""
+        try:
+            return find(self._disk)
+        except ComposeErrors:
+            if self.keyring.has_locked_files:
+                with suppress(ComposeErrors):
+                    location = find(_WithoutEncrypted(self._disk, self.keyring))
+                    self._located_while_locked.append((find, location))
+                    return location
+            raise
 
     def load(self, stored: Mapping[str, str] | None = None, interpolate_only: Collection[str] = ()) -> Stack:
         """Load the stack. A variable comes from the first of: the shell, the named env files, `stored`, `.env`.
 
         Services with `env_file: .env` get the stored variables too, except those in `interpolate_only`."""
+        if any(find(self._disk) != location for find, location in self._located_while_locked):
+            raise refusal(
+                "an encrypted env file changes the project's name or files: set them with -p and -c"
+            )
+        return self._first_load if stored is None else self._with_placeholders(stored, interpolate_only)
+
+    @cached_property
+    def _first_load(self) -> Stack:
+        """Stays the same when the keyring gets more keys, so that a deploy can tell whether a caller edited it."""
+        return self._with_placeholders(None, ())
+
+    def _with_placeholders(
+        self, stored: Mapping[str, str] | None, interpolate_only: Collection[str]
+    ) -> Stack:
         if stored is None or not (stored or self.keyring.stack_key):
             stack = self._without_stored
         else:
@@ -276,6 +308,14 @@ class _ReadOnce:
 
     def read(self, path: str, most: int) -> bytes:
         return self._read(path, most)
+
+
+class _WithoutEncrypted(_ReadOnce):
+    """Reads the files that are encrypted with SOPS as empty."""
+
+    def read(self, path: str, most: int) -> bytes:
+        data = super().read(path, most)
+        return b"" if sops.is_encrypted(sops.text_of(data)) else data
 
 
 def _locates_project(name: str) -> bool:

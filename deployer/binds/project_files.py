@@ -22,6 +22,7 @@ from deployer.binds.owners import Owners
 from deployer.events import BindDecided, Listener, Notice
 from deployer.loading import Stack
 from pyswarm import sops
+from pyswarm.api import KEPT_SECRET
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker import human
 from pyswarm.host import listed_files
@@ -87,7 +88,7 @@ async def convert(
             wording.other_stacks(bind, decision, facts),
             wording.stays_behind(bind, decision, facts),
             wording.stops_first(bind, decision),
-            await asyncio.to_thread(_sops_warning, bind, layout)
+            await asyncio.to_thread(_content_warning, bind, layout)
             if bundle is not None and facts.contents[bind.path].kind == "file"
             else "",
             *(await _lfs_warnings(bind, layout) if facts.is_local and bundle is not None else ()),
@@ -103,13 +104,17 @@ async def convert(
     return specs, ProjectFiles(tuple(packed.values()), copies)
 
 
-def _sops_warning(bind: Bind, layout: Layout) -> str:
+def _content_warning(bind: Bind, layout: Layout) -> str:
     """Check the bind of a single file. Directories are not searched, to keep deploys fast."""
     source = next(iter(layout.entries(bind).values()), None)
     if isinstance(source, Path):
         with suppress(OSError), listed_files.open_file(source) as file:
             source = file.read(MAX_BYTES)
-    return sops.file_warning(bind.path, source[:MAX_BYTES]) if isinstance(source, bytes) else ""
+    if not isinstance(source, bytes):
+        return ""
+    if source.startswith(KEPT_SECRET):
+        return f"{bind.path} holds a placeholder from an export, and its bind gets that text: restore the real file"
+    return sops.file_warning(bind.path, source[:MAX_BYTES])
 
 
 async def _lfs_warnings(bind: Bind, layout: Layout) -> list[str]:

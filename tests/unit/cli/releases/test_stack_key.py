@@ -76,3 +76,34 @@ def test_a_user_who_may_not_use_the_key_learns_why(swarm, project, monkeypatch):
     monkeypatch.setattr(Client, "stack_key", AsyncMock(side_effect=PermissionDenied("not an operator")))
     error = swarm("stack", "plan", code=1).stderr
     assert "operator role" in error and "encrypt it" not in error
+
+
+def test_a_first_deploy_both_generates_a_value_and_decrypts_a_secret(swarm, project):
+    web = service(secrets=["key"], environment=["KEY"])
+    top_level = {"secrets": {"key": {"file": "key.der"}}, "x-pyswarm": {"generate": ["KEY"]}}
+    write(project, {"web": web}, name="shop", **top_level)
+    (project / "key.der").write_text(encrypted_to(key_of(swarm, "shop"), "key.der"))
+    assert "SOPS" not in swarm("stack", "deploy", "-d").stderr
+
+
+@pytest.mark.parametrize(("file", "paths"), [("flat.json", ()), ("app.binary", (".",))])
+def test_the_stacks_key_opens_an_env_file_that_is_no_dotenv_while_locked(swarm, project, file, paths):
+    write(project, {"web": service(environment=["PASSWORD"])}, name="shop")
+    (project / file).write_text(encrypted_to(key_of(swarm, "shop"), file))
+    swarm("stack", "deploy", "-d", "--env-file", file, *paths)
+    assert specs(swarm)["shop_web"].task.container.env[0].startswith("PASSWORD=open")
+
+
+def test_a_file_that_one_stacks_key_opens_cannot_name_another_stack(swarm, project):
+    write(project, {"web": service()}, name="shop${PORT:-}")
+    (project / "env.json").write_text(encrypted_to(key_of(swarm, "shop"), "flat.json"))
+    assert "name or files" in swarm("stack", "deploy", "--env-file", "env.json", code=1).stderr
+
+
+def test_the_bind_of_an_exported_secrets_placeholder_gets_a_warning(swarm, project):
+    web = service(secrets=["key"], volumes=["./key:/key:ro"])
+    write(project, {"web": web}, name="shop", secrets={"key": {"file": "key"}})
+    (project / "key").write_text("opensesame")
+    swarm("stack", "deploy", "-d")
+    swarm("stack", "export", "shop", "-o", "saved")
+    assert "./key holds a placeholder" in swarm("stack", "plan", "./saved").stderr
