@@ -24,8 +24,9 @@ FIRST_RETRY, LAST_RETRY = 2.0, 600.0
 """The range of the seconds between attempts at unfinished work."""
 IDLE_PERIOD = 3600.0
 """Seconds between checks without a change. Images also become obsolete by age."""
-COLLECT_DELAY = 3.0
-"""Seconds between a change and the removal of images, so that a deploy starts its tasks first."""
+COLLECT_DELAY, MAX_COLLECT_DELAY = 8.0, 60.0
+"""Images are removed after the first number of seconds without a change, so that deploys in quick succession do not
+wait for the store's lock. If changes go on, they are removed after the second."""
 COPY_TIMEOUT, COLLECT_TIMEOUT = 3600.0, 120.0
 MAX_CONCURRENT_COPIES = 4
 NODES_PER_SECOND = 50
@@ -103,10 +104,14 @@ class ImageKeeper:
 
     async def _collect(self) -> bool:
         """Have the nodes remove obsolete images. Returns whether none is left."""
-        await asyncio.sleep(COLLECT_DELAY)
+        await within(MAX_COLLECT_DELAY, self._quiet())
         request = await self._controller.read_latest(plan.collect_request)
         nodes = filter(self._inventory.tracks_images, self._inventory.ready_nodes())
         return all(await asyncio.gather(*(self._collect_on(id, request) for id in nodes)))
+
+    async def _quiet(self) -> None:
+        while await within(COLLECT_DELAY, self._collect_due.wait()):
+            self._collect_due.clear()
 
     async def _collect_on(self, node_id: str, request: CollectImages) -> bool:
         answer = await self._inventory.ask(node_id, request, COLLECT_TIMEOUT)

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
+import time
 from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -68,6 +71,21 @@ def test_copies_are_made_and_replaced(swarm, project, monkeypatch):
         swarm.note(builder, status=replace(builder.status, state=NodeState.DOWN))
         eventually(lambda: stores["third"] == stores["second"])
     assert not stores["full"]
+
+
+@pytest.mark.parametrize(("limit", "is_collected"), [(3600.0, False), (0.01, True)])
+async def test_changes_in_quick_succession_delay_the_removal_of_images_up_to_a_limit(
+    monkeypatch, limit, is_collected
+):
+    monkeypatch.setattr(keeper, "COLLECT_DELAY", 0.05)
+    monkeypatch.setattr(keeper, "MAX_COLLECT_DELAY", limit)
+    images = keeper.ImageKeeper(AsyncMock(), Mock(ready_nodes=list), Mock())
+    collecting, end = asyncio.create_task(images._collect()), time.monotonic() + 0.3
+    while time.monotonic() < end:
+        images.recheck()
+        await asyncio.sleep(0)
+    assert collecting.done() == is_collected
+    assert await collecting
 
 
 @pytest.mark.parametrize("command", ["stack rollback shop", "service rollback -d shop_web"])
