@@ -31,6 +31,10 @@ class Exchange:
         """Send a line of progress output to the command's caller."""
         self._replies.put_nowait(NodeReply(kind="progress", text=line))
 
+    def layers(self, image_id: str) -> None:
+        """Tell the caller of a build that its result will have the layers of this image."""
+        self._replies.put_nowait(NodeReply(kind="layers", text=image_id))
+
     async def send(self, data: bytes, name: str = "") -> None:
         """Send a chunk of data to the command's caller.
 

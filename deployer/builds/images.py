@@ -15,7 +15,7 @@ from deployer.builds.parallel import run_builds
 from deployer.builds.prefetch import prefetch
 from deployer.builds.submit import build_on, request_for
 from deployer.events import BuildFinished, BuildOutput, BuildStarted, Event, Listener, Notice
-from pyswarm.api.node_commands import FINISHED_LAYERS, PrefetchLayers
+from pyswarm.api.node_commands import PrefetchLayers
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background
 from pyswarm.errors import PyswarmError, reworded
@@ -60,12 +60,14 @@ async def build_images(
         lines: deque[str] = deque(maxlen=ERROR_LINES)
 
         def on_line(line: str) -> None:
-            if not line.startswith(FINISHED_LAYERS):
-                lines.append(line[:ERROR_LINE_LENGTH])
-                on_event(BuildOutput(build.image, line))
-            elif services and not git_stack:  # a sandbox has its own store, and its output is not trusted
-                request = PrefetchLayers(image=line.removeprefix(FINISHED_LAYERS), source=node)
-                prefetches.start(prefetch(client, services, build.image, request))
+            lines.append(line[:ERROR_LINE_LENGTH])
+            on_event(BuildOutput(build.image, line))
+
+        def on_layers(image_id: str) -> None:
+            if services:
+                prefetches.start(
+                    prefetch(client, services, build.image, PrefetchLayers(image=image_id, source=node))
+                )
 
         if len(build.platforms) > 1:
             on_event(
@@ -76,7 +78,7 @@ async def build_images(
             request_for(build), stack=git_stack, for_deploy=for_deploy, pinned_images=dict(image_ids)
         )
         try:
-            built = await build_on(client, request, node, on_line, auths, listings)
+            built = await build_on(client, request, node, on_line, auths, listings, on_layers)
         except PyswarmError as error:
             output = "".join(f"\n  {line}" for line in lines)
             raise reworded(error, f"services.{build.service}.build: {error}{output}") from None

@@ -20,7 +20,7 @@ class _Kept:
 
 
 class KeptListings:
-    """An edited file is read again by itself. After any other change, its context is listed anew."""
+    """An edited file is read again by itself. After any other change, its whole context is listed again."""
 
     def __init__(self, is_unwatched: Callable[[str], bool]) -> None:
         """`is_unwatched` selects the file names whose changes are not reported."""

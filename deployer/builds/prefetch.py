@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 from pyswarm.api.node_commands import PrefetchLayers
 from pyswarm.compatibility import Feature, supports
 from pyswarm.images.references import tagged
-from pyswarm.objects import Node, NodeState, TaskState
+from pyswarm.objects import Node, TaskState
 from pyswarm.remote import node_client
 from pyswarm.specs import ServiceSpec
-from pyswarm.validation.constraints import meets_placement
+from pyswarm.validation.constraints import is_eligible
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -41,12 +41,6 @@ async def prefetch(client: Client, specs: Sequence[ServiceSpec], image: str, req
 
 def likely_nodes(spec: ServiceSpec, nodes: Sequence[Node], current: Collection[str]) -> list[str]:
     """Return the eligible nodes if the service has a task for each, and otherwise those that run it now."""
-    eligible = [
-        node.id
-        for node in nodes
-        if node.status.state == NodeState.READY
-        and node.spec.availability == "active"
-        and meets_placement(spec.task.placement, node)
-    ]
+    eligible = [node.id for node in nodes if is_eligible(node, spec.task)]
     everywhere = spec.mode.kind.startswith("global") or spec.mode.replicas >= len(eligible)
     return [id for id in eligible if everywhere or id in current]

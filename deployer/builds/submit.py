@@ -70,6 +70,7 @@ async def build_on(
     on_progress: node_client.ProgressCallback,
     logins: Mapping[str, str] | None = None,
     listings: KeptListings | None = None,
+    on_layers: node_client.ProgressCallback = lambda _: None,
 ) -> Built:
     """Build an image on a node. The build context is a local directory, standard input ("-") or a URL.
 
@@ -86,11 +87,15 @@ async def build_on(
         additional_contexts={**contexts, **locations},
     )
     if _remote(request.context):
-        return await node_client.ask(client, request, node=node, say=on_progress)
+        return await node_client.ask(client, request, node=node, say=on_progress, on_layers=on_layers)
     extra_contexts = [(locations[name], folder) for name, folder in folders.items()]
     if (
         is_local
-        and (built := await _build_from_mirror(client, request, extra_contexts, node, on_progress, listings))
+        and (
+            built := await _build_from_mirror(
+                client, request, extra_contexts, node, on_progress, listings, on_layers
+            )
+        )
         is not None
     ):
         return built
@@ -98,7 +103,12 @@ async def build_on(
     with file:
         question = replace(request, context="-", dockerfile=name)
         return await node_client.ask(
-            client, question, node=node, data=context_archive.read_chunks(file), say=on_progress
+            client,
+            question,
+            node=node,
+            data=context_archive.read_chunks(file),
+            say=on_progress,
+            on_layers=on_layers,
         )
 
 
@@ -109,6 +119,7 @@ async def _build_from_mirror(
     node: str,
     on_progress: node_client.ProgressCallback,
     listings: KeptListings | None,
+    on_layers: node_client.ProgressCallback,
 ) -> Built | None:
     """Build an image from the node's copy of the build context (its mirror), sending only the files that changed.
 
@@ -127,7 +138,9 @@ async def _build_from_mirror(
         return None
     question = replace(request, context="-", dockerfile=name, dockerfile_inline=text, mirror=context.name)
     try:
-        return await node_client.converse(client, question, context.dialogue, node=node, say=on_progress)
+        return await node_client.converse(
+            client, question, context.dialogue, node=node, say=on_progress, on_layers=on_layers
+        )
     except Feature.BUILD_MIRRORS.refusal:
         if context.accepted:
             raise

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from manager.auth.rbac import access_of
 from manager.controller import Controller
 from pyswarm.api import BuildsResponse, Empty, NodeCommand, NodeReply, RunningBuild
-from pyswarm.api.node_commands import FINISHED_LAYERS, BuildImage, BuildInSandbox, BuildSubject, read
+from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, read
 from pyswarm.clock import Clock, RandomIds
 from pyswarm.images.dockerfiles import STEP_LINE
 from pyswarm.transport.rpc import Peer
@@ -60,7 +60,7 @@ class BuildTracker:
         )
 
         def note(reply: NodeReply) -> None:
-            if reply.kind == "progress" and not reply.text.startswith(FINISHED_LAYERS):
+            if reply.kind == "progress":
                 self._running[id] = _with_line(self._running[id][0], reply.text[:MAX_LINE].strip()), caller
 
         self._running[id] = started, caller

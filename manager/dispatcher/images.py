@@ -77,6 +77,7 @@ class ImageRelay:
         self._distributions: dict[tuple[str, str], _Distribution] = {}
         """The transfers in progress, by image reference and architecture."""
         self._allowed: list[tuple[str, str, str]] = []
+        """The arguments of each open `allowing`."""
         self.locations: Mapping[str, Sequence[str]] = {}
         """The nodes that are known to have each image of a revision."""
 
@@ -90,7 +91,7 @@ class ImageRelay:
             self._allowed.remove((reference, node_id, source))
 
     def _candidates(self, view: View, reference: str, node_id: str) -> list[str]:
-        sources = [each[2] for each in self._allowed if each[:2] == (reference, node_id)]
+        sources = [source for image, node, source in self._allowed if (image, node) == (reference, node_id)]
         likely = filter(None, sources) if sources else holders(view, reference, node_id)
         known = [id for id in self.locations.get(reference, ()) if view.is_ready(id)]
         return list(dict.fromkeys([*likely, *known[:MAX_CANDIDATES]]))

@@ -121,10 +121,11 @@ class NodeCommand(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeReply(Message):
-    """One message of an agent's response to a `NodeCommand`. Any `progress` and `data` messages come first, and the
-    last message is a `result` (JSON) or an `error`."""
+    """One message of an agent's response to a `NodeCommand`. The last one is a `result` (JSON) or an `error`.
 
-    kind: Literal["progress", "data", "result", "error"]
+    A deploy's build sends `layers` with the id of an image whose layers its result will have."""
+
+    kind: Literal["progress", "layers", "data", "result", "error"]
     text: str = ""
     data: bytes = b""
     error_class: str = ""

@@ -40,6 +40,7 @@ async def ask(
     node: str = "",
     data: AsyncIterator[bytes] | None = None,
     say: ProgressCallback = _ignore_progress,
+    on_layers: ProgressCallback = _ignore_progress,
 ) -> Answer: ...
 @overload
 async def ask(
@@ -50,6 +51,7 @@ async def ask(
     node: str = "",
     data: AsyncIterator[bytes] | None = None,
     say: ProgressCallback = _ignore_progress,
+    on_layers: ProgressCallback = _ignore_progress,
 ) -> Any: ...
 async def ask(
     client: Client,
@@ -59,17 +61,20 @@ async def ask(
     node: str = "",
     data: AsyncIterator[bytes] | None = None,
     say: ProgressCallback = _ignore_progress,
+    on_layers: ProgressCallback = _ignore_progress,
 ) -> Any:
     """Send a command to a node's agent and return the result. Raises the agent's error.
 
     `verb` is a request object from `pyswarm.api.node_commands`, or a command name whose arguments are in `args`. `node`
     is a node id, or "" for the node of the manager that the client is connected to. `data` is streamed after the
-    request, and `say` receives progress lines.
+    request, `say` receives progress lines, and `on_layers` the `layers` replies of a build.
     """
     async with aclosing(_replies(client, _command(node, verb, args, eof=data is None), data)) as replies:
         async for reply in replies:
             if reply.kind == "progress":
                 say(reply.text)
+            elif reply.kind == "layers":
+                on_layers(reply.text)
             elif reply.kind == "result":
                 return json.loads(reply.text)
     raise AssertionError("the node's reply ended without a result or an error")
@@ -96,6 +101,7 @@ async def converse(
     *,
     node: str = "",
     say: ProgressCallback = _ignore_progress,
+    on_layers: ProgressCallback = _ignore_progress,
 ) -> Answer:
     """Run an interactive command on a node's agent, and return its result. Unlike with `ask`, the data to send can
     depend on the agent's replies.
@@ -127,6 +133,8 @@ async def converse(
                     received.put_nowait(reply.data)
                 elif reply.kind == "progress":
                     say(reply.text)
+                elif reply.kind == "layers":
+                    on_layers(reply.text)
                 elif reply.kind == "result":
                     return json.loads(reply.text)
         raise AssertionError("the node's reply ended without a result or an error")

@@ -16,7 +16,7 @@ from functools import lru_cache
 
 from pyswarm.errors import Invalid, invalid_field
 from pyswarm.objects import Node, NodeState, Service
-from pyswarm.specs import Placement, Platform
+from pyswarm.specs import Placement, Platform, TaskSpec
 from pyswarm.validation import docker_socket
 
 NODE_LABEL = "node.labels."
@@ -218,11 +218,16 @@ def meets_placement(placement: Placement, node: Node) -> bool:
 
 def takes_new_tasks(node: Node, service: Service) -> bool:
     """Return whether a global service or job places a new task on the node."""
+    return is_eligible(node, service.spec.task)
+
+
+def is_eligible(node: Node, task: TaskSpec) -> bool:
+    """Return whether the node can be given such a task now, resources aside."""
     return (
         node.status.state == NodeState.READY
         and node.spec.availability == "active"
-        and meets_placement(service.spec.task.placement, node)
-        and (docker_socket.found_on(node) or not docker_socket.mounted(service.spec.task.container))
+        and meets_placement(task.placement, node)
+        and (docker_socket.found_on(node) or not docker_socket.mounted(task.container))
     )
 
 

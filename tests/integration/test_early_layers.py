@@ -8,8 +8,9 @@ import re
 
 import pytest
 
+from deployer.builds.submit import build_on
 from node_agent.images.store import held_layers
-from pyswarm.api.node_commands import FINISHED_LAYERS, BuildImage, PrefetchLayers
+from pyswarm.api.node_commands import BuildImage, PrefetchLayers
 from pyswarm.errors import Invalid
 from pyswarm.remote.node_client import ask
 from tests.integration.image_lab import AdvancedClock, another, built, link_to, serve_registry
@@ -19,9 +20,9 @@ pytestmark = pytest.mark.root
 SIZE = 1_000_000
 
 
-async def build(lab, images, text, tag, progress=print, **options):
+async def build(lab, images, text, tag, progress=print):
     """Build an image, and return it pinned."""
-    request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=(tag,), **options)
+    request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=(tag,))
     await images.builds.builder.build(request, progress)
     return f"{tag}@{await images.transfer.lookups.resolve(tag)}"
 
@@ -46,10 +47,18 @@ async def test_a_build_reports_only_layers_of_its_result_and_they_are_sent_once(
         "COPY --from=tools /made /\nFROM app\nCMD true"
     )
     lines, received = [], []
-    pinned = await build(lab, images, text, "app", lines.append, for_deploy=True)
-    reported = [line.removeprefix(FINISHED_LAYERS) for line in lines if line.startswith(FINISHED_LAYERS)]
+    request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("app",), for_deploy=True)
+    await build_on(
+        link_to(images, lab.paths).client,
+        request,
+        "",
+        lines.append,
+        on_layers=lambda id: lines.append(f"layers {id}"),
+    )
+    pinned = f"app@{await images.transfer.lookups.resolve('app')}"
+    reported = [line.split()[1] for line in lines if line.startswith("layers ")]
     assert images.store.library.get(reported[0]).layer == images.store.library.get("demo:1").layer
-    assert lines.index(FINISHED_LAYERS + reported[1]) < lines.index("end")
+    assert lines.index(f"layers {reported[1]}") < lines.index("end")
     assert [line for line in lines if re.fullmatch("(--> )?[0-9a-f]+", line)] == ["a" * 64]
 
     async def fetch(reference, have):
@@ -88,7 +97,7 @@ async def test_a_layer_is_imported_while_the_next_arrives(lab, images, monkeypat
         async for name, data in images.transfer.copies.export(reference, have):
             if last.endswith(name) and data:
                 async with asyncio.timeout(60):
-                    while not held_layers.holders(second.store.library):  # noqa: ASYNC110 - another program
+                    while not held_layers.layer_images(second.store.library):  # noqa: ASYNC110 - another program
                         await asyncio.sleep(0.05)
                 data = data[::-1] if damaged else data
             yield name, data
@@ -100,7 +109,7 @@ async def test_a_layer_is_imported_while_the_next_arrives(lab, images, monkeypat
             assert files_on(second) == {"one"} and not second.store.library.store.find(pinned)
         else:
             await second.for_tasks.ensure(pinned, "build", "")
-            assert files_on(second) == {"one", "two"} and not held_layers.holders(second.store.library)
+            assert files_on(second) == {"one", "two"} and not held_layers.layer_images(second.store.library)
 
 
 @pytest.mark.parametrize("how", ["tasks", "builds"])

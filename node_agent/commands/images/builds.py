@@ -12,6 +12,7 @@ from pathlib import Path
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.commands.images.scratch import temporary_directory
 from node_agent.images.builds.builder import Builder, ImageMetadata
+from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.builds.flags import with_host_gateway
 from node_agent.images.builds.mirrors import Mirrors
 from node_agent.images.builds.remote_context import download, unpack_context
@@ -79,17 +80,12 @@ class BuildCommands:
             request = replace(request, network=f"ns:{self._netns(task)}")
             request = with_host_gateway(request, self._host_address())
         if request.context != "-":
-            return partial(self._builder.build, request, exchange.progress)
+            return partial(self._run, request, exchange)
         async with self._budget.receiving(BUILD):
             if request.mirror:
                 mirror = self._mirrors.updated(request.mirror, exchange.send, exchange.messages())
                 files = await resources.enter_async_context(mirror)
-                return partial(
-                    self._builder.build,
-                    _with_context_root(request, files.root),
-                    exchange.progress,
-                    files=files,
-                )
+                return partial(self._run, _with_context_root(request, files.root), exchange, files=files)
             archive = (
                 await resources.enter_async_context(temporary_directory(self._scratch, "upload-"))
                 / "context.tar"
@@ -104,9 +100,20 @@ class BuildCommands:
             await unbroken(asyncio.to_thread(unpack_context, archive, context))
             if await in_thread((context / PACKED).is_dir):
                 await in_thread((context / PACKED).rename, work / PACKED)
-            return await self._builder.build(
-                _with_context_root(request, work), exchange.progress, own_context=True
-            )
+            return await self._run(_with_context_root(request, work), exchange, own_context=True)
+
+    async def _run(
+        self,
+        request: ask.BuildImage,
+        exchange: Exchange,
+        *,
+        own_context: bool = False,
+        files: ContextFiles | None = None,
+    ) -> str:
+        on_layers = exchange.layers if request.for_deploy else None
+        return await self._builder.build(
+            request, exchange.progress, own_context=own_context, files=files, on_layers=on_layers
+        )
 
     async def _import(self, request: ask.ImportImage, exchange: Exchange) -> ask.Identified:
         async with temporary_directory(self._scratch, "import-") as work:

@@ -6,9 +6,10 @@ import re
 
 from node_agent.images.builds import dockerfile
 from node_agent.images.builds.finished_layers import FinishedLayers
+from node_agent.images.store.image_store import IMAGE_ID
+from node_agent.images.store.program import Progress
 from pyswarm.api.node_commands import RED
 
-_IMAGE_ID = re.compile(r"[0-9a-f]{64}")
 _STEP_RESULT = re.compile(r"--> ([0-9a-f]{11,12})\Z")
 
 
@@ -18,11 +19,16 @@ class BuildOutput:
     """
 
     def __init__(
-        self, translation: dockerfile.Translation, finished: FinishedLayers, *, mark_errors: bool
+        self,
+        translation: dockerfile.Translation,
+        progress: Progress,
+        finished: FinishedLayers,
+        *,
+        mark_errors: bool,
     ) -> None:
         self._translation = translation
         self._finished = finished
-        self._progress = finished.progress
+        self._progress = progress
         self._mark = RED if mark_errors else ""
         self._hidden = False
         """Whether the current step is one that the translation added."""
@@ -32,7 +38,7 @@ class BuildOutput:
         """The last line is the image's id, which is left out. So a line like it waits for the next one."""
         if self._possible_id:
             self._show(self._possible_id)
-        self._possible_id = line if _IMAGE_ID.fullmatch(line) else ""
+        self._possible_id = line if IMAGE_ID.fullmatch(line) else ""
         if result := _STEP_RESULT.search(line):  # it follows a step's output, which may lack a newline
             line = line[: result.start()]
             if not self._hidden:  # the stages that this one copies from are added as hidden steps

@@ -107,12 +107,13 @@ class Builder:
         *,
         own_context: bool = False,
         files: ContextFiles | None = None,
+        on_layers: Progress | None = None,
     ) -> str:
         """Build an image from a Dockerfile and return its id. Every line of output goes to `progress`.
 
         Set `own_context` if the build context is a private copy that this build may modify. Pass `files` if the context
         is a cached copy of a client's directory. Such a copy already lacks the files that `.dockerignore` excludes.
-        Raises Invalid, naming the step that failed.
+        `on_layers` gets the ids of images whose layers the result will have. Raises Invalid, naming the failed step.
         """
         if len(request.platforms) > 1:
             raise Invalid(
@@ -129,15 +130,15 @@ class Builder:
             if own_context:
                 await asyncio.to_thread(_remove_ignored, Path(request.context), request.dockerfile)
                 files = ContextFiles(Path(request.context))
-            finished = FinishedLayers(self._store, progress)
-            build = partial(self._build, finished, files is None)
-            stages = StageBuilder(self._library, self._steps, request, files, build, finished)
+            finished = FinishedLayers(self._store)
+            build = partial(self._build, progress, finished, files is None)
+            stages = StageBuilder(self._library, self._steps, request, files, build, progress, finished)
             translation = await BuildInputs(self._library, self._steps, request, build, stages).translate(
                 text
             )
             for warning in (*translation.warnings, *self._node.warnings(request)):
                 progress(f"Warning: {warning}")
-            async with run_concurrently(finished.report()) if request.for_deploy else nullcontext():
+            async with run_concurrently(finished.report(on_layers)) if on_layers else nullcontext():
                 return await stages.target(translation)
 
     @asynccontextmanager
@@ -155,16 +156,22 @@ class Builder:
             )
 
     async def _build(
-        self, finished: FinishedLayers, ignore: bool, request: BuildImage, translation: dockerfile.Translation
+        self,
+        progress: Progress,
+        finished: FinishedLayers,
+        ignore: bool,
+        request: BuildImage,
+        translation: dockerfile.Translation,
     ) -> str:
         """Run buildah once. With `ignore`, it applies the context's `.dockerignore`."""
         async with self._buildah.scratch("build") as work:
-            return await self._build_in(work, finished, ignore, request, translation)
+            output = BuildOutput(translation, progress, finished, mark_errors=request.mark_errors)
+            return await self._build_in(work, output, ignore, request, translation)
 
     async def _build_in(
         self,
         work: Path,
-        finished: FinishedLayers,
+        output: BuildOutput,
         ignore: bool,
         request: BuildImage,
         translation: dockerfile.Translation,
@@ -190,7 +197,6 @@ class Builder:
                 f"--ignorefile={await in_thread(_ignore_file, request if ignore else None, work)}",
                 request.context,
             ]
-            output = BuildOutput(translation, finished, mark_errors=request.mark_errors)
             try:
                 async with explaining_oom_kills():
                     printed = await self._buildah.run(

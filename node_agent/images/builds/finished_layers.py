@@ -7,7 +7,6 @@ from contextlib import suppress
 
 from node_agent.images.store.image_store import ImageStore
 from node_agent.images.store.program import Progress
-from pyswarm.api.node_commands import FINISHED_LAYERS
 from pyswarm.errors import PyswarmError
 
 PERIOD = 1.0
@@ -15,9 +14,8 @@ PERIOD = 1.0
 
 
 class FinishedLayers:
-    def __init__(self, store: ImageStore, progress: Progress) -> None:
+    def __init__(self, store: ImageStore) -> None:
         self._store = store
-        self.progress = progress
         self.newest = ""
         """The start of the id of the newest image that the result builds on."""
         self.in_result = False
@@ -27,7 +25,7 @@ class FinishedLayers:
         if self.in_result:
             self.newest = image_id
 
-    async def report(self) -> None:
+    async def report(self, on_layers: Progress) -> None:
         """Report new layers until cancelled."""
         reported = ""
         while True:
@@ -37,4 +35,4 @@ class FinishedLayers:
                 for image in self._store.images() if self.newest else ():
                     if image.id.startswith(self.newest) and image.layer not in ("", reported):
                         reported = image.layer
-                        self.progress(f"{FINISHED_LAYERS}sha256:{image.id}")
+                        on_layers(f"sha256:{image.id}")

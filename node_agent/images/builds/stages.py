@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import re
 import shutil
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -28,7 +27,9 @@ from node_agent.images.builds.dockerfile.output import STAGE, count_user_steps
 from node_agent.images.builds.finished_layers import FinishedLayers
 from node_agent.images.builds.step_cache import StepCache
 from node_agent.images.builds.step_sources import StepSources, copy_tree
+from node_agent.images.store.image_store import IMAGE_ID
 from node_agent.images.store.library import Library
+from node_agent.images.store.program import Progress
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid
@@ -40,8 +41,6 @@ Build = Callable[[BuildImage, Translation], Awaitable[str]]
 _CACHE_RACE = "checking if cached image exists"
 """Part of buildah's error when it comes across an image that a concurrent build has only half written."""
 _ATTEMPTS = 3
-_IMAGE_ID = re.compile(r"[0-9a-f]{64}")
-"""How a translation names its base images, and the images that hold the files selected for a COPY."""
 
 
 class StageBuilder:
@@ -54,6 +53,7 @@ class StageBuilder:
         request: BuildImage,
         files: ContextFiles | None,
         build: Build,
+        progress: Progress,
         finished: FinishedLayers,
     ) -> None:
         """Create the builder.
@@ -69,7 +69,7 @@ class StageBuilder:
         self._files = files
         self._build = build
         self._finished = finished
-        self._progress = finished.progress
+        self._progress = progress
         self._built: dict[str, str] = {}
         self.sources = StepSources(library, cache, request, files)
 
@@ -78,7 +78,8 @@ class StageBuilder:
         image_id = await self._stage(translation, len(translation.stages) - 1, final=True, in_result=True)
         for tag in self._request.tags:
             await self._library.names.give(image_id, parse(tag).made_name)
-        used = (image_id, *self._built.values(), *_IMAGE_ID.findall(translation.text))
+        # A translation refers by id to its base images, and to those that hold the files selected for a COPY.
+        used = (image_id, *self._built.values(), *IMAGE_ID.findall(translation.text))
         await self._library.cache_use.record(self._request, used)
         return image_id
 

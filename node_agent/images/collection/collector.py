@@ -140,9 +140,9 @@ class Collector:
 
         await self.remove_leftovers()
         await self.remove_superseded_stages()
-        for holder in held_layers.holders(self._library):  # of builds that failed, or went to other nodes
-            if holder.created < self._clock.now() - MIN_AGE:
-                await self._remove_image(holder.id)
+        for image in held_layers.layer_images(self._library):  # of builds that failed, or went to other nodes
+            if image.created < self._clock.now() - MIN_AGE:
+                await self._remove_image(image.id)
         await self._limit_cache()
         if await is_below(HIGH_THRESHOLD):
             return []

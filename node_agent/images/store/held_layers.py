@@ -51,7 +51,7 @@ async def hold(library: Library, layers: Sequence[Blob], files: Path) -> None:
     await library.buildah.run("tag", image_id, f"{VARIANT}{image_id}")
 
 
-def holders(library: Library) -> list[StoredImage]:
+def layer_images(library: Library) -> list[StoredImage]:
     """Return the images that only hold layers."""
     found: list[StoredImage] = []
     for image in library.store.images():
@@ -62,8 +62,8 @@ def holders(library: Library) -> list[StoredImage]:
 
 
 async def release(library: Library, image: StoredImage) -> None:
-    """Remove the holders whose layers this image has."""
+    """Remove the layer images whose layers this image has."""
     layers = library.store.layers([image])
-    if spent := [holder.id for holder in holders(library) if holder.layer in layers]:
+    if spent := [image.id for image in layer_images(library) if image.layer in layers]:
         with suppress(Invalid):  # another transfer has just removed them
             await library.buildah.run("rmi", *spent)

@@ -39,6 +39,7 @@ from users.
 """
 HOLDER = "pyswarm-"
 """The name prefix of the working containers that hold an image's mount and keep the image from being removed."""
+IMAGE_ID = re.compile(r"[0-9a-f]{64}")
 _CACHE_NAME = re.compile(r"[0-9a-f]{64}-tmp:latest\Z")
 
 
@@ -321,18 +322,13 @@ class ImageStore:
 
     def layer_digests(self) -> Sequence[str]:
         """Return the digests of the uncompressed archives of all complete layers, newest first."""
-        complete = (
-            each for each in self._layer_records().values() if not (each.get("flags") or {}).get("incomplete")
-        )
-        return list(
-            dict.fromkeys(
-                reversed([str(each["diff-digest"]) for each in complete if each.get("diff-digest")])
-            )
-        )
+        complete = filter(_is_complete, reversed(list(self._layer_records().values())))
+        return list(dict.fromkeys(str(each["diff-digest"]) for each in complete))
 
     def blob_digests(self) -> set[str]:
         """Return the digests that the complete layers had in their registries."""
-        return {str(each.get("compressed-diff-digest")) for each in self._layer_records().values()}
+        complete = filter(_is_complete, self._layer_records().values())
+        return {str(each.get("compressed-diff-digest")) for each in complete}
 
     def ancestors(self, image: StoredImage) -> Sequence[StoredImage]:
         """Return the images in the store that this one was built on, nearest first."""
@@ -372,8 +368,12 @@ def complete_layers(root: Path) -> Sequence[str]:
     return [
         str(layer["id"])
         for layer in _load_list(root / "overlay-layers" / "layers.json")
-        if layer.get("diff-digest") and not (layer.get("flags") or {}).get("incomplete")
+        if _is_complete(layer)
     ]
+
+
+def _is_complete(layer: Mapping[str, Any]) -> bool:
+    return bool(layer.get("diff-digest")) and not (layer.get("flags") or {}).get("incomplete")
 
 
 def _lower(layer: str, layers: Mapping[str, Mapping[str, Any]]) -> Iterator[str]:

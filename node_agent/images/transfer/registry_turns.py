@@ -38,7 +38,9 @@ class RegistryTurns:
 
     @asynccontextmanager
     async def turn(self, wanted: Reference, credentials: Credentials, platform: str) -> AsyncGenerator[None]:
-        """Enclose one pull. The registry gets further requests only if pulls from it overlap."""
+        """Wait for the earlier pulls that share layers with this one, which runs in the `with` block.
+
+        The registry gets further requests only if pulls from it overlap."""
         registry = self._library.registry(wanted, credentials)
         pull = _Pull(wanted.domain, cache(partial(_layers, registry, wanted, platform)))
         earlier = [other for other in self._pulls if other.domain == pull.domain]

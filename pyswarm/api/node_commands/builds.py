@@ -24,8 +24,6 @@ def build_secret(id: str, data: bytes) -> BuildSecret:
 
 
 RED = "\x1b[91m"
-FINISHED_LAYERS = "--> Layers finished in "
-"""Starts a line in the output of a deploy's build. The id of an image follows, whose layers the result will have."""
 
 
 class Built(Identified):
