@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, redirect_stdout
@@ -293,20 +294,19 @@ def _watch(sources: Sources, name: str | None, options: Mapping[str, Any]) -> No
     import asyncio
 
     from cli.releases.watch import Watch
-    from compose.start import DEFAULT_FILES
+    from compose.errors import ComposeErrors
+    from compose.start import find_files
 
     _refuse_options(
         ("detach", "dry_run", "format", "quiet", "renew_anon_volumes"), "cannot be combined with --watch"
     )
     if "-" in sources.files:
         raise click.UsageError("--watch needs files, and cannot read standard input")
-    nearest = (
-        each
-        for each in (Path.cwd(), *Path.cwd().parents)
-        if any((each / file).is_file() for file in DEFAULT_FILES)
-    )
-    directories = [Path(file).parent for file in sources.files if Path(file).is_file()]
-    named = [*(sources.files or [next(nearest, Path.cwd())]), *directories, *sources.env_files]
+    try:
+        files = [*map(Path, sources.files)] or find_files(sources.directory or Path.cwd(), os.environ)
+    except ComposeErrors:  # the user may still write one
+        files = [Path(sources.directory or Path.cwd())]
+    named = [*files, *(file.parent for file in files if file.is_file()), *sources.env_files]
     load = partial(project.load_connected, sources=sources, name=name, preview=options["preview"])
 
     def options_for(stack: Stack) -> Options:

@@ -69,6 +69,17 @@ def test_every_save_is_deployed_and_no_failure_ends_the_watch(manager, project):
     assert not any(each.from_watch for each in history(manager))
 
 
+def test_a_broken_file_that_compose_file_names_is_watched(manager, project):
+    file = project / "stacks/shop.yml"
+    file.parent.mkdir()
+    file.write_text("services: [")
+    variables = {"PYSWARM_RUN_DIR": str(manager.run_dir), "COMPOSE_FILE": "stacks/shop.yml"}
+    with watching(os.environ | variables) as until:
+        until("not deployed")
+        file.write_text("services: {web: {image: web, prots: []}}")
+        assert "prots" in until("prots")
+
+
 @pytest.mark.parametrize("kind", [Tree, PolledTree])
 async def test_only_the_projects_own_files_count(project, kind):
     for name in ("app/node_modules/x", "app/src", "site", "data", "docs", "app/.git"):
