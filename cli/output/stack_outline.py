@@ -68,7 +68,7 @@ def _port(port: PortConfig, service: str) -> Row:
 
 
 def _domain(route: Route, service: str) -> Row:
-    url = f"{'http' if route.tls == 'off' else 'https'}://{route.host}{route.path.rstrip('/*')}"
+    url = route.url.rstrip("/")
     if route.redirect:
         return url, f"redirects to {route.redirect}"
     return url, f"to {service}:{route.port}" if route.port else f"to {service}"

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import is_dataclass, replace
 from typing import Any  # the value of any field of a spec
 
+from pyswarm.images.references import tagged
 from pyswarm.rules.change_sentences import sentences
 from pyswarm.rules.spec_diff import FieldChange, diff, entries
 from pyswarm.specs import ServiceSpec, with_container, with_replicas
@@ -66,9 +67,7 @@ def with_changes(declared: ServiceSpec, running: ServiceSpec, wanted: ServiceSpe
 
 
 def tag(spec: ServiceSpec) -> str:
-    image = spec.task.container.image
-    name = image.partition("@")[0]
-    return name if ":" in name.rpartition("/")[2] or "@" in image else f"{name}:latest"
+    return tagged(spec.task.container.image).partition("@")[0]
 
 
 def merged(base: Any, ours: Any, theirs: Any, name: str = "") -> Any:
