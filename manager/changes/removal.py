@@ -52,7 +52,7 @@ def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
             _refuse_in_use(tx, obj)
             tx.delete(obj)
             if isinstance(obj, Volume):
-                forget_copies(tx, obj)
+                forget_copies(tx, obj.spec.name)
         case _:
             raise Invalid(f"a {kind} cannot be removed directly")
 

@@ -237,15 +237,15 @@ def _no_backup(volume: Volume) -> Conflict:
     return Conflict(f"volume {volume.spec.name} has no backups: {fix}")
 
 
-def forget_copies(tx: Transaction, volume: Volume) -> None:
+def forget_copies(tx: Transaction, name: str) -> None:
     """Remove a deleted volume's name from the list of volumes in each node's record.
 
     Otherwise a new volume with the same name would appear to have data on those nodes already.
     """
     for node in list(tx.view.nodes()):
         description = node.description
-        if volume.spec.name in description.volumes:
-            kept = tuple(name for name in description.volumes if name != volume.spec.name)
+        if name in description.volumes:
+            kept = tuple(other for other in description.volumes if other != name)
             tx.put(replace(node, description=replace(description, volumes=kept)))
 
 

@@ -125,7 +125,7 @@ def _delete_volumes(tx: Transaction, preview: Preview) -> list[str]:
     for volume in volumes:
         tx.delete(volume)
     for volume in volumes:
-        forget_copies(tx, volume)
+        forget_copies(tx, volume.spec.name)
     return sorted(volume.spec.name for volume in volumes)
 
 
@@ -158,6 +158,9 @@ def _note_forgotten(stack: str, done: set[str], tx: Transaction) -> None:
         previews.put(tx, replace(preview, nodes=nodes))
     else:
         _delete_volumes(tx, preview)
+        for name in preview.volumes:  # a node that was down has listed them again
+            if tx.view.by_name(Volume, name) is None:
+                forget_copies(tx, name)
         record = previews.record_of(tx.view, preview.of)
         previews.save(
             tx, replace(record, previews=tuple(each for each in record.previews if each != preview))
