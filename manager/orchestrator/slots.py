@@ -242,18 +242,24 @@ def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
     - Possibly one running task of an older spec, if no task of the current spec is running yet.
     - The old running task while its replacement is on probation (see `_kept_for_probation`).
     - The oldest running task during an update's canary phase, in which the old and new versions run side by side.
+
+    A running task without data gives way to one that has the replica's anonymous volumes.
     """
     tasks = slot.live
     if len(tasks) < 2:
         return
     clean = [t for t in tasks if context.clean(t)]
-    best = next((t for t in reversed(clean) if running(t)), None)
+    serving = [t for t in tasks if running(t)]
+    serving = [
+        t for t in serving if t.status.written_volumes or not _lacks_replica_data(context, slot, t)
+    ] or serving
+    best = next((t for t in reversed(serving) if t in clean), None)
     stable = (
         next(filter(running, tasks), None)
         if context.canary is not None and not context.exclusive_volume
         else None
     )
-    newest_running = [t for t in tasks if running(t)][-1:]
+    newest_running = serving[-1:]
     released = [t for t in clean if holds_resources(t) and t.desired_state > TaskState.READY]
     if stable is not None and not context.clean(stable):
         keep = [stable, *clean]
@@ -417,10 +423,15 @@ def release(context: ServiceContext, slot: Slot) -> None:
 
 def _pass_on_volumes(context: ServiceContext, slot: Slot) -> None:
     """Give the slot's waiting tasks the anonymous volumes that were first written after those tasks were created, for
-    example while the old task shut down. A task that a node is already preparing is exchanged for a new one."""
+    example while the old task shut down. A task that is outdated, or that a node is already preparing, is exchanged."""
     for task in slot.live:
         unassigned = task.status.state < TaskState.ASSIGNED
-        if not (unassigned or task.desired_state == TaskState.READY) or not context.clean(task):
+        if not (unassigned or task.desired_state == TaskState.READY):
+            continue
+        if not context.clean(task):
+            if slot.live == [task] and _lacks_replica_data(context, slot, task):
+                context.shut_down(slot)
+                create_successor(context, slot)
             continue
         inherited = replica_volumes.of_replica(context.view, context.service, slot.number, slot.node_id)
         shared = shared_volumes.mounts(context.view, context.service, slot.number)
