@@ -163,7 +163,9 @@ class Tables:
             Volume,
             lambda v: (f"{v.owner.service}/", f"{v.owner.service}/{v.owner.replica}") if v.owner else (),
         )
-        self.volumes_with_left_data = self._index(Volume, lambda v: {use.stack for use in v.uses if use.left})
+        self.volumes_with_unmounted_data = self._index(
+            Volume, lambda v: {use.stack for use in v.uses if use.left or use.stack_removed}
+        )
         self.volumes_by_source = self._index(Volume, lambda v: (v.move.source,) if v.move else ())
         self.services_by_previous_file = self._index(
             Service, lambda s: _files(s.previous_spec.task) if s.previous_spec else ()
@@ -364,9 +366,9 @@ class View:
         """Return the secrets or configs with this `base_name`."""
         return self._tables.versions[kind].get(name)
 
-    def has_left_data(self, stack: str) -> bool:
-        """Return whether the stack has left data behind in a volume."""
-        return self._tables.volumes_with_left_data.has(stack)
+    def has_unmounted_data(self, stack: str) -> bool:
+        """Return whether the stack has left data behind in a volume, through a change or its earlier removal."""
+        return self._tables.volumes_with_unmounted_data.has(stack)
 
     def is_copy_source(self, name: str) -> bool:
         """Return whether the volume `name` is being copied into another."""

@@ -43,13 +43,15 @@ class LeftData:
             case _, Task() as task if task.status.started_at:
                 # Without volumes of its own, it still shows whether its image could take over left data.
                 stack = task.service_labels.get(STACK_LABEL, "")
-                relevant = task.inherited_volumes or any(_written(task)) or view.has_left_data(stack)
+                relevant = task.inherited_volumes or any(_written(task)) or view.has_unmounted_data(stack)
                 return [("stack", stack)] if relevant else ()
             case Service() as old, Service() as new if (old.spec, _stays(old)) == (new.spec, _stays(new)):
                 return ()
             case _, Service() as service:
                 return [("stack", recorded_stack(service.spec))]
             case Volume() as old, Volume() as new if (old.node_id, old.move) != (new.node_id, new.move):
+                return [_ALL_STACKS]
+            case None, Volume(owner=None) as new if new.node_id:  # tasks may have written to it already
                 return [_ALL_STACKS]
             case _:
                 return ()
