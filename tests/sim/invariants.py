@@ -120,11 +120,12 @@ def anonymous_volume(task: Task, path: str) -> str:
 
 
 def _volume_names(task: Task) -> set[str]:
-    """Return the names of the task's named volumes, and of the anonymous ones that its replica keeps."""
+    """Return the names of the task's named volumes, and of the anonymous ones that its replica keeps or shares."""
     inherited = {
         anonymous_volume(task, path) for path in (*task.inherited_volumes, *task.status.written_volumes)
     }
-    return inherited | {volume_name(task, mount) for mount in task.spec.container.mounts} - {""}
+    mounts = (*task.spec.container.mounts, *task.shared_mounts)
+    return inherited | {volume_name(task, mount) for mount in mounts} - {""}
 
 
 def _or_defaults(config: UpdateConfig | None) -> UpdateConfig:
@@ -390,7 +391,7 @@ def _check_volume_affinity(old: Task | None, new: Task, before: World, after: Wo
         return
     now = _own_volumes(new, after)
     require(
-        len(now) == len(new.spec.container.mounts) + len(new.inherited_volumes),
+        len(now) == len(new.spec.container.mounts) + len(new.inherited_volumes) + len(new.shared_mounts),
         f"the volumes' nodes are not recorded: {show(new)}",
     )
     require(set(now.values()) == {new.node_id}, f"{show(new)}, but its volumes are on {now}")

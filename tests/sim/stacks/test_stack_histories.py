@@ -42,6 +42,18 @@ REGRESSIONS = {
             Step(actions.repair),
         ),
     ),
+    "a node that was down keeps a removed preview's name taken": History(
+        ("named volume", "previews"),
+        (
+            Step(previews.deploy_preview, 57, actions.partition),
+            Step(actions.remove_stack, 93),
+            Step(actions.repair, 48),
+        ),
+        189,
+    ),
+    "a late first write stops both tasks of a start-first update": History.generate(79),
+    "an outdated task starts without its replica's data": storm(98),
+    "only a new leader finds the heir of a removed stack's data": storm(76),
     "two left volumes have one title": History(("second volume",), (Step(actions.rename, 1),) * 2),
 }
 
