@@ -189,7 +189,9 @@ def _service_problems(view: View, service: Service, cluster: Snapshot) -> Iterat
     progress = health.progress_of(service, tasks, cluster.now, cluster.known)
     answer = explanations.judged(service, tasks, progress, cluster)
     name, stack = service.spec.name, service.spec.labels.get(STACK_LABEL, "")
-    if unplaced and not _blamed_on_deploy(view, service, answer.health.since):
+    if unplaced and _blamed_on_deploy(view, service, answer.health.since, by_name=True):
+        yield Problem(f"{key}/unplaced")  # it may be older than the deploy, and has not ended
+    elif unplaced:
         if answer.well:  # a global service is complete without tasks
             answer = replace(answer, said=("No available node meets its placement constraints.",))
         yield Problem(
@@ -300,13 +302,18 @@ def _in_crash_loop(task: Task, now: float) -> bool:
     return task.backoff >= CRASH_LOOP_THRESHOLD and _wanted(task) and not stable
 
 
-def _blamed_on_deploy(view: View, service: Service, since: float) -> bool:
-    """Return whether a deploy caused the service's failures. That deploy's notification then reports them."""
+def _blamed_on_deploy(view: View, service: Service, since: float, *, by_name: bool = False) -> bool:
+    """Return whether a deploy caused the service's failures. That deploy's notification then reports them.
+
+    With `by_name`, a failed deploy counts only if its cause names the service."""
     history = view.revisions(recorded_stack(service.spec))
     last = current(history)
     if last is None or service.spec.name not in last.changed:
         return False
-    return in_progress(last) or (last.state == "failed" and since <= last.finished_at)
+    is_named = last.reason is not None and last.reason.argument("service") == service.spec.name
+    return in_progress(last) or (
+        last.state == "failed" and since <= last.finished_at and (is_named or not by_name)
+    )
 
 
 def _volume_problems(cluster: Snapshot) -> Iterator[Problem]:

@@ -251,6 +251,19 @@ def test_a_service_whose_only_node_is_drained(swarm, mode):
     assert eventually(lambda: told(swarm)[1:]) == ["Resolved: Service api has no running task"]
 
 
+def test_a_deploy_does_not_resolve_a_service_that_still_has_no_node(swarm, project):
+    add(swarm, topics=("service",))
+    change_node(swarm, spec={"availability": "active"})
+    placed = {"deploy": {"placement": {"constraints": [f"node.id=={NODES[-1].id}"]}}}
+    write(project, {"api": service(1, **placed)})
+    swarm("stack", "deploy", "shop")
+    change_node(swarm, spec={"availability": "drain"})
+    assert eventually(lambda: told(swarm)) == ["Service shop_api has no running task"]
+    write(project, {"api": service(2, **placed)})
+    swarm("stack", "deploy", "-d", "shop")
+    assert told(swarm) == told(swarm) == ["Service shop_api has no running task"]
+
+
 def test_crashes_over_a_minute_apart(swarm):
     def running_task():
         return swarm.wait_for(lambda view: next(filter(running, view.tasks()), None))
