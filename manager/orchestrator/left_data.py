@@ -51,7 +51,7 @@ class LeftData:
                 return [("stack", recorded_stack(service.spec))]
             case Volume() as old, Volume() as new if (old.node_id, old.move) != (new.node_id, new.move):
                 return [_ALL_STACKS]
-            case None, Volume(owner=None) as new if new.node_id:  # tasks may have written to it already
+            case None, Volume(owner=None):  # tasks may have written to it already
                 return [_ALL_STACKS]
             case _:
                 return ()

@@ -32,6 +32,7 @@ def test_histories_keep_the_invariants(first: int) -> None:
 REGRESSION_SEEDS = {
     346: "a volume gets its record after the last change of the task that wrote to it",
     729: "the only node for a stop-first successor is paused while the successor is being prepared",
+    1358: "a user creates a volume that a global service has already written to",
     506199: "a slot has waited long enough to leave its volume, which is on its way",
     509421: "a paused update stops a task to make room for its successor",
     605949: "a lost node has completed a job's slot whose history is full",

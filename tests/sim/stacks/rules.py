@@ -132,6 +132,9 @@ class ReplicaData:
     def _check_new_home(self, old: Volume, new: Volume | None, before: World, after: World) -> None:
         """Only one of several replicas gives up its data, and only if that is on a lost node."""
         name = old.spec.name
+        if old.move is not None and old.move.snapshot:  # a user has asked for a backup's data
+            self._promised.pop(_owner(old), None)
+            return
         moved = new is not None and old.move is not None and old.move.to == new.node_id
         if moved and self._disks[old.node_id, name] <= self._disks[new.node_id, name]:
             return

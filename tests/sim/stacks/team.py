@@ -166,10 +166,13 @@ class Team:
         def moment() -> object:
             return self.cluster.server.commits, [container.serves for container in self.outside.containers]
 
+        def is_stopping() -> bool:
+            return any(each.serves and each.is_stopping for each in self.outside.containers)
+
         for _ in range(100):
             before = moment()
             self.terminal.wait(1.5)
-            if before == moment():
+            if before == moment() and not is_stopping():
                 self.reports = self.views.read()
                 self.terminal.wait(0.3)
                 if before == moment():

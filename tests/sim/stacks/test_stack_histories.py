@@ -54,6 +54,9 @@ REGRESSIONS = {
     "a late first write stops both tasks of a start-first update": History.generate(79),
     "an outdated task starts without its replica's data": storm(98),
     "only a new leader finds the heir of a removed stack's data": storm(76),
+    "a failed deploy hides a service that has no node": History(
+        ("named volume",), (Step(actions.scale, 99, actions.partition), Step(actions.toggle_feature, 78)), 454
+    ),
     "two left volumes have one title": History(("second volume",), (Step(actions.rename, 1),) * 2),
 }
 
