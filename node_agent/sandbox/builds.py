@@ -137,17 +137,22 @@ class SandboxedBuilds:
         try:
             await unbroken(asyncio.to_thread(_prepare, directory))
             copied = await self._run(request, directory, exchange)
-            inner_id = await unbroken(asyncio.to_thread(_take_result, directory))
-            (image,) = await self._archives.load(directory / RESULT)
-            image_id = image.removeprefix("sha256:")
-            await asyncio.to_thread(bases.note_copied, directory / _BUILT, {image_id: inner_id})
-            for tag in request.tags:
-                await self._library.tag(image, tag)
+            image_id = await unbroken(self._load_result(request, directory))
             copied |= bases.local(self._library.store, request.tags)
             await asyncio.to_thread(bases.note_copied, directory / _COPIED, copied)
             return image_id
         finally:
             await unbroken(asyncio.to_thread(_clean, directory))
+
+    async def _load_result(self, request: BuildInSandbox, directory: Path) -> str:
+        """Move the built image into the node's store. Only its names tie it to the build."""
+        inner_id = await asyncio.to_thread(_take_result, directory)
+        (image,) = await self._archives.load(directory / RESULT)
+        image_id = image.removeprefix("sha256:")
+        await asyncio.to_thread(bases.note_copied, directory / _BUILT, {image_id: inner_id})
+        for tag in request.tags:
+            await self._library.tag(image, tag)
+        return image_id
 
     async def _copy_bases(self, request: BuildInSandbox, directory: Path) -> dict[str, str]:
         """Export base images from the node's image store into an archive, which the build sandbox loads later. The

@@ -55,6 +55,22 @@ async def node(lab: Lab, small_disk: None) -> AsyncGenerator[Node]:
     await node.images.stop(remove=True)
 
 
+async def test_the_image_of_a_build_that_is_cancelled_at_its_end_belongs_to_the_deploy(node: Node) -> None:
+    library = node.images.store.library
+    request = BuildImage(
+        context=str(node.lab.context), dockerfile_inline=DATA, tags=("app",), for_deploy=True
+    )
+    (node.lab.context / "data").write_text("data")
+
+    async def build():
+        await node.images.builds.builder.build(request, print)
+        raise asyncio.CancelledError
+
+    with pytest.raises(asyncio.CancelledError):
+        await library.ownership.record_build(request, build)
+    assert library.ownership.is_from_deploy(library.get("app").id)
+
+
 async def test_a_build_takes_the_space_of_old_releases_only(node: Node) -> None:
     manual = await node.build(DATA, for_deploy=False)
     first, second, current = [await node.build(DATA, size) for size in (16, 16, 1)]

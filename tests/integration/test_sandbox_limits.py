@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 
 import pytest
@@ -45,6 +46,28 @@ async def test_a_build_selects_files_of_a_pinned_image_whose_name_has_moved(lab:
         await images.for_tasks.mount(await images.for_tasks.ensure("app", "never", "")) / "out/etc"
     ).iterdir()
     assert (file.name, file.stat().st_uid, file.stat().st_mode) == ("live", 5, 0o100444)
+
+
+async def test_a_build_that_is_cancelled_during_its_import_leaves_no_image_for_good(lab, images, monkeypatch):
+    (lab.context / "Dockerfile").write_text("FROM scratch\nCOPY Dockerfile /")
+    library, load = images.store.library, images.transfer.archives.load
+    record, builds = library.ownership.record_build, []
+
+    async def record_build(*arguments):
+        builds.append(asyncio.current_task())
+        return await record(*arguments)
+
+    async def load_and_cancel(source):
+        loaded = await load(source)
+        builds[0].cancel()
+        return loaded
+
+    monkeypatch.setattr(library.ownership, "record_build", record_build)
+    monkeypatch.setattr(images.transfer.archives, "load", load_and_cancel)
+    request = BuildInSandbox(context="-", owner="ci", tags=("app",), for_deploy=True)
+    _, build = await build_in_sandbox(lab, images, request, Limits(memory=MEMORY))
+    assert build.exception()
+    assert [library.ownership.is_from_deploy(image.id) for image in library.store.images()] == [True]
 
 
 async def test_a_build_that_needs_too_much_memory_is_killed(lab: Lab, images: Images) -> None:

@@ -62,20 +62,30 @@ class Ownership:
         """Run a build, record the owner of its image, and return the image's id."""
         async with self.adding():
             existing = {image.id for image in self._store.images() if not image.cache}
-            image_id = await build()
-            if not request.for_deploy:
-                await self.give_to_user([image_id])
-            elif self.is_from_deploy(image_id) or not (image_id in existing or self.has_owner(image_id)):
-                repository = parse(request.tags[0]).repository if request.tags else ""
-                older = {
-                    id: replace(record, cache_for="")
-                    for id, record in self._records.items()
-                    if record.cache_for == repository
-                }
-                now = self._clock.now()
-                newest = _Record(held_until=now + BUILD_GRACE, cache_for=repository, built_at=now)
-                await self._update({**older, image_id: newest})
+            try:
+                image_id = await build()
+            except asyncio.CancelledError:  # the image may be there already, and would count as a user's
+                await self._store.refresh()
+                for image in filter(None, map(self._store.find, request.tags[:1])):
+                    if image.id not in existing and not self.has_owner(image.id):
+                        await self._record_built(request, image.id, existed=False)
+                raise
+            await self._record_built(request, image_id, existed=image_id in existing)
             return image_id
+
+    async def _record_built(self, request: BuildImage, image_id: str, *, existed: bool) -> None:
+        if not request.for_deploy:
+            await self.give_to_user([image_id])
+        elif self.is_from_deploy(image_id) or not (existed or self.has_owner(image_id)):
+            repository = parse(request.tags[0]).repository if request.tags else ""
+            older = {
+                id: replace(record, cache_for="")
+                for id, record in self._records.items()
+                if record.cache_for == repository
+            }
+            now = self._clock.now()
+            newest = _Record(held_until=now + BUILD_GRACE, cache_for=repository, built_at=now)
+            await self._update({**older, image_id: newest})
 
     async def record_copy(self, image_id: str) -> None:
         """Record the arrival of an image that a deploy built on another node."""
