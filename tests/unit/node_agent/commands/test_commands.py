@@ -28,7 +28,7 @@ class Images:
     def __init__(self) -> None:
         self.built: list[tuple[BuildImage, dict[str, bytes]]] = []
 
-    async def build(self, request: BuildImage, progress: Any, own_context: bool = False) -> str:
+    async def build(self, request: BuildImage, progress: Any, **options: Any) -> str:
         progress("STEP 1")
         files = {p.name: p.read_bytes() for p in Path(request.context).rglob("*") if p.is_file()}
         self.built.append((request, files))
