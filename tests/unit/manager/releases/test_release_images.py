@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
@@ -20,6 +19,7 @@ from pyswarm.specs import ContainerSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from pyswarm.transport.rpc import Peer
+from tests.sim import clock
 from tests.unit import rounds
 from tests.unit.leader_parts import call, eventually, part
 from tests.unit.stack_releases import NODES, history, pinned, service, specs, write
@@ -74,18 +74,22 @@ def test_copies_are_made_and_replaced(swarm, project, monkeypatch):
 
 
 @pytest.mark.parametrize(("limit", "is_collected"), [(3600.0, False), (0.01, True)])
-async def test_changes_in_quick_succession_delay_the_removal_of_images_up_to_a_limit(
+def test_changes_in_quick_succession_delay_the_removal_of_images_up_to_a_limit(
     monkeypatch, limit, is_collected
 ):
     monkeypatch.setattr(keeper, "COLLECT_DELAY", 0.05)
     monkeypatch.setattr(keeper, "MAX_COLLECT_DELAY", limit)
-    images = keeper.ImageKeeper(AsyncMock(), Mock(ready_nodes=list), Mock())
-    collecting, end = asyncio.create_task(images._collect()), time.monotonic() + 0.3
-    while time.monotonic() < end:
-        images.recheck()
-        await asyncio.sleep(0)
-    assert collecting.done() == is_collected
-    assert await collecting
+
+    async def change_often():
+        images = keeper.ImageKeeper(AsyncMock(), Mock(ready_nodes=list), Mock())
+        collecting = asyncio.create_task(images._collect())
+        for _ in range(30):
+            images.recheck()
+            await asyncio.sleep(0.01)
+        assert collecting.done() == is_collected
+        assert await collecting
+
+    clock.run(change_often())
 
 
 @pytest.mark.parametrize("command", ["stack rollback shop", "service rollback -d shop_web"])
