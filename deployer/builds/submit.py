@@ -89,16 +89,12 @@ async def build_on(
     if _remote(request.context):
         return await node_client.ask(client, request, node=node, say=on_progress, on_layers=on_layers)
     extra_contexts = [(locations[name], folder) for name, folder in folders.items()]
-    if (
-        is_local
-        and (
-            built := await _build_from_mirror(
-                client, request, extra_contexts, node, on_progress, listings, on_layers
-            )
+    if is_local:
+        built = await _build_from_mirror(
+            client, request, extra_contexts, node, on_progress, listings, on_layers
         )
-        is not None
-    ):
-        return built
+        if built is not None:
+            return built
     file, name = _pack_context(request, extra_contexts)
     with file:
         question = replace(request, context="-", dockerfile=name)

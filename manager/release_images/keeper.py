@@ -24,9 +24,10 @@ FIRST_RETRY, LAST_RETRY = 2.0, 600.0
 """The range of the seconds between attempts at unfinished work."""
 IDLE_PERIOD = 3600.0
 """Seconds between checks without a change. Images also become obsolete by age."""
-COLLECT_DELAY, MAX_COLLECT_DELAY = 8.0, 60.0
-"""Images are removed after the first number of seconds without a change, so that deploys in quick succession do not
-wait for the store's lock. If changes go on, they are removed after the second."""
+COLLECT_DELAY = 8.0
+"""Seconds without a change before images are removed, so that deploys in quick succession do not wait for a removal."""
+MAX_COLLECT_DELAY = 60.0
+"""Seconds after which images are removed even if the changes go on."""
 COPY_TIMEOUT, COLLECT_TIMEOUT = 3600.0, 120.0
 MAX_CONCURRENT_COPIES = 4
 NODES_PER_SECOND = 50

@@ -121,9 +121,9 @@ class NodeCommand(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeReply(Message):
-    """One message of an agent's response to a `NodeCommand`. The last one is a `result` (JSON) or an `error`.
-
-    A deploy's build sends `layers` with the id of an image whose layers its result will have."""
+    """One message of an agent's response to a `NodeCommand`. Any `progress`, `layers` and `data` messages come first,
+    and the last is a `result` (JSON) or an `error`. A deploy's build sends `layers` with the id of an image whose
+    layers its result will have."""
 
     kind: Literal["progress", "layers", "data", "result", "error"]
     text: str = ""

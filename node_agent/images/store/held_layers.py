@@ -64,6 +64,6 @@ def layer_images(library: Library) -> list[StoredImage]:
 async def release(library: Library, image: StoredImage) -> None:
     """Remove the layer images whose layers this image has."""
     layers = library.store.layers([image])
-    if spent := [image.id for image in layer_images(library) if image.layer in layers]:
+    if spent := [each.id for each in layer_images(library) if each.layer in layers]:
         with suppress(Invalid):  # another transfer has just removed them
             await library.buildah.run("rmi", *spent)

@@ -66,9 +66,9 @@ class Ownership:
                 image_id = await build()
             except asyncio.CancelledError:  # the image may be there already, and would count as a user's
                 await self._store.refresh()
-                for image in filter(None, map(self._store.find, request.tags[:1])):
-                    if image.id not in existing and not self.has_owner(image.id):
-                        await self._record_built(request, image.id, existed=False)
+                image = self._store.find(request.tags[0]) if request.tags else None
+                if image and image.id not in existing and not self.has_owner(image.id):
+                    await self._record_built(request, image.id, existed=False)
                 raise
             await self._record_built(request, image_id, existed=image_id in existing)
             return image_id
