@@ -38,8 +38,11 @@ _DIRECTORIES: Mapping[str, str] = {
     ),
     **dict.fromkeys(("variables", "stackorder", "bundle"), "obj3"),
     **dict.fromkeys(("dnsname", "dnsaddress"), "obj4"),
+    "previews": "obj5",
     "chunk": "data",
 }
+"""Every kind's directory. A released directory is closed: give a new kind the next number."""
+_LAST_DIRECTORY = max(_DIRECTORIES.values())
 
 
 class CommitTooLarge(Invalid):
@@ -178,13 +181,12 @@ class Keys:
         self.election = f"{prefix}/election/".encode()
 
     def kind(self, kind: Kind) -> bytes:
-        directory = _DIRECTORIES.get(kind, "obj5")
-        return self._root + f"{directory}/{kind}/".encode()
+        return self._root + f"{_DIRECTORIES[kind]}/{kind}/".encode()
 
     def range(self, kind: Kind | None) -> tuple[bytes, bytes]:
         """Return the start and the end of the keys of one kind's objects, or of all objects."""
         if kind is None:
-            return self._root + b"obj/", prefix_end(self._root + b"obj5/")
+            return self._root + b"obj/", prefix_end(self._root + f"{_LAST_DIRECTORY}/".encode())
         return self.kind(kind), prefix_end(self.kind(kind))
 
     def object(self, kind: Kind, id: str) -> bytes:

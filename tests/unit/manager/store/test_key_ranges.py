@@ -1,15 +1,52 @@
 """A leader of an earlier release stops if its range of keys holds a kind that it does not know."""
 
+import ast
+import subprocess
+import sys
+import tarfile
+from pathlib import Path
+
 import pytest
 
 from manager.store.layout import Keys
 from pyswarm.objects import KINDS
 
-IN_0_2 = {"cluster", "node", "service", "task", "network", "volume", "secret", "config"}
-IN_0_3 = IN_0_2 | {"certificate", "issuer", "revision", "git", "imagewatch", "channel", "incident"}
-IN_0_4 = IN_0_3 | {"variables", "stackorder", "bundle"}
+RELEASES = sorted((Path(__file__).parents[3] / "fixtures").glob("code-*.tar.xz"))
+DESCRIBE = """
+from manager.store.layout import Keys
+from pyswarm.objects import KINDS
+
+keys = Keys("p")
+watched = keys.range(None) if hasattr(keys, "range") else (b"p/obj/", b"p/obj0")  # 0.1.0 and 0.2.0 have one directory
+print((watched, {kind: keys.object(kind, "id") for kind in KINDS}))
+"""
 
 
-@pytest.mark.parametrize(("end", "known"), [(b"p/obj0", IN_0_2), (b"p/obj20", IN_0_3), (b"p/obj30", IN_0_4)])
-def test_an_earlier_release_reads_exactly_the_kinds_that_it_knows(end, known):
-    assert {kind for kind in KINDS if b"p/obj/" <= Keys("p").object(kind, "id") < end} == known
+def layout_of(code, directory):
+    """Ask a release's own code for the range that its leader watches, and for a key of each kind."""
+    with tarfile.open(code) as archive:
+        for member in archive:
+            if member.isfile() and member.name.startswith(("manager/", "pyswarm/")):
+                (directory / member.name).parent.mkdir(parents=True, exist_ok=True)
+                (directory / member.name).write_bytes(archive.extractfile(member).read())
+    answer = subprocess.check_output([sys.executable, "-B", "-c", DESCRIBE], cwd=directory, text=True)
+    return ast.literal_eval(answer)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("code", RELEASES, ids=lambda path: path.name)
+def test_a_release_finds_its_own_kinds_and_no_others(code, tmp_path):
+    (start, end), released = layout_of(code, tmp_path)
+    current = {kind: Keys("p").object(kind, "id") for kind in KINDS}
+    assert released.items() <= current.items()
+    assert {kind for kind, key in current.items() if start <= key < end} <= released.keys()
+
+
+def test_the_leader_watches_every_kind_but_chunks():
+    start, end = Keys("p").range(None)
+    assert {kind for kind in KINDS if not start <= Keys("p").object(kind, "id") < end} == {"chunk"}
+
+
+def test_a_kind_has_no_directory_by_default():
+    with pytest.raises(KeyError):
+        Keys("p").kind("new")
