@@ -72,6 +72,7 @@ def locks(repository: Repository) -> bytes:
     return subprocess.check_output(command, env=repository.environment(Path("/")))
 
 
+@pytest.mark.extended
 @pytest.mark.needs("weed")
 def test_three_nodes_are_restored_from_s3(tmp_path: Path) -> None:
     secret, replicas = tmp_path / "restic.env", [f"shop_db.{slot}" for slot in (1, 2, 3)]

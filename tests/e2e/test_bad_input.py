@@ -318,6 +318,7 @@ def with_two(cluster: Cluster) -> None:
     cluster.wait_running("web", 2)
 
 
+@pytest.mark.extended
 def test_a_damaged_node_file(own: Cluster) -> None:
     """Running processes are unaffected. Every command that needs the file names it and suggests a fix, and that fix
     works."""
@@ -334,6 +335,7 @@ def test_a_damaged_node_file(own: Cluster) -> None:
     assert not own.state.exists()
 
 
+@pytest.mark.extended
 def test_damaged_records_of_the_agent(own: Cluster) -> None:
     """The managers' state is authoritative: afterwards exactly the desired tasks run, each once."""
     with_two(own)

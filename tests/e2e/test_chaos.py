@@ -8,7 +8,7 @@ import pytest
 
 from tests.chaos.run import run
 
-pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.alone]
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.alone, pytest.mark.extended]
 
 SEED = 35
 """With this seed, among other faults, the leader is demoted, killed and partitioned, one machine loses power, and

@@ -28,7 +28,14 @@ def engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
     "session",
     parameters(
         [session for session in SESSIONS if session not in LONG],
-        extended=("builds", "dockerode", "testcontainers_node"),
+        extended=(
+            "builds",
+            "details",
+            "dockerode",
+            "testcontainers_node",
+            "testcontainers_python",
+            "ansible_short",
+        ),
     ),
 )
 def test_session(session: str, engine: Engine, tmp_path: Path) -> None:

@@ -154,6 +154,7 @@ services:
     compose("down", "-v", "--rmi", "local")
 
 
+@pytest.mark.extended
 def test_a_one_off_has_the_terminal(shared: Cluster, project: Path) -> None:
     typist = TerminalProcess(shared, project, "compose", "run", "--rm", "--no-deps", "--build", "web", "sh")
     try:
@@ -196,6 +197,7 @@ def test_the_foreground_ends_with_ctrl_c(shared: Cluster, project: Path) -> None
     assert shared.cli("compose", "ps", "-q", cwd=project) == ""
 
 
+@pytest.mark.extended
 def test_a_second_ctrl_c_kills(shared: Cluster, project: Path) -> None:
     (project / "compose.yml").write_text("""\
 name: shop
@@ -217,6 +219,7 @@ services:
         typist.close()
 
 
+@pytest.mark.extended
 def test_the_foreground_ends_with_its_containers(shared: Cluster, project: Path) -> None:
     text = """\
 name: shop

@@ -181,6 +181,7 @@ def site(lab: Site) -> Site:
     return lab
 
 
+@pytest.mark.extended
 def test_a_page_that_drops_connections_runs_a_post_once_and_a_get_at_most_twice(site: Site) -> None:
     requests = new_batch()
     site.ledger.dropped.update(request.path for request in requests)

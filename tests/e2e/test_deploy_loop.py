@@ -85,6 +85,7 @@ def test_a_changed_line_reaches_every_node(swarm: LabCluster, tmp_path: Path) ->
     swarm.cli("stack", "rm", "loop")
 
 
+@pytest.mark.extended
 def test_a_node_of_release_0_2_is_sent_an_archive(swarm: LabCluster, tmp_path: Path) -> None:
     (tmp_path / "Dockerfile").write_text("FROM scratch\nCOPY Dockerfile /\n")
     swarm.cli("image", "build", "--node", "w2", "-t", "there", str(tmp_path))

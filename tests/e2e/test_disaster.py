@@ -19,6 +19,7 @@ from pyswarm.transport import pki
 from tests.chaos import clocks, disks
 from tests.e2e.cluster import SLEEPER, busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, containers_of
+from tests.suites import parameters
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -104,7 +105,7 @@ def reserved(swarm: LabCluster) -> int:
     "fill",
     [
         pytest.param("cat /dev/zero >> /data/junk", id="bytes"),
-        pytest.param("cd /data; seq 200000 | xargs touch", id="inodes"),
+        pytest.param("cd /data; seq 200000 | xargs touch", id="inodes", marks=pytest.mark.extended),
     ],
 )
 def test_commands_clear_a_disk_that_a_container_keeps_filling(swarm: LabCluster, fill: str) -> None:
@@ -123,6 +124,7 @@ def test_commands_clear_a_disk_that_a_container_keeps_filling(swarm: LabCluster,
     assert containers_of(swarm.first) == before
 
 
+@pytest.mark.extended
 def test_a_disk_that_became_read_only(swarm: LabCluster) -> None:
     assert write(swarm, "before-error") == ""
     before = containers_of(swarm.first)
@@ -169,7 +171,7 @@ def test_root_reaches_the_local_containers_without_a_manager(swarm: LabCluster) 
     machine.pyswarm("rm", "-f", "alone")
 
 
-@pytest.mark.parametrize("name", sorted(CLOCK_OFFSETS))
+@pytest.mark.parametrize("name", parameters(sorted(CLOCK_OFFSETS), extended=["w1"]))
 def test_a_machine_whose_clock_is_two_minutes_wrong_joins_and_works(swarm: LabCluster, name: str) -> None:
     machine = swarm.lab.machine(name)
     shown = int(machine.exec("date", "+%s").stdout)
@@ -198,6 +200,7 @@ def damage_an_entry(log: Path) -> None:
         file.write(b"\xff" * 200)
 
 
+@pytest.mark.extended
 def test_damaged_data(swarm: LabCluster, tmp_path: Path) -> None:
     assert write(swarm, "before-damage") == ""
     kept = configs(swarm)

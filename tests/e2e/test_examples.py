@@ -41,7 +41,7 @@ def names(cluster: Cluster) -> dict[str, list[str]]:
     return {kind: sorted(cluster.cli(kind, "ls", "-q").split()) for kind in KINDS}
 
 
-@pytest.mark.parametrize("name", parameters(EXAMPLES, extended=set(EXAMPLES) - {"jobs", "static"}))
+@pytest.mark.parametrize("name", parameters(EXAMPLES, extended=set(EXAMPLES) - {"static"}))
 def test_example(stage: Cluster, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     compose = STACKS / name / "compose.yml"
     ports = dict.fromkeys(PORT.findall(compose.read_text()))

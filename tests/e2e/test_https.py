@@ -210,6 +210,7 @@ def test_one_certificate_is_served_by_every_node_renewed_under_load_and_kept(
     assert ca.orders() == before + 2
 
 
+@pytest.mark.extended
 def test_an_order_is_finished_after_the_leader_is_killed(swarm: LabCluster, ca: Pebble) -> None:
     command, before = swarm.directory / "dns", ca.orders()
     command.write_text(GATED_DNS_COMMAND.replace("ADDRESS", ca.address))

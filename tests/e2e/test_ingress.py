@@ -211,6 +211,7 @@ def changes(swarm: LabCluster, version: str) -> Iterator[str]:
     swarm.cli("node", "update", "--availability", "active", drained)
 
 
+@pytest.mark.extended
 def test_a_node_that_cannot_reach_a_task_says_so_and_uses_the_others(swarm: LabCluster) -> None:
     def domain() -> Domain:
         return swarm.ask(lambda client: client.domains())[0]
@@ -232,6 +233,7 @@ def test_a_node_that_cannot_reach_a_task_says_so_and_uses_the_others(swarm: LabC
     until(lambda: domain().state == "ready", "the domain recovers")
 
 
+@pytest.mark.extended
 def test_a_domain_moves_without_a_failed_request(swarm: LabCluster) -> None:
     def site(version: str, **route: object) -> dict[str, object]:
         return {

@@ -22,6 +22,7 @@ from pyswarm.specs import (
     TaskSpec,
 )
 from tests.e2e.cluster import SLEEPER, Cluster, until
+from tests.suites import parameters
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -68,7 +69,9 @@ def assert_exactly_desired(cluster: Cluster, service: str, replicas: int) -> Non
     assert set(cluster.conmons()) <= set(cluster.containers()), "a conmon outlived its task"
 
 
-@pytest.mark.parametrize("part", ["agent", "manager", "etcd", "supervisor"])
+@pytest.mark.parametrize(
+    "part", parameters(["agent", "manager", "etcd", "supervisor"], extended=["etcd", "supervisor"])
+)
 def test_containers_do_not_notice_the_death_of_a_daemon(own: Cluster, part: str) -> None:
     own.ask(lambda client: client.create(sleeper("web")))
     own.wait_running("web", REPLICAS)
@@ -92,7 +95,7 @@ def _answers(cluster: Cluster) -> bool:
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", parameters([1, 2], extended=[2]))
 def test_daemons_can_be_killed_in_any_order_at_any_moment(own: Cluster, seed: int) -> None:
     chance = random.Random(seed)
     print(f"seed {seed}")

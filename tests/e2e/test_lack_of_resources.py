@@ -14,6 +14,7 @@ import pytest
 
 from pyswarm.objects import NodeState, TaskState
 from tests.e2e.cluster import SLEEPER, Cluster, until
+from tests.suites import parameters
 
 pytestmark = pytest.mark.e2e
 SHORTAGE_SECONDS = 4.0
@@ -83,7 +84,10 @@ def no_writing(cluster: Cluster) -> Iterator[None]:
     subprocess.run(["umount", "--lazy", place], check=True)
 
 
-@pytest.mark.parametrize("lack", [no_descriptors, no_processes, no_memory, no_writing])
+@pytest.mark.parametrize(
+    "lack",
+    parameters([no_descriptors, no_processes, no_memory, no_writing], extended=[no_processes, no_writing]),
+)
 def test_containers_keep_running(shared: Cluster, lack: Callable[[Cluster], Iterator[None]]) -> None:
     check = ("--health-cmd", "true", "--health-interval", "500ms", "--health-retries", "2")
     shared.cli("service", "create", "-d", "--name", "starved", *check, "busybox", *SLEEPER)

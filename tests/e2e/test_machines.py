@@ -121,6 +121,7 @@ def test_a_bad_token_is_refused_and_leaves_nothing(swarm: LabCluster, kind: str)
     assert set(swarm.nodes()) == before
 
 
+@pytest.mark.extended
 def test_joining_where_no_manager_listens_says_so(swarm: LabCluster) -> None:
     stranger = swarm.lab.machine("w3")
     *arguments, _ = swarm.lab.join_arguments(stranger)
@@ -261,6 +262,7 @@ def test_the_nodes_of_a_service_fetch_its_layers_during_the_build(swarm: LabClus
     assert not has_layer("w2")
 
 
+@pytest.mark.extended
 def test_an_image_that_no_node_has_is_reported(swarm: LabCluster) -> None:
     image = f"localhost:1/none@sha256:{'0' * 64}"
     swarm.cli("service", "create", "-d", "--name", "none", "--restart-condition", "none", image, "x")
@@ -346,6 +348,7 @@ def test_a_machine_that_was_partitioned_stops_the_tasks_that_moved(swarm: LabClu
     _check_detection_time(callers, cut)
 
 
+@pytest.mark.extended
 def test_a_machine_that_was_paused_stops_the_tasks_that_moved(swarm: LabCluster) -> None:
     """All its processes are paused until the managers mark it down, and are then resumed."""
     serve(swarm, "web", "--replicas", "6", count=6)
@@ -370,6 +373,7 @@ def test_a_machine_that_was_paused_stops_the_tasks_that_moved(swarm: LabCluster)
     serve(swarm, "again", "--constraint", "node.hostname==w1", count=1)
 
 
+@pytest.mark.extended
 def test_a_workers_address_may_change(swarm: LabCluster) -> None:
     """As with DHCP. The machine's tasks are reachable at the new address, also from other machines. The managers may
     have marked it down meanwhile and replaced the task."""
@@ -391,6 +395,7 @@ def _run_on(machine: Machine, *command: str) -> None:
     assert result.returncode == 0, result.stderr
 
 
+@pytest.mark.extended
 def test_a_machine_that_cannot_be_reached_holds_up_no_command(swarm: LabCluster, tmp_path: Path) -> None:
     """Updates and removals continue without it. When it returns, it stops its leftover containers."""
 
@@ -425,6 +430,7 @@ def test_a_machine_that_cannot_be_reached_holds_up_no_command(swarm: LabCluster,
     swarm.cli("stack", "rm", "cut")
 
 
+@pytest.mark.extended
 def test_containers_outlive_the_manager_and_exits_are_reported_afterwards(swarm: LabCluster) -> None:
     # With a restart policy, the node would restart the container itself if the manager took over 5 s to return.
     flags = ("--replicas", "4", "--constraint", "node.role==worker", "--restart-condition", "none")
@@ -456,6 +462,7 @@ def test_containers_outlive_the_manager_and_exits_are_reported_afterwards(swarm:
 # ---------------------------------------------------------------------------------------------- placement
 
 
+@pytest.mark.extended
 def test_availability(swarm: LabCluster) -> None:
     serve(swarm, "web", "--replicas", "6", count=6)
     swarm.cli("node", "update", "--availability", "drain", "w1")
@@ -519,6 +526,7 @@ def _requests(swarm: LabCluster) -> tuple[int, int]:
     return (int(counts[0]), int(counts[2])) if len(counts) == 4 else (0, 0)
 
 
+@pytest.mark.extended
 def test_placement_by_label(swarm: LabCluster) -> None:
     swarm.cli("node", "update", "--label-add", "disk=ssd", "w2")
     flags = ("--replicas", "3", "--constraint", "node.labels.disk==ssd", "--restart-delay", "0s")
@@ -548,6 +556,7 @@ volumes: {data: {}}
 """
 
 
+@pytest.mark.extended
 def test_a_slot_moves_with_its_volume(swarm: LabCluster, tmp_path: Path) -> None:
     (tmp_path / "compose.yml").write_text(STATEFUL)
     try:

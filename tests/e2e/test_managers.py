@@ -144,6 +144,7 @@ def give_address(machine: Machine, old: str, new: str) -> None:
         assert machine.exec("ip", "addr", *change, "dev", "eth0").returncode == 0
 
 
+@pytest.mark.extended
 def test_a_sole_managers_address_may_change() -> None:
     """Machines can join at the new address."""
     alone = LabCluster("c", 1, 1)
@@ -163,6 +164,7 @@ def test_a_sole_managers_address_may_change() -> None:
         alone.leave()
 
 
+@pytest.mark.extended
 def test_a_managers_address_may_change(swarm: LabCluster) -> None:
     """As with DHCP. All nodes find it at the new address, including the other etcd members when the quorum depends on
     it."""
@@ -213,6 +215,7 @@ def test_the_leaders_machine_dies(swarm: LabCluster, tmp_path: Path) -> None:
     until(lambda: _state(witness, dead.name) == NodeState.READY, "the restarted node is ready")
 
 
+@pytest.mark.extended
 def test_a_context_learns_of_managers_that_joined_after_its_export(
     swarm: LabCluster, early_context: Path, tmp_path: Path
 ) -> None:
@@ -296,6 +299,7 @@ def _leads_elsewhere(witness: Machine, asleep: Machine) -> bool:
     return False
 
 
+@pytest.mark.extended
 def test_a_manager_is_demoted_and_promoted(swarm: LabCluster) -> None:
     first = leader(swarm)
     machine = others(swarm, first)[0]
@@ -340,6 +344,7 @@ def test_the_leader_itself_is_demoted(swarm: LabCluster) -> None:
     healthy(swarm, "m1", "m2", "m3")
 
 
+@pytest.mark.extended
 def test_a_worker_finds_a_leader_that_it_has_never_heard_of(swarm: LabCluster) -> None:
     """This happens if the leader became a manager while the worker was offline."""
     healthy(swarm, "m1", "m2", "m3")
@@ -362,6 +367,7 @@ def test_a_worker_becomes_a_manager_and_a_worker_again(swarm: LabCluster) -> Non
     healthy(swarm, "m1", "m2", "m3")
 
 
+@pytest.mark.extended
 def test_a_manager_leaves_and_joins_again(swarm: LabCluster) -> None:
     first = leader(swarm)
     machine = others(swarm, first)[0]
@@ -382,6 +388,7 @@ def test_a_manager_leaves_and_joins_again(swarm: LabCluster) -> None:
     assert KNOWN in configs(machine)
 
 
+@pytest.mark.extended
 def test_a_dead_manager_that_was_removed_is_notified_and_joins_again(swarm: LabCluster) -> None:
     first = leader(swarm)
     machine = others(swarm, first)[0]

@@ -15,7 +15,7 @@ from tests.suites import parameters
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
-OLDER_CODE = (versions.CODE_0_2, versions.CODE_0_3)
+OLDER_CODE = (versions.CODE_0_2, versions.CODE_0_3, versions.CODE_0_5)
 
 
 @pytest.fixture(

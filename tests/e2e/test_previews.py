@@ -333,7 +333,7 @@ def compare_with_production(site: Site) -> None:
 
 
 @pytest.mark.extended
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(1500)
 def test_thirty_previews_leave_nothing_despite_a_leader_change_and_a_dead_node() -> None:
     web = {
         **WEB,

@@ -13,7 +13,7 @@ from tests.e2e.example_stacks import STACKS
 from tests.e2e.ssh_cluster import cluster_for, drain_node_of
 from tests.e2e.ssh_site import Site, address_of
 
-pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(1500)]
 
 EXAMPLE = STACKS / "wordpress"
 URL = f"http://{address_of(1)}:8080"

@@ -108,6 +108,7 @@ def test_the_only_manager_is_restored_in_place_and_from_a_destination(
     assert {"service", "secret", "chunk"} <= set(map(kind_of, backup.load(tmp_path / "whole").objects))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("swarm", [(3, 0)], indirect=True)
 def test_a_damaged_manager_rejoins_only_with_a_quorum(swarm: LabCluster) -> None:
     def voters() -> set[str]:

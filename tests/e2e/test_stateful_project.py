@@ -16,7 +16,7 @@ from tests.e2e.ssh_cluster import cluster_for, drain_node_of, nodes_of
 from tests.e2e.ssh_site import Site, address_of
 from tests.e2e.systemd_machine import SystemdMachine
 
-pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(1500)]
 
 PROJECT = Path(__file__).with_name("orders")
 URL = f"http://{address_of(1)}:8080"

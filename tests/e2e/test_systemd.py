@@ -132,7 +132,9 @@ def test_containers_serve_while_the_units_are_stopped(machine: SystemdMachine) -
     assert monitored(machine) == before
 
 
-@pytest.mark.parametrize(("agent", "limit"), [("running", 20), ("starting", 45)])
+@pytest.mark.parametrize(
+    ("agent", "limit"), [("running", 20), pytest.param("starting", 45, marks=pytest.mark.extended)]
+)
 def test_a_shutdown_stops_each_container_as_its_service_specifies(
     machine: SystemdMachine, agent: str, limit: float
 ) -> None:

@@ -247,6 +247,7 @@ def test_a_manager_that_was_restarted_waits_for_the_key(swarm: LabCluster) -> No
     assert (again.returncode, "is not locked" in again.stderr) == (1, True)
 
 
+@pytest.mark.extended
 def test_a_machine_that_was_switched_off_opens_with_the_new_key(swarm: LabCluster) -> None:
     machine = swarm.lab.machine("m3")
     old = lock(swarm)
@@ -274,6 +275,7 @@ def test_a_machine_that_was_switched_off_opens_with_the_new_key(swarm: LabCluste
     assert (no_key.returncode, "no unlock key is set" in no_key.stderr) == (1, True)
 
 
+@pytest.mark.extended
 def test_a_cluster_whose_root_has_expired_is_recovered(tmp_path: Path) -> None:
     """No certificate signed by that root is trusted any more, including the managers' and etcd's."""
     cluster = Cluster(tmp_path / "node")
@@ -299,6 +301,7 @@ def test_a_cluster_whose_root_has_expired_is_recovered(tmp_path: Path) -> None:
         cluster.leave()
 
 
+@pytest.mark.extended
 def test_certificates_from_an_external_ca(tmp_path: Path) -> None:
     """The cluster has no CA key and is created with autolock. A rotation then switches it to a built-in CA."""
     outside = CfsslServer()

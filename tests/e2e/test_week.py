@@ -35,6 +35,7 @@ def test_a_cluster_is_upgraded_while_it_serves_requests(swarm: LabCluster, tmp_p
     check_rolling_upgrade(swarm, tmp_path)
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("upgraded")
 def test_a_version_that_does_not_start_is_rolled_back(swarm: LabCluster) -> None:
     broken = "import sys\nif __name__ == '__main__':\n    sys.exit('it is broken')\n"
@@ -56,6 +57,7 @@ def test_a_version_that_does_not_start_is_rolled_back(swarm: LabCluster) -> None
     swarm.wait_running("web", 3)  # some may have moved, if the managers marked the node down meanwhile
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("upgraded")
 def test_settings_change_while_it_works(swarm: LabCluster) -> None:
     address = f"{swarm.first.address}:9323"
@@ -71,6 +73,7 @@ def test_settings_change_while_it_works(swarm: LabCluster) -> None:
     )
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("upgraded")
 def test_doctor_finds_and_fixes_network_problems_between_nodes(swarm: LabCluster) -> None:
     def statuses() -> str:
@@ -85,6 +88,7 @@ def test_doctor_finds_and_fixes_network_problems_between_nodes(swarm: LabCluster
     assert worker.exec("nft", "delete table inet fw").returncode == 0
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("upgraded")
 def test_everyday_commands_work(swarm: LabCluster) -> None:
     """Runs everyday commands and checks their output."""

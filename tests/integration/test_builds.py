@@ -24,8 +24,20 @@ from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, des
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, open_images
 from tests.integration.registry_front import serving
+from tests.suites import parameters
 
 pytestmark = pytest.mark.root
+
+IN_CI = {
+    "expansion",
+    "stages",
+    "users",
+    "dockerignore",
+    "mounts",
+    "heredocs",
+    "commands",
+    "process-isolation",
+}
 
 
 @pytest.fixture(scope="module")
@@ -43,7 +55,7 @@ async def _provide_base(lab: Lab, images: Images, archive: Path) -> None:
         shutil.move(lab.directory / "base.tar", archive)
 
 
-@pytest.mark.parametrize("title", CASES)
+@pytest.mark.parametrize("title", parameters(CASES, extended=set(CASES) - IN_CI))
 async def test_the_image_equals_buildkits(title: str, lab: Lab, images: Images, base_archive: Path) -> None:
     case, recorded = CASES[title], iter(json.loads(RECORDED.read_text())[title])
     await _provide_base(lab, images, base_archive)

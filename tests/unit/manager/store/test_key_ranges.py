@@ -33,7 +33,6 @@ def layout_of(code, directory):
     return ast.literal_eval(answer)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("code", RELEASES, ids=lambda path: path.name)
 def test_a_release_finds_its_own_kinds_and_no_others(code, tmp_path):
     (start, end), released = layout_of(code, tmp_path)
