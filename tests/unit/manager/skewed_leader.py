@@ -1,4 +1,4 @@
-"""A leader whose wall clock a test can change."""
+"""A leader whose wall clock a test can change. Its tests run in virtual time."""
 
 from __future__ import annotations
 

@@ -43,6 +43,8 @@ from tests.unit.manager.skewed_leader import (
     newest,
 )
 
+pytestmark = pytest.mark.virtual_time
+
 WEB = Service(
     id="web", spec=ServiceSpec(name="web", task=TaskSpec(restart=RestartPolicy(condition="any", delay=5.0)))
 )

@@ -23,6 +23,9 @@ from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Object, Service, Task, kind_of
 from pyswarm.specs import ServiceSpec
 from tests.memory_store import MemoryStore
+from tests.unit.timing import run_in_virtual_time
+
+pytestmark = pytest.mark.virtual_time
 
 Mutation = Callable[[Transaction], Service]
 
@@ -554,4 +557,4 @@ def test_under_random_faults_the_state_equals_the_store(
             shown = await rig.shown()
             assert shown == await rig.stored() == known
 
-    asyncio.run(history())
+    run_in_virtual_time(history())

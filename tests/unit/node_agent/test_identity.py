@@ -95,15 +95,14 @@ async def renewed(
     work = asyncio.ensure_future(identity.run())
     try:
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(
-                changed.wait(), 5.0 if age or known is not None or role != "worker" else 0.2
-            )
+            await asyncio.wait_for(changed.wait(), 5.0)
     finally:
         work.cancel()
         await asyncio.gather(work, return_exceptions=True)
     return asked, config
 
 
+@pytest.mark.virtual_time
 async def test_an_old_certificate_is_renewed_for_the_same_key(ca: Ca) -> None:
     asked, config = await renewed(ca, 80 * DAY)
     assert len(asked) == 2, "the request is retried when no manager was connected"
@@ -114,6 +113,7 @@ async def test_an_old_certificate_is_renewed_for_the_same_key(ca: Ca) -> None:
 
 
 @pytest.mark.parametrize(("known", "role"), [("", "worker"), ("abc", "worker"), (None, "manager")])
+@pytest.mark.virtual_time
 async def test_a_certificate_that_the_managers_no_longer_accept_is_replaced_once(
     ca: Ca, known: str | None, role: pki.Role
 ) -> None:
@@ -124,6 +124,7 @@ async def test_a_certificate_that_the_managers_no_longer_accept_is_replaced_once
     assert pki.identity(config.cert("node.pem")).role == "worker"
 
 
+@pytest.mark.virtual_time
 async def test_a_recent_certificate_is_not_renewed(ca: Ca) -> None:
     asked, _ = await renewed(ca, 0.0)
     assert asked == []
@@ -192,6 +193,7 @@ async def test_a_forwarded_renewal_keeps_the_callers_identity(ca: Ca) -> None:
             await stub.close()
 
 
+@pytest.mark.virtual_time
 async def test_a_node_follows_a_new_root(ca: Ca) -> None:
     """The node trusts the roots that the managers send, and renews its certificate when its record names another
     root."""
@@ -242,6 +244,7 @@ class Registered:
         self.again.set()
 
 
+@pytest.mark.virtual_time
 async def test_a_quick_etcd_restart_with_the_new_root_is_still_reported(
     ca: Ca, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -299,6 +302,7 @@ class Etcd:
 
 
 @pytest.mark.parametrize(("begun", "starts"), [("before", 1), ("since", 0)])
+@pytest.mark.virtual_time
 async def test_etcd_is_restarted_to_trust_the_same_roots_as_its_node(
     ca: Ca, monkeypatch: pytest.MonkeyPatch, begun: str, starts: int
 ) -> None:

@@ -137,6 +137,7 @@ async def test_the_self_filter_selects_the_tasks_of_the_answering_node() -> None
         assert [task.id for task in (await leader.control.list(own, ADMIN)).tasks] == ["mine"]
 
 
+@pytest.mark.virtual_time
 async def test_creating_a_service_waits_until_its_removed_namesake_is_gone() -> None:
     async with leading() as leader:
         old = await create(leader, service=web())
@@ -154,6 +155,7 @@ async def test_creating_a_service_waits_until_its_removed_namesake_is_gone() -> 
         await deploying
 
 
+@pytest.mark.virtual_time
 async def test_waiting_for_a_name_times_out_with_a_conflict(monkeypatch) -> None:
     monkeypatch.setattr("manager.control.writes.REMOVAL_WAIT", 0.05)
     async with leading() as leader:
@@ -163,6 +165,7 @@ async def test_waiting_for_a_name_times_out_with_a_conflict(monkeypatch) -> None
             await create(leader, service=web())
 
 
+@pytest.mark.virtual_time
 async def test_waiting_for_a_name_fails_when_leadership_is_lost() -> None:
     async with leading() as leader:
         await create(leader, service=web())

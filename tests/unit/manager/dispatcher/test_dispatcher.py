@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncIterator, Collection
 from contextlib import suppress
 from dataclasses import replace
@@ -42,11 +41,15 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import FileReference, NetworkSpec, SecretSpec
 from tests.unit.leader import REQUEST, Leader, leading, node, peer, task
+from tests.unit.timing import stall
+
+pytestmark = pytest.mark.virtual_time
 
 
 async def until_down(leader: Leader, node_id: str) -> float:
     """Wait for the commit that declares the node down; returns how long it took."""
-    begin, down = time.monotonic(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    begin, down = loop.time(), asyncio.Event()
 
     def look(revision: int, changes: Any) -> None:
         nodes = [c.after for c in changes if isinstance(c.after, Node)]
@@ -55,7 +58,7 @@ async def until_down(leader: Leader, node_id: str) -> float:
 
     leader.controller.observe(look)
     await down.wait()
-    return time.monotonic() - begin
+    return loop.time() - begin
 
 
 def request_of(node_id: str):
@@ -190,7 +193,7 @@ async def test_an_agent_without_heartbeats_gets_extra_time_while_its_machine_ans
         leader.dispatcher._probe_hosts = answering  # pyright: ignore[reportPrivateUsage]
         _, kept = await register(leader, "n1")
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
-        assert await until_down(leader, "n1") >= 0.75, "the extra time is limited"
+        assert 0.75 <= await until_down(leader, "n1") < 2, "the extra time is limited"
         assert asked[0] == {REQUEST.addr}
         assert len(asked) < 12, "the machine is probed once per period"
         assert (await leader.node("n1")).status.answers
@@ -285,7 +288,7 @@ async def test_only_a_node_that_misses_heartbeats_is_marked_down() -> None:
                 await asyncio.sleep(0.05)
 
         beating = asyncio.ensure_future(beats())
-        assert await until_down(leader, "n1") >= 0.15
+        assert 0.15 <= await until_down(leader, "n1") < 2
         assert await anext(messages, None) is None, "the node's session is closed"
         assert (await leader.node("n2")).status.state == NodeState.READY
         assert (await leader.node("n1")).status.message == "heartbeat failure"
@@ -302,7 +305,7 @@ async def test_a_pause_of_the_leader_is_not_counted_against_the_nodes() -> None:
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
         await asyncio.sleep(0)
         await asyncio.sleep(0.05)
-        time.sleep(0.8)  # noqa: ASYNC251 - blocks the whole process, as SIGSTOP does
+        stall(0.8)
         await asyncio.sleep(0.05)
         await beat(leader, first, "n1")
         await asyncio.sleep(0.1)
@@ -317,7 +320,7 @@ async def test_a_cut_connection_leaves_time_for_a_restart(monkeypatch: pytest.Mo
         _, messages = await register(leader, "n1")
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
         await cast("Any", messages).aclose()
-        assert await until_down(leader, "n1") >= 0.45
+        assert 0.45 <= await until_down(leader, "n1") < 2
         watch.cancel()
 
 
@@ -327,7 +330,7 @@ async def test_a_new_leader_waits_longer_for_nodes_that_have_not_registered_yet(
     ready = replace(node("n1"), status=replace(node("n1").status, state=NodeState.READY))
     async with leading(objects=[ready]) as leader:
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
-        assert await until_down(leader, "n1") >= 0.35
+        assert 0.35 <= await until_down(leader, "n1") < 2
         watch.cancel()
 
 
@@ -338,7 +341,7 @@ async def test_a_node_that_returns_while_another_is_being_marked_down_stays_read
         leader.store.latency = lambda: 0.15  # marking the first node down takes a while
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
         down = asyncio.ensure_future(until_down(leader, "n1"))
-        await asyncio.sleep(0.35)
+        await asyncio.sleep(0.4)
         messages = leader.dispatcher.session(request_of("n2"), peer("n2"))
         again = asyncio.ensure_future(anext(messages))
         await down

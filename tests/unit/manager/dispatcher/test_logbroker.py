@@ -16,6 +16,8 @@ from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import TaskState
 from tests.unit.leader import Leader, leading, node, peer, task
 
+pytestmark = pytest.mark.virtual_time
+
 Answers = Callable[[Demand], AsyncIterator[AnswerMessage]]
 
 

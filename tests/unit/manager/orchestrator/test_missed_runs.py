@@ -13,6 +13,8 @@ from pyswarm.specs import ServiceMode
 from tests.memory_store import MemoryStore
 from tests.unit.manager.skewed_leader import HOUR, HOURLY, NODE, WallClock, iteration, leading
 
+pytestmark = pytest.mark.virtual_time
+
 
 @asynccontextmanager
 async def hourly(mode="replicated-job", nodes=(NODE,), **settings):

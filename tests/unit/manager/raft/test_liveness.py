@@ -19,7 +19,7 @@ def soon(monkeypatch: pytest.MonkeyPatch) -> None:
 def listening() -> tuple[socket.socket, str]:
     server = socket.socket()
     server.bind(("127.0.0.1", 0))
-    server.listen(5)
+    server.listen(100)  # holds the connections of all probes
     return server, f"127.0.0.1:{server.getsockname()[1]}"
 
 
@@ -28,6 +28,7 @@ async def settled(watch: asyncio.Task[None], seconds: float) -> bool:
     return bool(done)
 
 
+@pytest.mark.virtual_time
 async def test_a_paused_manager_is_alive_and_a_refused_connection_means_dead() -> None:
     server, address = listening()  # nothing calls accept, but the kernel still completes the connection
     with server:
@@ -38,6 +39,7 @@ async def test_a_paused_manager_is_alive_and_a_refused_connection_means_dead() -
     assert await settled(watch, 5)
 
 
+@pytest.mark.virtual_time
 async def test_an_address_that_has_never_answered_is_not_considered_dead() -> None:
     server, address = listening()
     server.close()
@@ -49,6 +51,7 @@ async def test_an_address_that_has_never_answered_is_not_considered_dead() -> No
         await asyncio.gather(watch, return_exceptions=True)
 
 
+@pytest.mark.virtual_time
 async def test_only_repeated_timeouts_mean_dead(monkeypatch: pytest.MonkeyPatch) -> None:
     """The probe results are scripted. The end-to-end tests cover a network that really drops packets."""
     signs = iter(

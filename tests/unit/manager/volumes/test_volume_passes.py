@@ -34,6 +34,8 @@ from pyswarm.objects import (
 from pyswarm.specs import STACK_LABEL, BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec, VolumeSpec
 from tests.memory_store import MemoryStore
 
+pytestmark = pytest.mark.virtual_time
+
 
 async def _agent(broker: LogBroker, node: str, reply: NodeReply, after: float) -> None:
     """Return an agent that answers each stream request with these replies, after a delay."""

@@ -12,6 +12,8 @@ from pyswarm.objects import TaskState, TaskStatus
 from pyswarm.specs import RestartPolicy
 from tests.unit.node_agent.task.worker_bench import Bench, full, task
 
+pytestmark = pytest.mark.virtual_time
+
 S = TaskState
 
 

@@ -18,6 +18,8 @@ from pyswarm.workloads import DEFAULTS_LABEL
 from tests.agent_fakes import FakeStorage
 from tests.unit.node_agent.task.worker_bench import Bench, delta, full, task
 
+pytestmark = pytest.mark.virtual_time
+
 MOUNT = Mount(source="site", target="/site", project_path="./site", bundle="b")
 
 

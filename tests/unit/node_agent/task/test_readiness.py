@@ -50,6 +50,7 @@ async def test_a_task_is_ready_once_it_listens(family: socket.AddressFamily, add
         await waiting
 
 
+@pytest.mark.virtual_time
 async def test_the_wait_is_bounded_and_ignores_loopback_listeners() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         ports = {server.getsockname()[1]}
@@ -58,6 +59,7 @@ async def test_the_wait_is_bounded_and_ignores_loopback_listeners() -> None:
             await opening.opened(os.getpid(), ReadinessProbe(frozenset(ports), 0.01))
 
 
+@pytest.mark.virtual_time
 async def test_a_process_that_has_ended_is_not_waited_for() -> None:
     async with asyncio.timeout(10):
         await opening.opened(1 << 30, ReadinessProbe(frozenset({80}), 60))

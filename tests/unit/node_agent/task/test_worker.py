@@ -64,6 +64,8 @@ from tests.agent_fakes import (
 )
 from tests.unit.node_agent.task.worker_bench import DEADLINE, Bench, S, delta, full, task
 
+pytestmark = pytest.mark.virtual_time
+
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
@@ -794,6 +796,7 @@ async def test_a_restart_in_place_keeps_the_task(bench: Bench) -> None:
         await worker.apply(full(task()))
         first = await bench.reaches("t1", S.RUNNING)
         bench.machine.journal.clear()
+        await asyncio.sleep(1)
         await worker.controls.restart("t1", StopOverrides(grace=0.01))
         assert bench.machine.journal == ["kill t1 SIGTERM", "delete t1", "create t1", "start t1"]
         again = bench.last("t1")
@@ -813,6 +816,7 @@ async def test_no_log_line_is_older_than_the_containers_start_time(bench: Bench,
     async def slowly(runtime: FakeRuntime, task_id: str) -> None:
         await start(runtime, task_id)
         first_words.append(SystemClock().now())
+        await asyncio.sleep(1)
 
     monkeypatch.setattr(FakeRuntime, "start", slowly)
     async with bench.agent() as worker:

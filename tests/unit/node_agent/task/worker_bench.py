@@ -1,4 +1,4 @@
-"""The agent's worker on a fake machine, and assignments for it."""
+"""The agent's worker on a fake machine, and assignments for it. Its tests run in virtual time."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ from tests.agent_fakes import (
     offline_bundles,
     reachable_managers,
 )
-from tests.inline_executor import InlineExecutor
 
 S = TaskState
 DEADLINE = 5.0
+"""Virtual seconds. The worker's longer defaults, such as the grace period of a stop, do not fit in them."""
 
 
 class Bench:
@@ -80,7 +80,6 @@ class Bench:
     @asynccontextmanager
     async def agent(self) -> AsyncGenerator[Worker]:
         """Run a new agent on the same machine. Leaving the block is like kill -9: nothing is cleaned up."""
-        asyncio.get_running_loop().set_default_executor(InlineExecutor())
         async with self.make() as worker:
             yield worker
 
