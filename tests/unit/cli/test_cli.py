@@ -267,14 +267,13 @@ def test_create_waits_until_the_service_has_converged(swarm: CliManager) -> None
     """The agents are simulated, so the test itself reports the tasks as running."""
 
     def agent() -> None:
-        for _ in range(2000):
+        while not stop.wait(0.005):
             tasks: list[Task] = swarm.objects(lambda view: list(view.tasks()))
             for task in tasks:
                 if task.status.state < TaskState.RUNNING and task.node_id:
                     swarm.report(task, TaskStatus(state=TaskState.RUNNING, timestamp=1.0, running_since=1.0))
             if len(tasks) == 2 and all(task.status.state == TaskState.RUNNING for task in tasks):
                 return
-            stop.wait(0.005)
 
     stop = threading.Event()
     thread = threading.Thread(target=agent)
@@ -292,7 +291,7 @@ def test_a_timeout_prints_the_reason_and_the_log(swarm: CliManager) -> None:
     swarm.report(
         task, TaskStatus(state=TaskState.FAILED, timestamp=2.0, err="task: non-zero exit (3)", exit_code=3)
     )
-    result = swarm("service", "update", "--timeout", "20s", "--label-add", "a=b", "web", code=1)
+    result = swarm("service", "update", "--timeout", "60s", "--label-add", "a=b", "web", code=1)
     assert "Error: service web: web.1: task: non-zero exit (3)" in result.stderr
     assert result.stderr.count("  | cannot find the database\n") == 1
     result = swarm(

@@ -7,10 +7,12 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
+from unittest import mock
 
 import click
 import pytest
 
+from cli.app import App
 from cli.commands.service import service
 from cli.commands.service_edit import BLANK
 from cli.parsing.service_flags import apply
@@ -34,9 +36,13 @@ def steady(text: str) -> str:
 
 @pytest.fixture(scope="module")
 def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[CliManager]:
-    objects = docker_engine.world(SystemClock().now())
+    now = SystemClock().now()
+    objects = docker_engine.world(now)
     place = tmp_path_factory.mktemp("run")
-    with CliManager(place, node_id=docker_engine.NODE1, objects=objects) as manager:
+    with (
+        mock.patch.object(App, "now", return_value=now),  # the lists show ages
+        CliManager(place, node_id=docker_engine.NODE1, objects=objects) as manager,
+    ):
         yield manager
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import queue
 import time
 from pathlib import Path
 
@@ -11,14 +12,35 @@ import pytest
 from cli.compose.changed_files import PolledTree, Tree
 from cli.releases import watched_paths
 from deployer import loading
+from manager.releases import reading
 from tests.deploy_watch import watching
 from tests.unit.stack_releases import CRASH, history, running, service, specs, write
+from tests.unit.timing import DEADLINE
 
 
 @pytest.fixture
 def manager(tmp_path):
     with running(tmp_path / "run") as manager:
         yield manager
+
+
+@pytest.fixture
+def until_followed(monkeypatch):
+    """Return a function that waits until a client asks for the outcome of a revision. The watch does so once it has
+    the response to its deploy. An earlier save would start the round over."""
+    latest, read = queue.Queue(), reading.revisions
+
+    def revisions(*arguments):
+        found = read(*arguments)
+        latest.put(max((each.number for each in found), default=0))
+        return found
+
+    def wait(number):
+        while latest.get(timeout=DEADLINE) < number:
+            pass
+
+    monkeypatch.setattr(reading, "revisions", revisions)
+    return wait
 
 
 def save(project, version, **more):
@@ -29,7 +51,7 @@ def environment(manager):
     return specs(manager)["shop_web"].task.container.env
 
 
-def test_every_save_is_deployed_and_no_failure_ends_the_watch(manager, project):
+def test_every_save_is_deployed_and_no_failure_ends_the_watch(manager, project, until_followed):
     manager("swarm", "update", "--stack-history-limit", "2")
     for version in ("a", "b"):
         save(project, version)
@@ -46,13 +68,14 @@ def test_every_save_is_deployed_and_no_failure_ends_the_watch(manager, project):
         save(project, 5, env_file="late.env")
         assert "late.env" in until("not deployed")
         assert environment(manager) == ("V=4",)
-        (project / "late.env").write_text("LATE=1\n")
+        (late := project.parent / "late.env").write_text("LATE=1\n")
+        late.rename(project / "late.env")  # the creation and the write could each start a round
         until("(revision 8)")
 
         save(project, 6, **CRASH)
         assert "exited with code 3" in until("failed after")
         save(project, 7, environment=["HANG=1"])
-        manager.wait_for(lambda view: view.revisions("shop")[-1].number == 10 or None)
+        until_followed(10)
         for version in range(10, 20):
             save(project, version)
             time.sleep(0.01)
@@ -130,13 +153,13 @@ async def test_only_the_projects_own_files_count(project, kind):
         tree.close()
 
 
-def test_a_save_waits_for_a_running_migration_and_is_not_lost(manager, project):
+def test_a_save_waits_for_a_running_migration_and_is_not_lost(manager, project, until_followed):
     save(project, 0)
     with watching({**os.environ, "PYSWARM_RUN_DIR": str(manager.run_dir)}) as until:
         until("(revision 1)")
         save(project, 1, **{"x-pyswarm": {"pre_deploy": "HANG"}})
         manager.wait_for(lambda view: view.revisions("shop")[-1].state == "pre_deploy" or None)
-        time.sleep(0.5)  # a save before the response would start the round over
+        until_followed(2)
         save(project, 2)
         until("a newer save waits")
         manager("stack", "cancel", "shop")

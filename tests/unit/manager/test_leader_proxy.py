@@ -38,6 +38,7 @@ from pyswarm.objects import Node, Task
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, Stub, add_service, channel, identify_local
 from tests.servicers import Calls, faked
 from tests.unit.leader import FACTS
+from tests.unit.timing import DEADLINE, NEVER
 
 ADMIN = Peer("admin")
 
@@ -49,6 +50,7 @@ class Handler:
     name: str = "leader"
     asked: list[object] = field(default_factory=list[object])
     ended: asyncio.Event = field(default_factory=asyncio.Event)
+    removing: asyncio.Event = field(default_factory=asyncio.Event)
     hold: asyncio.Event = field(default_factory=asyncio.Event)
 
     def __getattr__(self, method: str) -> Any:
@@ -68,6 +70,7 @@ class Handler:
         return ListResponse(tasks=tuple(Task(id="t", node_id=each.value) for each in request.filters))
 
     async def remove(self, request: RemoveRequest, peer: Peer) -> Empty:
+        self.removing.set()
         await self.hold.wait()
         return Empty()
 
@@ -94,6 +97,11 @@ async def elsewhere(tmp_path: Path) -> AsyncGenerator[tuple[str, Handler]]:
     await server.start()
     yield f"unix:{tmp_path}/other", handler
     await server.stop(None)
+
+
+@pytest.fixture(autouse=True)
+def patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "ELECTION_WAIT", NEVER)
 
 
 def make() -> Any:
@@ -241,7 +249,7 @@ async def test_a_write_whose_leader_was_lost_is_not_repeated(elsewhere: tuple[st
     proxy = make()
     proxy.leader_is(elsewhere[0])
     removal = asyncio.ensure_future(proxy.remove(RemoveRequest(kind="service", ref="x"), ADMIN))
-    await asyncio.sleep(0.05)
+    await elsewhere[1].removing.wait()
     proxy.leader_is_self(faked("Control", Handler()))
     proxy.leader_is(None)
     with pytest.raises(Unavailable, match="may or may not have been applied"):
@@ -271,7 +279,7 @@ async def test_a_read_that_a_deposed_leader_refuses_is_retried_on_the_next(
 
     proxy = make()
     proxy.leader_is_self(faked("Control", Former()))
-    answer: InfoResponse = await asyncio.wait_for(proxy.info(Empty(), ADMIN), 5)
+    answer: InfoResponse = await asyncio.wait_for(proxy.info(Empty(), ADMIN), DEADLINE)
     assert answer.nodes == 7, "the next leader was asked"
 
 
@@ -292,4 +300,4 @@ async def test_reading_tokens_is_retried_but_rotating_them_is_not(elsewhere: tup
             NotFound if request == RotateRequest() else Deposed
         )  # the next leader in these tests has no tokens
         with pytest.raises(expected):
-            await asyncio.wait_for(proxy.join_tokens(request, ADMIN), 5)
+            await asyncio.wait_for(proxy.join_tokens(request, ADMIN), DEADLINE)

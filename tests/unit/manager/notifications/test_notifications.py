@@ -11,6 +11,7 @@ import pytest
 
 from manager.auth import contexts
 from manager.notifications import delivery, heartbeat, outbox, watcher
+from manager.notifications.problems import CRASH_LOOP_THRESHOLD
 from pyswarm.api import Empty
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Unavailable
@@ -34,7 +35,7 @@ from pyswarm.transport.wire import to_bytes
 from tests import inbox
 from tests.unit import stack_releases
 from tests.unit.leader_parts import call, eventually, part
-from tests.unit.stack_releases import NODES, QUICK, service, write
+from tests.unit.stack_releases import NODES, QUICK, history, service, settled, write
 
 
 @pytest.fixture(autouse=True)
@@ -182,7 +183,10 @@ def test_a_crash_loop_is_reported_with_its_log_unless_a_failed_deploy_already_wa
             )
         },
     )
-    swarm("stack", "deploy", "--atomic", "--timeout", "1s", "shop", code=1)
+    swarm("stack", "deploy", "-d", "--atomic", "--timeout", "1h", "shop")
+    swarm.wait_for(lambda view: any(task.backoff >= CRASH_LOOP_THRESHOLD for task in view.tasks()) or None)
+    swarm.note(history(swarm)[0], timeout=0.001)  # the deploy times out during the crash loop
+    settled(swarm, (1, "failed"))
     swarm("service", "create", "-d", "--name", "api", "--restart-delay", "1ms", "-e", "CRASH=1", "app")
     eventually(lambda: len(told(swarm)) >= 2)
     assert told(swarm) == ["shop: revision 1 failed", "Service api keeps crashing"]

@@ -21,10 +21,15 @@ def deploy(swarm, project):
     def run(version=1, *flags, autoscale=AUTOSCALE, code=0, **settings):
         extension = {"x-pyswarm": {"autoscale": autoscale}} if autoscale else {}
         write(project, {"web": service(version, deploy=QUICK | settings, **extension)})
-        timeout = "1s" if code else "20s"
-        return swarm("stack", "deploy", "-c", "compose.yml", "--timeout", timeout, *flags, "shop", code=code)
+        limit = () if code else ("--timeout", "60s")
+        return swarm("stack", "deploy", "-c", "compose.yml", *limit, *flags, "shop", code=code)
 
     return run
+
+
+def give_up_when_blocked(monkeypatch) -> None:
+    """End a wait soon after its tasks fit nowhere. A `--timeout` could end it before the cause is known."""
+    monkeypatch.setattr("pyswarm.diagnosis.convergence.deadline.BLOCKED_TIMEOUT", 0.1)
 
 
 def web(swarm) -> Service:
@@ -118,15 +123,17 @@ def test_added_replicas_that_fit_nowhere_fail_no_release(swarm, deploy):
         {"placement": ONE_PER_NODE, "autoscale": AUTOSCALE | {"min": 5}},
     ],
 )
-def test_a_release_that_causes_the_shortage_fails(swarm, deploy, change):
+def test_a_release_that_causes_the_shortage_fails(swarm, deploy, change, monkeypatch):
     deploy(placement=ONE_PER_NODE)
     autoscale_to(swarm, 6)
+    give_up_when_blocked(monkeypatch)
     assert "no suitable node" in deploy(code=1, **change).output
 
 
-def test_replicas_added_by_hand_must_fit(swarm, deploy):
+def test_replicas_added_by_hand_must_fit(swarm, deploy, monkeypatch):
     deploy(placement=ONE_PER_NODE)
-    assert "no suitable node" in swarm("service", "scale", "--timeout", "300ms", "shop_web=6", code=1).output
+    give_up_when_blocked(monkeypatch)
+    assert "no suitable node" in swarm("service", "scale", "shop_web=6", code=1).output
 
 
 def test_the_plan_of_a_rollback_shows_no_change_of_the_count(swarm, deploy):

@@ -12,11 +12,13 @@ import time
 from collections.abc import Callable, Generator
 from contextlib import suppress
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from pyswarm.host import supervisor
 from pyswarm.host.supervisor import Daemon, hold, holder
+from tests.unit.timing import DEADLINE
 
 DAEMON = """
 import os, sys, time
@@ -26,14 +28,14 @@ state = Path(sys.argv[1])
 assert hold(state / "run" / "agent.lock") is not None, "another one runs"
 with (state / "starts").open("a") as file:
     file.write(f"{os.getpid()}\\n")
-time.sleep(60)
+time.sleep(600)
 """
 
 
 def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + DEADLINE
     while not condition():
-        assert time.monotonic() < deadline, "the condition was not met within 10 s"
+        assert time.monotonic() < deadline, "the condition was not met in time"
         time.sleep(0.005)
 
 
@@ -59,7 +61,7 @@ class Node:
     def stop(self) -> None:
         if self._thread is not None:
             os.write(self._write, b"x")
-            self._thread.join(10)
+            self._thread.join(DEADLINE)
             self._thread = None
 
     def close(self) -> None:
@@ -112,18 +114,22 @@ def test_a_daemon_that_runs_already_is_adopted(node: Node) -> None:
         process.wait()
 
 
-def test_a_daemon_that_fails_immediately_is_restarted_with_backoff(tmp_path: Path) -> None:
+def test_a_daemon_that_fails_immediately_is_restarted_with_backoff(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    now = 1024.0
+    monkeypatch.setattr(supervisor, "time", SimpleNamespace(monotonic=lambda: now))
     daemon = Daemon("agent", tmp_path, tmp_path)
     pauses: list[float] = []
     for _ in range(9):
-        daemon.started = time.monotonic()
+        daemon.started = now
         daemon.ended()
-        pauses.append(daemon.not_before - time.monotonic())
-    assert all(later > sooner - 0.001 for sooner, later in itertools.pairwise(pauses))
+        pauses.append(daemon.not_before - now)
+    assert all(later >= sooner for sooner, later in itertools.pairwise(pauses))
     assert pauses[-1] <= supervisor.BACKOFF_MAX
-    daemon.started = time.monotonic() - 60
+    daemon.started = now - 60
     daemon.ended()
-    assert daemon.not_before <= time.monotonic(), "a daemon that ran long enough is restarted immediately"
+    assert daemon.not_before <= now, "a daemon that ran long enough is restarted immediately"
 
 
 def test_a_lock_is_held_by_one_process_and_named(tmp_path: Path) -> None:
