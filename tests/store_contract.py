@@ -16,6 +16,7 @@ from manager.store.layout import MAX_OPERATIONS, CommitTooLarge
 from pyswarm.errors import Invalid
 from pyswarm.objects import Config, Meta, Network, Node, Object, Service, Task
 from pyswarm.specs import ConfigSpec, NetworkSpec, ServiceSpec
+from tests.unit.timing import DEADLINE, NEVER
 
 T = TypeVar("T")
 ObjectT = TypeVar("ObjectT", bound=Object)
@@ -44,7 +45,7 @@ def at(obj: ObjectT, version: int) -> ObjectT:
     return dataclasses.replace(obj, meta=dataclasses.replace(obj.meta, version=version))
 
 
-async def within(awaitable: Awaitable[T], seconds: float = 10.0) -> T:
+async def within(awaitable: Awaitable[T], seconds: float = DEADLINE) -> T:
     async with asyncio.timeout(seconds):
         return await awaitable
 
@@ -181,7 +182,7 @@ class StoreContract:
                         await store.commit([Put(dataclasses.replace(obj, slot=obj.slot + 1))])
                         break
 
-        await within(asyncio.gather(*(add() for _ in range(8))), 30)
+        await within(asyncio.gather(*(add() for _ in range(8))))
         obj = await store.get("task", "counter")
         assert isinstance(obj, Task) and obj.slot == 40
 
@@ -213,7 +214,7 @@ class StoreContract:
 
         disturbing = asyncio.create_task(disturb())
         await asyncio.sleep(0)
-        listing = await within(store.list("task"), 30)
+        listing = await within(store.list("task"))
         stop.set()
         await disturbing
         found = {o.id: o.meta.version for o in listing.objects}
@@ -403,7 +404,7 @@ class StoreContract:
             assert (await take(batches, 1))[0].revision == revisions[0]
             revisions.append(await store.commit([Put(task("t1"))]))
             await backing.crash()
-            revisions.append(await within(eventually(store, task("t2")), 30))
+            revisions.append(await within(eventually(store, task("t2"))))
             seen = await take(batches, 2)
         assert [b.revision for b in seen] == revisions[1:]
         assert [e.id for b in seen for e in b.events] == ["t1", "t2"]
@@ -414,30 +415,30 @@ class StoreContract:
         for n in range(20):
             objects.append(at(task(f"t{n:02}"), await store.commit([Put(task(f"t{n:02}"))])))
         await backing.crash()
-        assert (await within(store.list("task"), 30)).objects == tuple(objects)
+        assert (await within(store.list("task"))).objects == tuple(objects)
 
     # -------------------------------------------------------------------------------------- leadership
 
     async def test_the_next_candidate_leads_when_the_leader_resigns(self, backing: Backing) -> None:
         one, two = backing.connect(), backing.connect()
         assert await one.leader() is None
-        async with one.campaign("one") as leadership:
+        async with one.campaign("one", NEVER) as leadership:
             assert await two.leader() == "one"
-            waiting = asyncio.create_task(lead_once(two, "two"))
+            waiting = asyncio.create_task(lead_once(two, "two", NEVER))
             assert not await is_done(waiting)
             assert not await is_done(asyncio.create_task(leadership.lost()))
-        assert await within(waiting, 2.0) == "two"
+        assert await within(waiting) == "two"
 
     async def test_a_fenced_commit_needs_leadership(self, backing: Backing) -> None:
         one, two = backing.connect(), backing.connect()
-        async with one.campaign("one") as leadership:
+        async with one.campaign("one", NEVER) as leadership:
             old = leadership.fence
             await one.commit([Put(task("t1"))], old)
             with pytest.raises(Deposed):
                 await one.commit([Put(task("t2"))], Fence(old.key, old.create_revision + 1))
         with pytest.raises(Deposed):
             await one.commit([Put(task("t2"))], old)
-        async with two.campaign("two") as leadership:
+        async with two.campaign("two", NEVER) as leadership:
             with pytest.raises(Deposed):
                 await one.commit([Put(task("t2"))], old)
             await two.commit([Put(task("t3"))], leadership.fence)
@@ -451,21 +452,24 @@ class StoreContract:
 
     async def test_a_candidate_that_withdraws_is_skipped(self, backing: Backing) -> None:
         one, two, three = (backing.connect() for _ in range(3))
-        async with one.campaign("one"):
-            waiting = asyncio.create_task(lead_once(two, "two"))
+        async with one.campaign("one", NEVER):
+            waiting = asyncio.create_task(lead_once(two, "two", NEVER))
             assert not await is_done(waiting)
-            last = asyncio.create_task(lead_once(three, "three"))
+            last = asyncio.create_task(lead_once(three, "three", NEVER))
             waiting.cancel()
             with pytest.raises(asyncio.CancelledError):
                 await waiting
             assert not await is_done(last)
-        assert await within(last, 3.0) == "three"
+        assert await within(last) == "three"
 
-    async def test_a_restarted_candidate_does_not_wait_for_its_previous_lease(self, backing: Backing) -> None:
+    async def test_a_restarted_candidate_does_not_wait_for_its_previous_lease(
+        self, backing: Backing, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr("manager.store.etcd_lease.MAX_INTERVAL", NEVER)  # no renewal reveals the loss
         killed, again = backing.connect(), backing.connect()
-        async with killed.campaign("one", ttl=30) as previous:
-            async with asyncio.timeout(2), again.campaign("one") as leadership:
-                await within(previous.lost(), 2.0)
+        async with killed.campaign("one", NEVER) as previous:
+            async with asyncio.timeout(DEADLINE), again.campaign("one", NEVER) as leadership:
+                await within(previous.lost())
                 with pytest.raises(Deposed):
                     await killed.commit([Put(task("t1"))], previous.fence)
                 await again.commit([Put(task("t1"))], leadership.fence)
@@ -473,17 +477,17 @@ class StoreContract:
     async def test_leadership_is_held_while_the_lease_duration_changes(self, backing: Backing) -> None:
         """Concurrent writes are applied exactly once, and no other candidate leads in between."""
         one, two = backing.connect(), backing.connect()
-        async with one.campaign("one") as leadership:
+        async with one.campaign("one", NEVER) as leadership:
             lost = asyncio.create_task(leadership.lost())
-            waiting = asyncio.create_task(lead_once(two, "two"))
-            for silence in (30, 1):
-                writing = [one.commit([Put(task(f"t{silence}-{n}"))], leadership.fence) for n in range(8)]
+            waiting = asyncio.create_task(lead_once(two, "two", NEVER))
+            for silence in (2 * NEVER, NEVER):
+                writing = [one.commit([Put(task(f"t{silence:.0f}-{n}"))], leadership.fence) for n in range(8)]
                 await asyncio.gather(leadership.set_lease_ttl(silence), *writing)
-                await two.commit([Put(task(f"t{silence}"))], leadership.fence)
+                await two.commit([Put(task(f"t{silence:.0f}"))], leadership.fence)
                 await leadership.confirm()
             assert not await is_done(waiting)
             assert not lost.done()
-        assert await within(waiting, 2.0) == "two"
+        assert await within(waiting) == "two"
         with pytest.raises(Deposed):
             await leadership.set_lease_ttl(1)
         lost.cancel()
@@ -493,14 +497,14 @@ class StoreContract:
         leaders = store.leaders()
         assert await within(anext(leaders)) is None
         for name in ("one", "two"):
-            async with backing.connect().campaign(name):
+            async with backing.connect().campaign(name, NEVER):
                 assert await within(anext(leaders)) == name
             assert await within(anext(leaders)) is None
 
     async def test_elections_do_not_show_in_watches(self, backing: Backing) -> None:
         store = backing.connect()
         async with store.watch((await store.list()).revision) as batches:
-            async with store.campaign("one"):
+            async with store.campaign("one", NEVER):
                 revision = await store.commit([Put(task("t1"))])
             assert (await take(batches, 1))[0] == Batch(
                 revision, (await first_events(store, revision, "t1")).events
@@ -520,8 +524,8 @@ async def take_first(store: Store, batches: AsyncIterator[Batch]) -> None:
     assert (await take(batches, 1))[0].revision == revision
 
 
-async def lead_once(store: Store, name: str) -> str | None:
-    async with store.campaign(name):
+async def lead_once(store: Store, name: str, ttl: float = 1.0) -> str | None:
+    async with store.campaign(name, ttl):
         return await store.leader()
 
 
