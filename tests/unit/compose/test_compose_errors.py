@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import resource
 import subprocess
-import time
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from compose.errors import ComposeErrors
 from compose.load import find_files, list_variables, load_project, load_template
 from compose.project import Project, render
 from compose.start import PIPE_TIMEOUT
+from tests.unit.timing import cpu_limit
 
 
 def _load(directory: Path, files: Mapping[str, str | bytes], **options: object) -> Project:
@@ -178,9 +178,8 @@ HOSTILE = {
 def test_hostile_input_is_refused_with_bounded_time_and_output(tmp_path: Path, name: str) -> None:
     text, expected = HOSTILE[name]
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    start = time.process_time()
-    problems = _problems(tmp_path, {"compose.yml": text})
-    assert time.process_time() - start < 3.0
+    with cpu_limit(3.0):
+        problems = _problems(tmp_path, {"compose.yml": text})
     assert resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before < 200 * 1024
     assert any(expected in problem for problem in problems), problems[:3]
     assert len(problems) <= 200
@@ -326,23 +325,21 @@ def test_hints_quote_numbers_as_they_were_written(tmp_path: Path) -> None:
 
 
 def test_hostile_environment_files(tmp_path: Path) -> None:
-    start = time.process_time()
-    files = {"compose.yml": "services: {a: {image: x, env_file: e.env}}", "e.env": "A=1\n" * 130_000}
-    assert _load(tmp_path, files).services["a"].environment == {"A": "1"}
-    files["e.env"] = "A=1\n" * 150_000
-    assert "larger than 524288 bytes" in _problems(tmp_path, files)[0]
-    files["e.env"] = 'A="' + "x\n" * 200_000
-    assert "has no closing" in _problems(tmp_path, files)[0]
-    assert time.process_time() - start < 5.0
+    with cpu_limit(5.0):
+        files = {"compose.yml": "services: {a: {image: x, env_file: e.env}}", "e.env": "A=1\n" * 130_000}
+        assert _load(tmp_path, files).services["a"].environment == {"A": "1"}
+        files["e.env"] = "A=1\n" * 150_000
+        assert "larger than 524288 bytes" in _problems(tmp_path, files)[0]
+        files["e.env"] = 'A="' + "x\n" * 200_000
+        assert "has no closing" in _problems(tmp_path, files)[0]
 
 
 def test_many_includes_share_one_budget(tmp_path: Path) -> None:
     files = {f"{n}.yml": LAUGHS_SMALL for n in range(100)}
     files["compose.yml"] = f"include: [{', '.join(files)}]\nservices: {{a: {{image: x}}}}\n"
-    start = time.process_time()
-    problems = _problems(tmp_path, files)
+    with cpu_limit(15.0):
+        problems = _problems(tmp_path, files)
     assert any("contain more than 400000 values in total" in problem for problem in problems)
-    assert time.process_time() - start < 15.0
 
 
 def test_variables_are_listed_without_values(tmp_path: Path) -> None:
