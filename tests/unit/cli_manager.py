@@ -46,6 +46,7 @@ from pyswarm.objects import Node, Object, ProxyReport, Task, TaskStatus
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_servicer, identify_local
 from tests.memory_store import MemoryServer, MemoryStore
 from tests.servicers import Calls
+from tests.unit.timing import DEADLINE
 
 T = TypeVar("T")
 NODE = "n" * 25
@@ -143,7 +144,7 @@ class CliManager:
 
     def __enter__(self) -> CliManager:
         self._thread.start()
-        assert self._ready.wait(20), "the test's manager did not start"
+        assert self._ready.wait(DEADLINE), "the test's manager did not start"
         if self._error is not None:
             raise self._error
         return self
@@ -151,7 +152,7 @@ class CliManager:
     def __exit__(self, *_: object) -> None:
         if self._stop is not None:
             self._loop.call_soon_threadsafe(self._stop.set)
-        self._thread.join(20)
+        self._thread.join(DEADLINE)
         assert not self._thread.is_alive()
         if self._error is not None:
             raise self._error
@@ -201,7 +202,9 @@ class CliManager:
 
     def _call(self, mutation: Callable[[Transaction], Any]) -> Any:
         assert self._controller is not None
-        return asyncio.run_coroutine_threadsafe(self._controller.submit(mutation), self._loop).result(20)
+        return asyncio.run_coroutine_threadsafe(self._controller.submit(mutation), self._loop).result(
+            DEADLINE
+        )
 
     def report(self, task: Task, status: TaskStatus) -> None:
         """Act as the task's agent reporting a status."""
@@ -227,18 +230,18 @@ class CliManager:
 
     def wait_for(self, question: Callable[[View], T | None]) -> T:
         """Wait until `question` returns something other than None, and return that."""
-        end = time.monotonic() + 20
+        end = time.monotonic() + DEADLINE
         while time.monotonic() < end:
             answer = self.objects(question)
             if answer is not None:
                 return answer
             time.sleep(0.01)
-        raise AssertionError("the condition was not met within 20 s")
+        raise AssertionError("the condition was not met in time")
 
     def objects(self, question: Callable[[View], T]) -> T:
         """Run a query on the manager's view of the cluster state, and return its result."""
         assert self._controller is not None
-        return asyncio.run_coroutine_threadsafe(self._controller.read(question), self._loop).result(20)
+        return asyncio.run_coroutine_threadsafe(self._controller.read(question), self._loop).result(DEADLINE)
 
     def __call__(self, *arguments: str, input: str = "", code: int | None = 0) -> Result:
         """Run `pyswarm ARGUMENTS` in this process; `code` is the exit code that it must have."""

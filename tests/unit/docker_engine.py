@@ -71,6 +71,7 @@ from pyswarm.specs import (
     UpdateConfig,
     VolumeSpec,
 )
+from tests.unit.timing import DEADLINE
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "docker_cli.json"
 FIXED = 1_760_000_000.0
@@ -628,7 +629,12 @@ class DockerClient:
             "DOCKER_CONFIG": self._directory,
         }
         done = subprocess.run(
-            ["docker", *arguments], capture_output=True, text=True, check=False, env=environment, timeout=30
+            ["docker", *arguments],
+            capture_output=True,
+            text=True,
+            check=False,
+            env=environment,
+            timeout=DEADLINE,
         )
         return {"code": done.returncode, "out": done.stdout, "err": done.stderr}
 

@@ -34,6 +34,7 @@ from pyswarm.specs import ClusterSpec, NodeSpec
 from pyswarm.transport.rpc import Peer
 from tests.memory_store import MemoryStore
 from tests.servicers import Calls
+from tests.unit.timing import DEADLINE
 
 SEAL = b"sealed:"
 QUICK = ClusterSpec(heartbeat_period=0.1, heartbeat_grace=2.0)
@@ -82,7 +83,7 @@ async def leading(
     objects: Sequence[Object] = (),
     publish=lambda revision: None,
     store: MemoryStore | None = None,
-    seconds: float = 15,
+    seconds: float = DEADLINE,
 ) -> AsyncGenerator[Leader]:
     """Run a leader with `objects` and a cluster record (heartbeats every 0.1 s; a node is down after missing two)."""
     store, clock, ids = store or MemoryStore(), SystemClock(), SeededIds(3)

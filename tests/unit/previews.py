@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 from unittest import mock
 
 from tests.unit.stack_releases import QUICK, running, service, write
+from tests.unit.timing import DEADLINE
 
 PREVIEWS = {"x-pyswarm": {"previews": {"domain": "try.test"}}}
 
@@ -52,11 +53,11 @@ def working(manager, name: str):
         with suppress(asyncio.CancelledError):
             await worker
 
-    worker = asyncio.run_coroutine_threadsafe(start(), manager._loop).result(20)
+    worker = asyncio.run_coroutine_threadsafe(start(), manager._loop).result(DEADLINE)
     try:
         yield
     finally:
-        asyncio.run_coroutine_threadsafe(stop(), manager._loop).result(20)
+        asyncio.run_coroutine_threadsafe(stop(), manager._loop).result(DEADLINE)
 
 
 @contextmanager

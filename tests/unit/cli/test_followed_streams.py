@@ -17,8 +17,9 @@ from pyswarm.objects import Cluster, Service, Task
 from pyswarm.remote import resuming
 from pyswarm.specs import NetworkSpec, ServiceSpec
 from tests.unit.cli_manager import CliManager, ScriptedStreams
+from tests.unit.timing import DEADLINE
 
-pytestmark = pytest.mark.timeout(20)
+pytestmark = pytest.mark.timeout(DEADLINE)
 
 
 @pytest.fixture
@@ -106,6 +107,7 @@ async def test_without_a_leader_the_error_names_the_latest_cause():
         await resuming.RetryWindow(0.05).wait_for_leader(NoLeader(), Unavailable("Stream removed"))
 
 
+@pytest.mark.virtual_time
 async def test_the_leader_asks_a_node_for_followed_logs_once_it_connects():
     class NoNodes:
         async def read(self, question):

@@ -16,6 +16,7 @@ from pyswarm.objects import Cluster, Node, Task, TaskState, TaskStatus
 from pyswarm.status.released import typed_error
 from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager
+from tests.unit.timing import DEADLINE
 
 FILES = {
     "shop": "services: {web: {image: shop, ports: [8080:80]}, cache: {image: shop},"
@@ -211,7 +212,8 @@ def test_exec_on_a_terminal_assumes_it(shop, options, tty):
         ("-p blog service scale f", ["feed"]),
     ],
 )
-def test_completion_offers_short_names(shop, line, offered):
+def test_completion_offers_short_names(shop, line, offered, monkeypatch):
+    monkeypatch.setattr("cli.completers.TIMEOUT", DEADLINE)
     *words, incomplete = line.split(" ")
     shell = ShellComplete(cli, {}, "pyswarm", "_PYSWARM_COMPLETE")
     items = shell.get_completions(["--run-dir", str(shop.run_dir), *words], incomplete)

@@ -14,6 +14,7 @@ from aiohttp import web
 from engine_api.http.streams import Connection
 from engine_api.http.tls import accept_tls
 from pyswarm.transport import pki
+from tests.unit.timing import DEADLINE
 
 INPUT = bytes(range(256)) * 8192
 """More than the buffers hold, so that both directions pause."""
@@ -41,7 +42,7 @@ async def test_output_continues_after_the_client_ends_its_input(
         return connection.close()
 
     def attach() -> bytes:
-        theirs.settimeout(30)
+        theirs.settimeout(DEADLINE)
         with client.wrap_socket(theirs) as tls:
             tls.sendall(b"POST / HTTP/1.1\r\nHost: docker\r\nUpgrade: tcp\r\n\r\n")
             assert tls.recv().startswith(b"HTTP/1.1 101")
@@ -50,7 +51,7 @@ async def test_output_continues_after_the_client_ends_its_input(
             tls.setblocking(False)
             with suppress(ssl.SSLWantReadError):
                 tls.unwrap()  # sends close_notify
-            tls.settimeout(30)
+            tls.settimeout(DEADLINE)
             loop.call_soon_threadsafe(half_closed.set)
             output = b""
             with suppress(ssl.SSLZeroReturnError):
@@ -58,7 +59,7 @@ async def test_output_continues_after_the_client_ends_its_input(
                     output += chunk
             return output
 
-    accepting = accept_tls(web.Server(echo_at_the_end), ours, server, 30)
+    accepting = accept_tls(web.Server(echo_at_the_end), ours, server, DEADLINE)
     _, output = await asyncio.gather(accepting, asyncio.to_thread(attach))
     assert len(output) == len(INPUT)
     assert output == INPUT

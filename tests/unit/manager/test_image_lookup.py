@@ -18,6 +18,7 @@ from pyswarm.objects import NodeState, NodeStatus, Service, Task, TaskState
 from pyswarm.specs import ContainerSpec, Placement, Platform, ServiceSpec, TaskSpec, with_container
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader import Leader, leading, node, task
+from tests.unit.timing import DEADLINE
 
 AUTH = "YWRhOnMzY3JldA=="
 OLD, NEW = "sha256:" + "0" * 64, "sha256:" + "1" * 64
@@ -126,7 +127,7 @@ async def test_a_silent_node_does_not_delay_an_image_that_another_node_has(monke
             yield reply
 
     async with leading(objects=[service(f"app:1@{OLD}"), running(), ready("n0"), ready("n1")]) as leader:
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(DEADLINE):
             assert (await pinned(leader, nodes, "app:2"))[0] == "app:2"
 
 

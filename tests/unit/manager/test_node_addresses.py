@@ -22,6 +22,7 @@ from pyswarm.objects import ManagerStatus, Node, NodeStatus
 from pyswarm.objects.nodes import NodeAddresses
 from pyswarm.transport import callback
 from tests.unit.cli_manager import CliManager
+from tests.unit.timing import DEADLINE
 
 
 def node(local: str, *, advertised: str = "", seen: str = "", external: str = "") -> Node:
@@ -87,7 +88,8 @@ def test_a_node_that_the_managers_cannot_reach_is_not_promoted(worker: Node, cau
         addresses.check_promotion("w", worker, [FIRST, manager(NEIGHBOUR)])
 
 
-async def test_another_machine_at_the_joining_nodes_address_is_not_taken_for_it() -> None:
+async def test_another_machine_at_the_joining_nodes_address_is_not_taken_for_it(monkeypatch) -> None:
+    monkeypatch.setattr(callback, "TIMEOUT", DEADLINE)
     async with (
         callback.listening("127.0.0.2", 0, "other") as port,
         callback.listening("127.0.0.3", port, "own"),

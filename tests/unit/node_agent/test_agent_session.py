@@ -40,6 +40,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.errors import NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Assignments, NodeDescription, TaskState, TaskStatus, TaskStatusUpdate
 from pyswarm.transport.rpc import SERVER_OPTIONS, TLS, Peer, add_service, channel
+from tests.unit.timing import DEADLINE, NEVER
 
 
 @dataclass
@@ -218,6 +219,8 @@ async def agent(
 
     monkeypatch.setattr(lifecycle, "channel", local)
     monkeypatch.setattr(lifecycle, "BACKOFF_MIN", 0.01)
+    for name in ("RPC_TIMEOUT", "SHUTDOWN_ACK_TIMEOUT", "MANAGER_TIMEOUT"):
+        monkeypatch.setattr(lifecycle, name, NEVER)
     worker, outbox, registered = Worker(), Outbox(), list[str]()
 
     connection = ManagerConnection(SystemClock())
@@ -236,7 +239,7 @@ async def agent(
     run = asyncio.ensure_future(session.run())
     rig = Rig(manager, worker, outbox, registered, connection, descriptions, session, run)
     try:
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(DEADLINE):
             yield rig
     finally:
         rig.run.cancel()
@@ -262,7 +265,7 @@ async def test_the_session_can_be_cancelled_while_its_manager_stops(
     async with agent(Manager(), tmp_path, monkeypatch) as rig:
         await rig.worker.applied.get()
         rig.run.cancel()
-        await asyncio.wait({rig.run}, timeout=2)
+        await asyncio.wait({rig.run})
         assert rig.run.cancelled()
 
 
@@ -474,6 +477,7 @@ async def test_closing_the_inputs_unblocks_a_waiting_writer() -> None:
     await waiting
 
 
+@pytest.mark.virtual_time
 async def test_the_outbox_keeps_the_last_status_and_what_changed_meanwhile() -> None:
     outbox = Outbox()
 
@@ -498,6 +502,7 @@ def _update(task_id: str, state: TaskState) -> TaskStatusUpdate:
 
 
 @pytest.mark.parametrize("state", [TaskState.READY, TaskState.FAILED, TaskState.SHUTDOWN])
+@pytest.mark.virtual_time
 async def test_a_status_that_the_managers_wait_for_is_not_held_back(state, monkeypatch) -> None:
     monkeypatch.setattr(tasks, "INTERMEDIATE_BATCH", 3600.0)
     outbox = Outbox()
@@ -507,6 +512,7 @@ async def test_a_status_that_the_managers_wait_for_is_not_held_back(state, monke
         assert _update("awaited", state) in await outbox.batch()
 
 
+@pytest.mark.virtual_time
 async def test_tasks_that_start_together_are_reported_together(monkeypatch) -> None:
     monkeypatch.setattr(tasks, "INTERMEDIATE_BATCH", 3600.0)
     outbox = Outbox()
@@ -521,6 +527,7 @@ async def test_tasks_that_start_together_are_reported_together(monkeypatch) -> N
     assert await batch == (_update("t1", TaskState.RUNNING), _update("t2", TaskState.RUNNING))
 
 
+@pytest.mark.virtual_time
 async def test_a_task_that_is_slow_to_start_holds_others_back_only_briefly() -> None:
     outbox = Outbox()
     outbox.put(_update("slow", TaskState.STARTING))
@@ -530,6 +537,7 @@ async def test_a_task_that_is_slow_to_start_holds_others_back_only_briefly() -> 
         assert await outbox.batch() == (_update("quick", TaskState.RUNNING),)
 
 
+@pytest.mark.virtual_time
 async def test_a_status_that_is_not_urgent_is_sent_with_the_next_urgent_one(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -19,6 +19,7 @@ from node_agent.task.records import Records
 from pyswarm.clock import SystemClock
 from pyswarm.host.log_writer import MAX_QUEUED, LogWriter
 from pyswarm.objects import TaskState, TaskStatus
+from tests.unit.timing import DEADLINE
 
 
 async def test_repeated_cancellation_waits_for_the_thread() -> None:
@@ -36,7 +37,7 @@ async def test_repeated_cancellation_waits_for_the_thread() -> None:
 def test_stalled_calls_leave_threads_for_other_work() -> None:
     disk = threading.Event()
     with threads.ThreadPool() as pool:
-        stalled = [pool.submit(disk.wait, 20) for _ in range(50)]
+        stalled = [pool.submit(disk.wait, DEADLINE) for _ in range(50)]
         pool.submit(disk.set)
         assert all(call.result() for call in stalled)
 
@@ -47,11 +48,11 @@ def test_a_call_waits_for_a_busy_thread_at_the_process_limit(monkeypatch: pytest
 
     disk = threading.Event()
     with threads.ThreadPool() as pool:
-        pool.submit(disk.wait, 20)
+        pool.submit(disk.wait, DEADLINE)
         monkeypatch.setattr(threading.Thread, "start", refuse)
         good, bad = pool.submit(int, "7"), pool.submit(int, "x")
         disk.set()
-        assert good.result(20) == 7 and isinstance(bad.exception(20), ValueError)
+        assert good.result(DEADLINE) == 7 and isinstance(bad.exception(DEADLINE), ValueError)
 
 
 async def test_the_last_value_is_kept_while_a_read_stalls(

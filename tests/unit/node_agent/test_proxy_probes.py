@@ -11,6 +11,7 @@ from node_agent.proxy import probes
 from pyswarm.concurrency import first_result
 from pyswarm.objects import ProbeResult, ProxyService, ProxyTable, ProxyTarget, TaskTraffic
 from pyswarm.specs import Route
+from tests.unit.timing import DEADLINE
 
 TARGETS = tuple(ProxyTarget(task_id=id, address=id, port=80) for id in "ab")
 
@@ -18,6 +19,7 @@ TARGETS = tuple(ProxyTarget(task_id=id, address=id, port=80) for id in "ab")
 async def test_a_port_is_reported_when_it_opens_and_when_it_closes(monkeypatch):
     monkeypatch.setattr(probes, "PERIOD", 0.01)
     monkeypatch.setattr(probes, "RETRY", 0.01)
+    monkeypatch.setattr(probes, "TIMEOUT", DEADLINE)
     reports = asyncio.Queue()
     prober = probes.Prober(tuple, lambda: reports.put_nowait([result.outcome for result in prober.results]))
 

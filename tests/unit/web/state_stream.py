@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from contextlib import asynccontextmanager
 
+from tests.unit.timing import DEADLINE
+
 
 @asynccontextmanager
 async def following_state(ui):
@@ -14,7 +16,7 @@ async def following_state(ui):
         known = {"objects": {}, "status": {}}
 
         async def wait_for_state(condition):
-            async with asyncio.timeout(15):
+            async with asyncio.timeout(DEADLINE):
                 while not condition(known):
                     message = await socket.receive_json()
                     known["last"] = message

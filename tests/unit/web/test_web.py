@@ -38,6 +38,7 @@ from pyswarm.specs import (
 from tests.unit.pyswarm.diagnosis.sample_services import assess
 from tests.unit.pyswarm.diagnosis.sample_services import service as slot_service
 from tests.unit.pyswarm.diagnosis.sample_services import task as slot_task
+from tests.unit.timing import DEADLINE
 from tests.unit.web.state_stream import following_state
 from tests.unit.web_client import web_client_over
 from web import state
@@ -80,7 +81,7 @@ async def test_the_cluster_is_watched_for_an_invited_user_until_the_invitation_e
         assert watch.idle
         state.invite(app, owner)
         assert not watch.idle
-        async with asyncio.timeout(15), aclosing(watch.messages()) as messages:
+        async with asyncio.timeout(DEADLINE), aclosing(watch.messages()) as messages:
             async for message in messages:
                 if message.get("snapshot"):
                     break
@@ -139,7 +140,7 @@ async def test_usage_is_streamed(tmp_path, path):
         web_client_over(tmp_path, NODE) as ui,
         ui.http.ws_connect(path, headers={"Origin": ui.origin}) as socket,
     ):
-        assert "machine" in await socket.receive_json(timeout=10)
+        assert "machine" in await socket.receive_json(timeout=DEADLINE)
 
 
 async def test_secret_values_are_never_sent(tmp_path):

@@ -10,6 +10,7 @@ from pyswarm.client import Client
 from pyswarm.objects import Node, NodeState, NodeStatus, TaskState, TaskStatus
 from pyswarm.specs import NodeSpec
 from tests.sops_files import encrypted_to
+from tests.unit.timing import DEADLINE
 from tests.unit.web_client import web_client_over
 from web import deploying
 
@@ -167,16 +168,16 @@ async def test_a_deploy_is_followed_until_it_has_converged(tmp_path: Path) -> No
         (service,) = found["services"]
         path, origin = f"/api/progress?service={service}", {"Origin": ui.origin}
         async with ui.http.ws_connect(path, headers=origin) as socket:
-            first = await socket.receive_json(timeout=10)
+            first = await socket.receive_json(timeout=DEADLINE)
             assert (first["services"][0]["running"], first["services"][0]["desired"]) == (0, 1)
             task = ui.manager.wait_for(lambda view: next(iter(view.tasks_of_service(service)), None))
             ui.manager.report(task, TaskStatus(state=TaskState.RUNNING))
-            while "done" not in (message := await socket.receive_json(timeout=10)):
+            while "done" not in (message := await socket.receive_json(timeout=DEADLINE)):
                 assert "failed" not in message
         assert message["done"] == []
         async with ui.http.ws_connect(path, headers=origin) as socket:
             ui.manager.report(task, TaskStatus(state=TaskState.FAILED, err="out of beans"))
-            while "failed" not in (message := await socket.receive_json(timeout=10)):
+            while "failed" not in (message := await socket.receive_json(timeout=DEADLINE)):
                 pass
         assert "out of beans" in message["failed"]
 

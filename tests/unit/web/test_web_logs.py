@@ -11,6 +11,7 @@ import pytest
 from pyswarm.api import LogMessage
 from pyswarm.objects import Node, NodeDescription, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import NodeSpec, ServiceSpec
+from tests.unit.timing import DEADLINE
 from tests.unit.web_client import WebClient, web_client_over
 from web import logs
 
@@ -107,14 +108,14 @@ async def test_a_browser_that_does_not_acknowledge_pauses_the_stream(
         async with ui.http.ws_connect("/api/logs/follow?of=web", headers={"Origin": ui.origin}) as socket:
             found: list[str] = []
             for _ in range(4):
-                found += texts(await socket.receive_json(timeout=10))
+                found += texts(await socket.receive_json(timeout=DEADLINE))
             try:
                 raise AssertionError(await socket.receive(timeout=0.3))
             except TimeoutError:
                 pass
             while len(found) < 1_500:
                 await socket.send_str("{}")
-                found += texts(await socket.receive_json(timeout=10))
+                found += texts(await socket.receive_json(timeout=DEADLINE))
         assert found == [str(number) for number in range(1_500)]
 
 

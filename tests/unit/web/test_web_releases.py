@@ -6,6 +6,7 @@ import asyncio
 
 from pyswarm.objects import GitSource
 from tests.unit.stack_releases import NODES, pinned, service, specs, write
+from tests.unit.timing import DEADLINE
 from tests.unit.web_client import web_client_over
 
 
@@ -95,6 +96,6 @@ async def test_progress_ends_with_the_outcome_of_the_revision(tmp_path, project)
         path = "/api/progress?stack=shop&revision=1"
         async with ui.http.ws_connect(path, headers={"Origin": ui.origin}) as socket:
             await ui("POST", "/api/stacks/shop/cancel", {"number": 1})
-            while "failed" not in (message := await socket.receive_json(timeout=20)):
+            while "failed" not in (message := await socket.receive_json(timeout=DEADLINE)):
                 assert "done" not in message
         assert "cancelled" in message["failed"]

@@ -9,6 +9,7 @@ from aiohttp import WSMsgType
 
 from pyswarm.objects import Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import NodeSpec, ServiceSpec
+from tests.unit.timing import DEADLINE
 from tests.unit.web_client import web_client_over
 from web import terminal
 
@@ -27,10 +28,10 @@ async def test_a_shell_is_a_terminal_in_a_running_task(tmp_path: Path) -> None:
         ui.manager.played.exec_code = 3
         path = "/api/shell/t1?command=" + "ash+-c+'echo+a+b'"
         async with ui.http.ws_connect(path, headers={"Origin": ui.origin}) as socket:
-            assert await socket.receive_bytes(timeout=10) == b"out\n"
-            assert await socket.receive_bytes(timeout=10) == b"err\n"
-            assert await socket.receive_json(timeout=10) == {"exit": 3}
-            assert (await socket.receive(timeout=10)).type is WSMsgType.CLOSE
+            assert await socket.receive_bytes(timeout=DEADLINE) == b"out\n"
+            assert await socket.receive_bytes(timeout=DEADLINE) == b"err\n"
+            assert await socket.receive_json(timeout=DEADLINE) == {"exit": 3}
+            assert (await socket.receive(timeout=DEADLINE)).type is WSMsgType.CLOSE
         (start,) = ui.manager.played.execs
         assert (start.task, start.argv, start.tty, start.stdin) == (
             "t1",

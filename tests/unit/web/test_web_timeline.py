@@ -28,6 +28,7 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
 )
+from tests.unit.timing import DEADLINE
 from tests.unit.web_client import web_client_over
 from web.event_text import EventFormatter
 
@@ -98,13 +99,13 @@ async def test_past_events_come_first_and_then_live_ones(tmp_path: Path) -> None
     async with web_client_over(tmp_path, NODE) as ui:
         await ui("POST", "/api/compose/deploy", {"stack": "shop", "files": {"c": FILE}, "resolve": False})
         async with ui.http.ws_connect("/api/events", headers={"Origin": ui.origin}) as socket:
-            found = (await socket.receive_json(timeout=10))["events"]
+            found = (await socket.receive_json(timeout=DEADLINE))["events"]
             assert ["shop_a", "was created: x:1", ["shop"]] in [
                 [e["name"], e["said"], e["about"]] for e in found
             ]
             more = FILE.replace("x:1", "x:2")
             await ui("POST", "/api/compose/deploy", {"stack": "shop", "files": {"c": more}, "resolve": False})
-            found = (await socket.receive_json(timeout=10))["events"]
+            found = (await socket.receive_json(timeout=DEADLINE))["events"]
             assert "image x:1 → x:2" in found[0]["said"]
 
 

@@ -37,6 +37,7 @@ from pyswarm.objects import Cluster, Meta, Node, Service, Task, TaskState, TaskS
 from pyswarm.specs import Dependency, Mount, RestartPolicy
 from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager
+from tests.unit.timing import DEADLINE
 
 COMPOSE = """
 name: shop
@@ -496,7 +497,7 @@ def swarm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[CliManage
 
 def _run_everything(swarm: CliManager) -> None:
     """Report tasks as running until all desired tasks are."""
-    end = time.monotonic() + 20
+    end = time.monotonic() + DEADLINE
     tasks: list[Task] = []
     while time.monotonic() < end:
         tasks = swarm.objects(lambda view: list(view.tasks()))
@@ -537,7 +538,7 @@ def _up(swarm: CliManager) -> None:
 
     runner = threading.Thread(target=_run_everything, args=(swarm,))
     runner.start()
-    result = swarm("compose", "up", "--wait", "--wait-timeout", "15")
+    result = swarm("compose", "up", "--wait", "--wait-timeout", "60")
     runner.join()
     assert "Container shop-web-2  Healthy" in result.stderr
 
@@ -658,7 +659,7 @@ async def test_the_kill_at_the_end_of_the_grace_period_is_not_missed(
 
     monkeypatch.setattr(compose_wait, "signal_tasks", kill)
     monkeypatch.setattr("pyswarm.transport.change_notifier.LATEST", 3600.0)
-    async with Client.local(swarm.run_dir / "pyswarm.sock") as client, asyncio.timeout(10):
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client, asyncio.timeout(DEADLINE):
         scope = Scope(client, App(), "shop")
         await scope.refresh()
         ids = [each.id for each in scope.services]

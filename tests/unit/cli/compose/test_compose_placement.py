@@ -8,8 +8,9 @@ from pyswarm.objects import Cluster, Node, NodeState, Service, Volume
 from pyswarm.specs import STACK_LABEL, ContainerSpec, ServiceMode, ServiceSpec, TaskSpec, VolumeSpec
 from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager
+from tests.unit.timing import DEADLINE, NEVER
 
-pytestmark = pytest.mark.timeout(20)
+pytestmark = pytest.mark.timeout(DEADLINE)
 
 COMPOSE = """
 name: shop
@@ -34,6 +35,7 @@ STACK = Service(
 def manager(request, tmp_path, monkeypatch):
     (tmp_path / "compose.yml").write_text(COMPOSE)
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("cli.compose.placement.BLOCKED_TIMEOUT", NEVER)
     nodes = [
         replace(node, status=replace(node.status, state=NodeState.READY))
         for node in docker_engine.world(0.0)

@@ -20,6 +20,7 @@ from engine_api.http import raw_body
 from node_agent.archive.streams import receive_archive
 from pyswarm.api.node_commands import ReadFiles, WriteFiles
 from pyswarm.errors import Invalid, NotFound
+from tests.unit.timing import DEADLINE
 
 LARGE_BODY = bytes(range(256)) * 3_000
 Agent = Callable[[Path], Awaitable[None]]
@@ -171,7 +172,7 @@ async def uploading(directory: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGe
     )
     reader, writer = await asyncio.open_unix_connection(sock=ours)
     try:
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(DEADLINE):
             yield SimpleNamespace(reader=reader, writer=writer, go=go, lent=lent, got=got)
     finally:
         writer.close()

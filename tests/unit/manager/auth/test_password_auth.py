@@ -19,6 +19,7 @@ from pyswarm.objects import Cluster, Grant, Service
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, Route, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.validation.roles import grants
 from tests.unit.cli_manager import CliManager
+from tests.unit.timing import DEADLINE
 from web.app import application
 from web.auth import highest
 from web.main import IdleConnections, any_host
@@ -124,7 +125,7 @@ async def test_users_sign_in_and_their_roles_are_enforced(tmp_path):
 
 async def seen(socket):
     """Return the service names in the first message that contains any."""
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(DEADLINE):
         while True:
             message = await socket.receive_json()
             if "blog_web" in (text := json.dumps(message)) or "shop_web" in text:
@@ -142,7 +143,7 @@ async def test_the_state_stream_follows_each_users_current_permissions(tmp_path)
             spec = replace((await ask.client.get(Service, "blog_web")).spec, stopped=True)
             await ask.client.update(await ask.client.get(Service, "blog_web"), spec, resolve_image="never")
             for socket in (hers, anns):
-                async with asyncio.timeout(10):
+                async with asyncio.timeout(DEADLINE):
                     messages = [message.data async for message in socket]
                 assert "blog_web" not in str(messages) and "changed" in str(messages[-1]), messages
             assert await seen(other) == {"blog_web"}

@@ -63,6 +63,7 @@ from pyswarm.transport import wire
 from pyswarm.transport.rpc import Peer, snake
 from tests.unit.leader import node, task
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, messages, of, service
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.usefixtures("cheap_hashing")
 
@@ -72,7 +73,7 @@ async def try_call(api, method, peer):
     request = wire.from_bytes(method.request, b"")
     call = getattr(api, snake(method.name))
     try:
-        async with asyncio.timeout(0.5):
+        async with asyncio.timeout(DEADLINE):
             if not method.server_stream:
                 await call(request, peer)
                 return None
@@ -393,7 +394,7 @@ async def test_changed_permissions_apply_immediately_and_close_streams():
             await anext(events)
             await c.api.save_user(SaveUserRequest(name="ann", grants=(Grant(stack="blog"),)), ROOT)
             with pytest.raises(PermissionDenied, match="changed"):
-                async with asyncio.timeout(5):
+                async with asyncio.timeout(DEADLINE):
                     async for _ in events:
                         pass
         with pytest.raises(PermissionDenied):
@@ -410,6 +411,7 @@ async def test_changed_permissions_apply_immediately_and_close_streams():
         assert (await c.api.info(Empty(), again)).user.name == "bob"
 
 
+@pytest.mark.virtual_time
 async def test_events_name_the_user():
     async with cluster() as c:
         async with aclosing(c.api.events(EventsRequest(), ROOT)) as events:

@@ -18,6 +18,7 @@ from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.objects import GitSettings, GitSource, Grant
 from tests.unit.leader import node
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, messages, service
+from tests.unit.timing import DEADLINE
 
 BUILD = BuildImage(context="-", tags=("example.test/shop:1",), stack="shop")
 OUTPUT = ("STEP 1/2: FROM scratch", "copying", "STEP 2/2: RUN make", "cc main.c", "")
@@ -109,7 +110,7 @@ async def test_the_current_step_is_shown_to_those_who_may_view_the_stack(shop):
         assert not await steps(bob)
     async with building(shop, BuildImage(context="-", tags=("blog-web",)), bob):
         assert [len(await steps(peer)) for peer in (ROOT, ann, bob)] == [1, 0, 1]
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(DEADLINE):
         while await steps(ROOT):  # noqa: ASYNC110 - nothing announces the end of a build
             await asyncio.sleep(0.01)
 

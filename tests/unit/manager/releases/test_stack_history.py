@@ -6,10 +6,11 @@ import json
 import shutil
 import subprocess
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
-from deployer import events
+from deployer import events, git_queries
 from deployer.deployment import Deployment, Options, deploy
 from deployer.loading import load
 from manager.releases import content
@@ -31,6 +32,7 @@ from tests.unit.stack_releases import (
     with_files,
     write,
 )
+from tests.unit.timing import DEADLINE
 
 
 def payloads(swarm):
@@ -76,7 +78,9 @@ def test_a_revision_without_an_outcome_is_superseded(swarm, project):
 
 
 @pytest.mark.skipif(shutil.which("git") is None, reason="needs git")
-def test_a_revision_records_the_commit(swarm, project):
+def test_a_revision_records_the_commit(swarm, project, monkeypatch):
+    monkeypatch.setattr(git_queries, "_git", partial(git_queries._git, timeout=DEADLINE))
+
     def git(*arguments):
         command = ["git", "-c", "user.name=t", "-c", "user.email=t@example.invalid", *arguments]
         return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()

@@ -9,6 +9,7 @@ from contextlib import aclosing
 from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.run import Commands
 from pyswarm.api.node_commands import ReadAccessLog
+from tests.unit.timing import DEADLINE
 
 
 def lines(*times, route="web@a.test"):
@@ -52,7 +53,7 @@ async def test_following_starts_where_the_history_ended_and_survives_a_rotation(
     log.write_text(lines(1))
     *_, end = [reply async for reply in read(log)]
     log.write_text(lines(1, 2))
-    async with asyncio.timeout(30), aclosing(read(log, follow_from=int(end.text))) as replies:
+    async with asyncio.timeout(DEADLINE), aclosing(read(log, follow_from=int(end.text))) as replies:
         assert times(await anext(replies)) == [2]
         (tmp_path / "access.log.1").write_text(lines(1, 2, 3))
         log.write_text(lines(4))

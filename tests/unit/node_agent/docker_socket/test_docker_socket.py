@@ -27,6 +27,7 @@ from pyswarm.transport.local_socket import listen
 from pyswarm.validation.constraints import takes_new_tasks
 from pyswarm.validation.docker_socket import NODE_LABEL
 from tests.unit.leader import Leader, leading, node, task
+from tests.unit.timing import DEADLINE
 
 SOCKET = Mount(type="bind", source="/var/run/docker.sock", target="/var/run/docker.sock", read_only=True)
 SPEC = TaskSpec(container=ContainerSpec(image="agent:1", mounts=(SOCKET,)))
@@ -119,7 +120,7 @@ async def serving(relay: DockerRelay, path: Path) -> AsyncGenerator[None]:
 async def connected(path: Path) -> AsyncGenerator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
     reader, writer = await asyncio.open_unix_connection(str(path / "relay" / "docker.sock"))
     try:
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(DEADLINE):
             yield reader, writer
     finally:
         writer.close()

@@ -15,6 +15,7 @@ from node_agent.health import checks, facts, nameservers
 from node_agent.health.facts import ConnectionTest, Disk, MachineState, _version
 from node_agent.health.store import Store, read
 from pyswarm.objects import Finding, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus
+from tests.unit.timing import DEADLINE
 
 GIB = 1 << 30
 DAY = 86_400.0
@@ -104,7 +105,8 @@ def test_small_and_large_disks_are_full_at_different_shares() -> None:
     assert checks.findings(replace(HEALTHY, disks=(large,))) == ()
 
 
-def test_unresponsive_nameservers_are_detected() -> None:
+def test_unresponsive_nameservers_are_detected(monkeypatch) -> None:
+    monkeypatch.setattr(nameservers, "QUERY_TIMEOUT", DEADLINE)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server:
         server.bind(("127.0.0.1", 0))
         port = server.getsockname()[1]

@@ -31,6 +31,7 @@ from node_agent.logs.sinks import (
 from pyswarm.objects import Node, NodeDescription, Task, TaskStatus
 from pyswarm.specs import ContainerSpec, Driver, TaskSpec
 from pyswarm.validation.log_drivers import problem
+from tests.unit.timing import DEADLINE
 
 NODE = Node(id="n", description=NodeDescription(hostname="host1"))
 LINE = LogLine(task_id="t1", nanos=1_700_000_000_123_456_789, stream="stderr", data="grüße\n".encode())
@@ -119,7 +120,7 @@ async def test_lines_reach_the_server_once(tmp_path: Path) -> None:
         server.setblocking(False)
         task = _task(syslog_address=f"udp://127.0.0.1:{server.getsockname()[1]}")
         for _ in range(2):
-            async with asyncio.timeout(5), asyncio.TaskGroup() as group:
+            async with asyncio.timeout(DEADLINE), asyncio.TaskGroup() as group:
                 await Forwarder(paths, Logs(paths), NODE).start_readers({"t1": task}, group)
             with paths.log("t1").open("a") as log:
                 log.write("2023-11-14T22:13:20.000000002+00:00 stderr F as old\n")
@@ -174,7 +175,7 @@ async def test_pieces_are_joined_and_sent_once_whenever_the_server_fails(
     monkeypatch.setattr(forwarding, "open_sink", lambda *_: Sink(socket.socket(), take))
     monkeypatch.setattr(forwarding, "RETRY", 0)
     for _ in range(2):
-        async with asyncio.timeout(30), asyncio.TaskGroup() as group:
+        async with asyncio.timeout(DEADLINE), asyncio.TaskGroup() as group:
             await Forwarder(paths, Logs(paths), NODE).start_readers({"t1": _task()}, group)
     assert received == [b"one\n", b"two\n", b'{"a":1}\n', b"no newline"]
 

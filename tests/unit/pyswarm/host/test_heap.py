@@ -6,6 +6,8 @@ import sys
 
 import pytest
 
+from tests.unit.timing import DEADLINE
+
 UPLOAD = """
 import asyncio, pathlib
 from pyswarm.host import heap
@@ -28,4 +30,4 @@ asyncio.run(main())
 
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="needs glibc")
 def test_buffers_below_a_live_block_are_returned_to_the_kernel() -> None:
-    assert subprocess.run([sys.executable, "-c", UPLOAD], timeout=30, check=False).returncode == 0
+    assert subprocess.run([sys.executable, "-c", UPLOAD], timeout=DEADLINE, check=False).returncode == 0

@@ -9,8 +9,9 @@ import pytest
 from manager import child_process
 from pyswarm.host import subprocesses
 from pyswarm.host.subprocesses import spawn
+from tests.unit.timing import DEADLINE
 
-pytestmark = pytest.mark.timeout(60)
+pytestmark = pytest.mark.timeout(2 * DEADLINE)
 
 
 def alive(pid):
@@ -22,7 +23,7 @@ def alive(pid):
 
 def block_until(condition):
     """Wait without letting the event loop run."""
-    deadline = time.monotonic() + 20
+    deadline = time.monotonic() + DEADLINE
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.01)

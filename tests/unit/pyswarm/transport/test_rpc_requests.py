@@ -13,6 +13,7 @@ import pytest
 from pyswarm.api import ExecInputMessage, ExecOutputMessage
 from pyswarm.errors import Unavailable
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, Stub, add_service, channel, identify_local
+from tests.unit.timing import DEADLINE, NEVER
 
 
 class Handler:
@@ -70,12 +71,13 @@ async def test_requests_end_with_their_call(lost: bool) -> None:
                 await server.stop(None)
                 with pytest.raises(Unavailable):
                     await anext(answers)
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(DEADLINE):
             await requests.over.wait()
 
 
-async def test_cleanup_after_the_last_request_runs_although_the_call_has_ended() -> None:
+async def test_cleanup_after_the_last_request_runs_although_the_call_has_ended(monkeypatch) -> None:
     """For example, a node reports a command's result and then removes what it had set up for the command."""
+    monkeypatch.setattr("pyswarm.transport.rpc.CLEANUP_GRACE", NEVER)
     over, done = asyncio.Event(), asyncio.Event()
 
     async def requests() -> AsyncGenerator[ExecInputMessage]:
@@ -84,7 +86,7 @@ async def test_cleanup_after_the_last_request_runs_although_the_call_has_ended()
         await asyncio.sleep(0.05)
         done.set()
 
-    async with served() as (_, stub), asyncio.timeout(5):
+    async with served() as (_, stub), asyncio.timeout(DEADLINE):
         async for _ in stub.duplex("Control.Exec", requests()):
             pass
         over.set()

@@ -43,6 +43,7 @@ from pyswarm.transport.rpc import (
     identify_tls,
     snake,
 )
+from tests.unit.timing import DEADLINE
 
 NOW = time.time()
 ROOT, FOREIGN = pki.create_root(NOW), pki.create_root(NOW)
@@ -100,7 +101,7 @@ class Rig:
     def stub(self, certificate: str, port: int | None = None) -> tuple[Stub, grpc.aio.Channel]:
         pair = CERTIFICATES[certificate]
         opened = channel(f"ipv4:127.0.0.1:{port or self.mutual}", tls=TLS(ROOT.cert, pair.cert, pair.key))
-        return Stub(opened, 5.0), opened
+        return Stub(opened, DEADLINE), opened
 
 
 @pytest.fixture
@@ -331,7 +332,7 @@ async def test_a_long_error_is_truncated_and_not_lost(rig: Rig, text: str) -> No
 async def test_an_unreachable_manager_is_unavailable(rig: Rig) -> None:
     opened = channel("unix:/nonexistent/socket")
     with pytest.raises(Unavailable):
-        await Stub(opened, 5.0).unary("Control.Info", Empty())
+        await Stub(opened, DEADLINE).unary("Control.Info", Empty())
     await opened.close(None)
 
 
@@ -363,7 +364,7 @@ async def test_a_malformed_request_is_a_client_error(rig: Rig, caplog: pytest.Lo
 async def test_a_server_of_another_root_is_untrusted(rig: Rig) -> None:
     opened = channel(f"ipv4:127.0.0.1:{rig.join}", tls=TLS(FOREIGN.cert))
     with pytest.raises(Untrusted):
-        await Stub(opened, 5.0).unary("CA.GetRootCA", Empty())
+        await Stub(opened, DEADLINE).unary("CA.GetRootCA", Empty())
     await opened.close(None)
 
 
@@ -388,7 +389,7 @@ async def test_a_reader_that_disconnects_ends_the_handlers_stream(rig: Rig) -> N
     stream: Any = Stub(opened).stream("Control.Events", EventsRequest())
     await anext(stream)
     await stream.aclose()
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(DEADLINE):
         await ended.wait()
     await opened.close(None)
     await server.stop(None)

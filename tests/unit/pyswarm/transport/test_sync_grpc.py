@@ -20,6 +20,7 @@ from pyswarm.remote import node_client
 from pyswarm.specs import ConfigSpec, ServiceSpec
 from pyswarm.transport.sync_grpc import LARGEST_REQUEST, LocalStub, NotUnderstood
 from tests.unit.cli_manager import CliManager
+from tests.unit.timing import DEADLINE
 
 MANY = [
     Service(
@@ -108,7 +109,7 @@ def test_unexpected_responses_raise_the_matching_error(
         thread = threading.Thread(target=serve)
         thread.start()
         with pytest.raises(error):
-            LocalStub(tmp_path / "s", 5.0).unary(
+            LocalStub(tmp_path / "s", DEADLINE).unary(
                 "Control.Info", Config(id="", spec=ConfigSpec(name=""))
             ).send(None)
         thread.join()
