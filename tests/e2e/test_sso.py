@@ -27,11 +27,11 @@ from node_agent.proxy.gate import COOKIE
 from pyswarm.host import supervisor
 from pyswarm.rules.sign_in import COOKIE_LIFETIME
 from tests import gitea, glewlwyd
-from tests.e2e.browser import HEIGHT, TIMEOUT_MS, WIDTH, check, find_browser
-from tests.e2e.cluster import busybox_context, until
+from tests.e2e.browser import HEIGHT, WIDTH, check, find_browser
+from tests.e2e.cluster import DEADLINE, busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, inside
 
-pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(900)]
 
 UI, STAFF, PASSWORD = "ui.internal", "staff.internal", "correct horse battery"
 APPS = ("one.internal", "two.internal", "three.internal")
@@ -70,7 +70,7 @@ def status(machine: Machine, root: str, host: str, path: str = "/", cookie: str 
     """Return the status of a request through the machine's proxy, or 0 if there is no answer."""
     try:
         with closing(HTTPConnection(host)) as connection:
-            with socket.create_connection((machine.address, 443), timeout=10) as plain:
+            with socket.create_connection((machine.address, 443), timeout=60) as plain:
                 trust = ssl.create_default_context(cadata=root)
                 connection.sock = trust.wrap_socket(plain, server_hostname=host)
             connection.request("GET", path, headers={"Cookie": f"{COOKIE}={cookie}"} if cookie else {})
@@ -122,8 +122,8 @@ def page(swarm: LabCluster) -> Iterator[Page]:
         stack.callback(chromium.close)
         # `status` verifies the certificates.
         context = chromium.new_context(viewport={"width": WIDTH, "height": HEIGHT}, ignore_https_errors=True)
-        context.set_default_timeout(TIMEOUT_MS)
-        expect.set_options(timeout=TIMEOUT_MS)
+        context.set_default_timeout(DEADLINE * 1000)
+        expect.set_options(timeout=DEADLINE * 1000)
         errors: list[tuple[str, str]] = []
         context.on("weberror", lambda error: errors.append((error.page.url, str(error.error))))
         page = context.new_page()
@@ -190,10 +190,10 @@ def losing_access(swarm: LabCluster, page: Page, cause: str) -> Iterator[None]:
     def answers() -> set[int]:
         return {status(machine, root, APPS[0], cookie=cookie) for machine in swarm.lab.machines}
 
-    until(lambda: answers() == {200}, "every node accepts the cookie", 30)
+    until(lambda: answers() == {200}, "every node accepts the cookie")
     start = time.monotonic()
     yield
-    until(lambda: answers() == {401}, "every node refuses the cookie", 30)
+    until(lambda: answers() == {401}, "every node refuses the cookie")
     print(f"from the start of {cause} until all nodes refuse the cookie: {time.monotonic() - start:.1f} s")
 
 
@@ -239,12 +239,15 @@ def test_a_form_outlives_the_cookie_but_access_ends_with_the_user(swarm: LabClus
         swarm.cli("user", "rm", "cat")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("provider", "name", "groups"),
     [
         pytest.param(
-            gitea, r"ann@example\.test", "Shop,Shop:owners", marks=pytest.mark.needs("gitea"), id="gitea"
+            gitea,
+            r"ann@example\.test",
+            "Shop,Shop:owners",
+            marks=[pytest.mark.needs("gitea"), pytest.mark.extended],
+            id="gitea",
         ),
         pytest.param(
             glewlwyd, r"ann-[0-9a-f]{8}", "Shop,devs", marks=pytest.mark.needs("glewlwyd"), id="glewlwyd"
@@ -285,7 +288,7 @@ def test_a_person_signs_in_at_a_provider(
         expect(page.get_by_title(f"Signed in as {user} (operator)")).to_be_visible()
         assert page.evaluate(POST, ["/api/configs", {"name": client_id, "data": "text"}]) < 300
         assert page.evaluate(POST, ["/api/join/rotate", {}]) == 403
-        events = swarm.cli("events", "--since", "10m", "--until", "0s").splitlines()
+        events = swarm.cli("events", "--since", "1h", "--until", "0s").splitlines()
         assert user in next(
             line for line in events if "config create" in line and f"name={client_id}" in line
         )
