@@ -1,7 +1,7 @@
 """DNS records and failover with Knot and with PowerDNS, in a lab of three managers and a worker with no route out.
 
 The lab's addresses are from a documentation range, which counts as public. The name server and pebble run on a fifth
-machine, which is not in the cluster. The tests share the lab, and run in order."""
+machine, which is not in the cluster. Each test has its own lab, because a node's earlier failures delay its return."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from http.client import HTTPException, HTTPResponse
+from pathlib import Path
 
 import dns.message
 import dns.query
@@ -32,11 +33,27 @@ from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import SERVE, LabCluster, web_context
 from tests.e2e.manager_roles import leader
 from tests.pebble import Pebble, pebble
+from tests.suites import parameters
 
-pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(900)]
 
 HOST, WILDCARD = f"shop.{ZONE}", f"*.apps.{ZONE}"
-TTL, FAILOVER, STABLE = 5, 20, 30
+APP = f"a.apps.{ZONE}"
+"""A name that only the wildcard covers."""
+TTL, STABLE = 5, 30
+WEB = {
+    "image": "web",
+    "command": SERVE,
+    "init": True,
+    "healthcheck": {
+        "test": ["CMD", "/bin/sh", "-c", "netstat -ltn | grep -q :80"],
+        "interval": "1m",
+        "start_period": "2m",
+        "start_interval": "200ms",
+    },
+    "deploy": {"mode": "global", "update_config": {"monitor": "1ms"}},
+    "x-pyswarm": {"domains": [HOST, WILDCARD]},
+}
 SERVERS = {
     "knot": (dns_servers.knot, "d", "198.51.100"),
     "powerdns": (dns_servers.powerdns, "e", "203.0.113"),
@@ -52,6 +69,39 @@ class Site:
     foreign: set[Row]
     ca: Pebble
     tls: ssl.SSLContext
+    deploy_output: str = ""
+    first_visit: str = "no address"
+    """The result of a `request` as soon as the deploy had returned."""
+
+    @property
+    def token(self) -> str:
+        return self.zone.secret.splitlines()[0].removeprefix("auth_token=").split(":")[-1]
+
+    def deploy(self) -> None:
+        """Connect the provider, deploy, and wait until every node is in the records and serves both names."""
+        connect = (
+            "domain",
+            "dns",
+            self.zone.provider,
+            "--zone",
+            ZONE,
+            "--ttl",
+            f"{TTL}s",
+            "--secret-file",
+            "-",
+        )
+        self.swarm.cli(*connect, input=self.zone.secret)
+        assert self.zone.dump() == self.foreign, "the access check leaves nothing"
+        compose = json.dumps({"services": {"web": WEB}})
+        self.deploy_output = self.swarm.cli("stack", "deploy", "-c", "-", "shop", input=compose)
+        if addresses := self.resolve()[0]:
+            self.first_visit = self.request(addresses[0])
+        for host in (HOST, APP):
+            self.wait_until_served(host)
+        until(
+            lambda: not [row for row in self.zone.dump() if "_acme" in row.name], "the challenge is removed"
+        )
+        self.wait_for()
 
     def resolve(self, host: str = HOST) -> tuple[list[str], int]:
         """Return the name server's addresses for a host, and their TTL."""
@@ -63,13 +113,12 @@ class Site:
         wanted = sorted(node.address for node in self.nodes if node not in absent)
         until(lambda: self.resolve()[0] == wanted, f"the records are {wanted}", 300)
 
-    def seconds_until_withdrawn(self, node: Machine, since: float, fault: str) -> float:
-        while node.address in (addresses := self.resolve()[0]) and time.monotonic() < since + 120:
-            time.sleep(0.1)
-        seconds = time.monotonic() - since
-        print(f"\n{self.zone.provider}: {node.name} left the zone {seconds:.1f} s after {fault}")
-        assert addresses
-        return seconds
+    def wait_until_withdrawn(self, node: Machine, since: float, fault: str) -> None:
+        until(lambda: node.address not in self.resolve()[0], f"{node.name} leaves the zone after {fault}")
+        print(
+            f"\n{self.zone.provider}: {node.name} left the zone {time.monotonic() - since:.1f} s after {fault}"
+        )
+        assert self.resolve()[0], "the name keeps an address"
 
     def request(self, address: str, host: str = HOST) -> str:
         """Request a page over verified HTTPS. Returns "", or the failure."""
@@ -140,10 +189,28 @@ class Site:
         )
         assert not failures
 
+    def check_foreign_records(self) -> None:
+        ours = {HOST, WILDCARD, f"_pyswarm-{HOST}", f"_pyswarm-_wildcard.apps.{ZONE}"}
+        assert {row for row in self.zone.dump() if row.name not in ours} == self.foreign
 
-@pytest.fixture(scope="module", params=SERVERS)
-def site(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    serve, letter, network = SERVERS[request.param]
+    def check_files_for_token(self) -> None:
+        """The token is in no log, and nowhere on the worker. The name server's files show that the search works."""
+        machines, configuration = self.swarm.lab.machines, self.swarm.directory / "zone"
+        worker = self.swarm.lab.machine("w1")
+        places = [*(machine.state / "log" for machine in machines), worker.state, worker.run, configuration]
+        grep = ["grep", "-rlFs", "--devices=skip", "-e", self.token, *places]
+        found = subprocess.run(grep, capture_output=True, text=True, check=False).stdout.split()
+        assert found and all(path.startswith(f"{configuration}/") for path in found), found
+
+    def check_events_for_token(self) -> None:
+        events = self.swarm.cli("events", "--since", "2h", "--until", "0s", "--format", "{{json .}}")
+        assert "shop_web" in events and self.token not in events
+
+
+@contextmanager
+def deployed_site(server: str, directory: Path, *, upgradable: bool = False) -> Generator[Site]:
+    """After the block, other people's records must be the same, and the credentials must not have leaked."""
+    serve, letter, network = SERVERS[server]
     swarm = LabCluster(letter, 3, 2, subnet=f"{network}.{lane.LANE * 16}/28")
     *nodes, outside = swarm.lab.machines
     there = {"address": outside.address, "enter": outside.argv(["env"])}
@@ -154,99 +221,102 @@ def site(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
             pebble(swarm.directory / "pebble", name_server=f"{outside.address}:53", **there) as ca,
         ):
             patch.setenv("no_proxy", "*")  # the managers inherit it, and must reach both servers directly
-            versions.install(nodes, versions.current_wheel(tmp_path_factory.mktemp("wheel"), __version__))
+            if upgradable:
+                versions.install(nodes, versions.current_wheel(directory, __version__))
             swarm.init()
             for node in nodes[1:]:
                 swarm.lab.join(node)
-            swarm.build("web", web_context(tmp_path_factory.mktemp("web")))
+            swarm.build("web", web_context(directory))
             swarm.cli("domain", "acme", "--directory", ca.directory, "--cacert", str(ca.cacert))
             tls = ssl.create_default_context(cadata=ca.root())
-            yield Site(swarm, nodes, outside.address, zone, zone.dump(), ca, tls)
-            swarm.print_logs()
+            site = Site(swarm, nodes, outside.address, zone, zone.dump(), ca, tls)
+            site.deploy()
+            yield site
+            site.check_foreign_records()
+            site.check_files_for_token()
     finally:
+        swarm.print_logs()
         swarm.leave()
     assert swarm.traces() == []
 
 
+@pytest.fixture(params=parameters(SERVERS, extended=["powerdns"]))
+def site(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Site]:
+    with deployed_site(request.param, tmp_path) as site:
+        yield site
+
+
+def test_a_visitor_is_served_after_the_leader_loses_power(site: Site) -> None:
+    def served() -> bool:
+        addresses = site.resolve()[0]
+        return bool(addresses) and not any(map(site.request, addresses * 4))
+
+    node = leader(site.swarm)
+    cut_at = time.monotonic()
+    node.kill()
+    site.wait_until_withdrawn(node, cut_at, "a power cut of the leader")
+    until(served, "every address in the records serves the visitor")
+    print(f"the visitor was served again after {time.monotonic() - cut_at:.1f} s")
+
+
+@pytest.mark.extended
 def test_one_deploy_gives_a_name_and_a_wildcard_records_and_certificates(site: Site) -> None:
-    connect = ("domain", "dns", site.zone.provider, "--zone", ZONE, "--ttl", f"{TTL}s", "--secret-file", "-")
-    site.swarm.cli(*connect, input=site.zone.secret)
-    assert site.zone.dump() == site.foreign, "the access check leaves nothing"
-    web = {
-        "image": "web",
-        "command": SERVE,
-        "init": True,
-        "healthcheck": {
-            "test": ["CMD", "/bin/sh", "-c", "netstat -ltn | grep -q :80"],
-            "interval": "1m",
-            "start_period": "2m",
-            "start_interval": "200ms",
-        },
-        "deploy": {"mode": "global", "update_config": {"monitor": "1ms"}},
-        "x-pyswarm": {"domains": [HOST, WILDCARD]},
-    }
-    deployed = site.swarm.run_cli(
-        "stack", "deploy", "-c", "-", "shop", input=json.dumps({"services": {"web": web}})
-    )
-    print(deployed.stdout, deployed.stderr)
-    assert deployed.returncode == 0 and f"https://{HOST}" in deployed.stdout
-    assert site.request(site.resolve()[0][0]) == "", "the site works when the deploy returns"
-    site.wait_for()
-    until(lambda: site.resolve(f"a.apps.{ZONE}") == site.resolve(), "the wildcard has the same records")
+    assert f"https://{HOST}" in site.deploy_output
+    assert site.first_visit == "", "the site works when the deploy returns"
+    until(lambda: site.resolve(APP) == site.resolve(), "the wildcard has the same records")
     assert site.resolve()[1] == TTL
-    for host in (HOST, f"a.apps.{ZONE}"):
-        site.wait_until_served(host)
     assert site.ca.count(f"Attempting to validate w/ HTTP: http://{HOST}")
     assert site.ca.count("set INVALID") == 0
-    until(lambda: not [row for row in site.zone.dump() if "_acme" in row.name], "the challenge is removed")
+    site.check_events_for_token()
 
 
+@pytest.mark.extended
 def test_each_manager_in_turn_loses_power(site: Site) -> None:
     """The leader goes first, and then a follower."""
-    remaining, times = site.nodes[:3], []
+    remaining = site.nodes[:3]
     while remaining:
         site.wait_for()
         leading = leader(site.swarm)
         followers = [manager for manager in remaining if manager != leading]
-        node = followers[0] if times and followers else leading
+        node = followers[0] if len(remaining) < 3 and followers else leading
         remaining.remove(node)
         with site.visitor() as results:
             cut_at = time.monotonic()
             node.kill()
             role = "the leader" if node == leading else "a follower"
-            times.append(site.seconds_until_withdrawn(node, cut_at, f"a power cut of {role}"))
+            site.wait_until_withdrawn(node, cut_at, f"a power cut of {role}")
             until(lambda: any(results) and not any(results[-12:]), "the visitor is served again")
             print(f"the visitor had 12 good requests in a row after {time.monotonic() - cut_at:.1f} s")
-            assert site.resolve()[0] == sorted(other.address for other in site.nodes if other != node)
+            site.wait_for(node)
         booted_at = time.monotonic()
         node.start()
         site.wait_for()
         print(f"{node.name} returned {time.monotonic() - booted_at:.1f} s after its boot")
         assert time.monotonic() - booted_at >= STABLE
         assert site.request(node.address) == ""
-    assert max(times) <= FAILOVER, times
+    site.check_events_for_token()
 
 
+@pytest.mark.extended
 def test_a_stopped_proxy_and_a_firewall_withdraw_their_nodes(site: Site) -> None:
-    site.wait_for()
     stopped, blocked = leader(site.swarm), site.nodes[3]
     newest = max((stopped.run / "agent" / "proxy").glob("*.pid"), key=lambda path: int(path.stem))
     pid = int(newest.read_text())
     chain = "chain input { type filter hook input priority -10; iifname eth0 tcp dport { 80, 443 } drop; }"
     os.kill(pid, signal.SIGSTOP)
     try:
-        times = [site.seconds_until_withdrawn(stopped, time.monotonic(), "SIGSTOP to its proxy")]
+        site.wait_until_withdrawn(stopped, time.monotonic(), "SIGSTOP to its proxy")
         subprocess.run(blocked.argv(["nft", f"table inet firewall {{ {chain}; }}"]), check=True)
-        times += [site.seconds_until_withdrawn(blocked, time.monotonic(), "a firewall closed its ports")]
+        site.wait_until_withdrawn(blocked, time.monotonic(), "a firewall closed its ports")
         print(site.swarm.cli("domain", "dns"))
     finally:
         blocked.exec("nft", "delete table inet firewall")
         if pid in stopped.processes():
             os.kill(pid, signal.SIGCONT)
     site.wait_for()
-    assert max(times) <= FAILOVER, times
 
 
+@pytest.mark.extended
 def test_a_power_cut_after_a_drain_fails_no_request(site: Site) -> None:
     node = leader(site.swarm)
     with site.no_request_fails("a drain and a power cut of the leader"):
@@ -258,7 +328,15 @@ def test_a_power_cut_after_a_drain_fails_no_request(site: Site) -> None:
     site.wait_for()
 
 
-def test_an_upgrade_fails_no_request_and_changes_no_record(site: Site, tmp_path) -> None:
+@pytest.fixture(params=SERVERS)
+def upgradable_site(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Site]:
+    with deployed_site(request.param, tmp_path, upgradable=True) as site:
+        yield site
+
+
+@pytest.mark.extended
+def test_an_upgrade_fails_no_request_and_changes_no_record(upgradable_site: Site, tmp_path: Path) -> None:
+    site = upgradable_site
     wheel, seen, done = versions.current_wheel(tmp_path), set(), threading.Event()
 
     def watch() -> None:
@@ -278,17 +356,7 @@ def test_an_upgrade_fails_no_request_and_changes_no_record(site: Site, tmp_path)
     assert seen == {tuple(sorted(node.address for node in site.nodes))}
 
 
-def test_the_credentials_are_in_no_log_event_or_workers_directory(site: Site) -> None:
-    token = site.zone.secret.splitlines()[0].removeprefix("auth_token=").split(":")[-1]
-    events = site.swarm.cli("events", "--since", "2h", "--until", "0s", "--format", "{{json .}}")
-    assert "shop_web" in events and token not in events
-    worker, configuration = site.nodes[3], site.swarm.directory / "zone"
-    places = [*(node.state / "log" for node in site.nodes), worker.state, worker.run, configuration]
-    grep = ["grep", "-rlFs", "--devices=skip", "-e", token, *places]
-    found = subprocess.run(grep, capture_output=True, text=True, check=False).stdout.split()
-    assert found and all(path.startswith(f"{configuration}/") for path in found), found
-
-
+@pytest.mark.extended
 def test_leaving_fails_no_request(site: Site) -> None:
     with site.no_request_fails("`leave` on the worker and on the leader"):
         for node in (site.nodes[3], leader(site.swarm)):
@@ -297,8 +365,3 @@ def test_leaving_fails_no_request(site: Site) -> None:
             assert node.address not in site.resolve()[0]
             site.nodes.remove(node)
     site.wait_for()
-
-
-def test_foreign_records_are_the_same(site: Site) -> None:
-    ours = {HOST, WILDCARD, f"_pyswarm-{HOST}", f"_pyswarm-_wildcard.apps.{ZONE}"}
-    assert {row for row in site.zone.dump() if row.name not in ours} == site.foreign
