@@ -39,6 +39,8 @@ class LostCluster:
     restore: tuple[str, ...]
     """The arguments that restore the lost cluster on `new`."""
     checksums: dict[str, str]
+    server_address: str
+    """The S3 server's IP address."""
 
 
 def checksum(machine: Machine, stack: str) -> str:
@@ -73,7 +75,8 @@ def lost_cluster(directory: Path, megabytes: int) -> Iterator[LostCluster]:
                 *("restore", "--from", to, "--secret-file", str(secret), "--take-over"),
                 *("--advertise-addr", new.address, *isolation_flags(new)),
             )
-            yield LostCluster(new, Repository(to=to, secret=secret.read_text()), restore, checksums)
+            destination = Repository(to=to, secret=secret.read_text())
+            yield LostCluster(new, destination, restore, checksums, swarm.lab.gateway)
     except Exception:
         swarm.print_logs()
         raise
