@@ -26,6 +26,9 @@ deps-test deps-dev deps-migrate deps-machines:
 
 deps-dev: deps-s3
 
+# The guest is an amd64 machine, whose disk image is built in a chroot.
+deps-long: deps-dev $(if $(filter x86_64,$(shell uname -m)),deps-machines)
+
 deps-s3:
 	@scripts/install-seaweedfs.sh
 
@@ -73,24 +76,23 @@ BY_MODULE := --dist loadfile --no-loadscope-reorder
 test: deps-test .venv/installed-test ## Run the fast tests and, as root, real containers on one node and on three
 	$(PYTEST) -q -n $(WORKERS) $(BY_MODULE) -m "fast or core" $(ARGS)
 
-test-all: deps-dev test test-long test-extended test-migrate ## Run `test`, the long tests with all their variants, and the migration tests (as root)
+test-all: deps-long .venv/installed-dev ## Run every suite in parts of 30 minutes; it continues where it stopped (as root)
+	$(BIN)/python -m tests.parts $(ARGS)
 
-# Run the other cluster and browser tests, the simulation and the comparisons with Docker (as root)
-test-long: deps-dev .venv/installed-dev test-runtimes
-	$(PYTEST) -q -m alone $(ARGS)
-	$(PYTEST) -q -n $(LANES) $(BY_MODULE) --durations=30 -m "not (fast or core or alone or extended)" \
-		--ignore-glob '*/integration/test_runtime*.py' $(ARGS)
+# Run the other cluster and browser tests, one guest, the simulation and the comparisons with Docker (as root)
+test-long: deps-long .venv/installed-dev
+	$(PYTEST) -q -m "alone and not extended" tests/e2e $(ARGS)
+	PYSWARM_TEST_RUNTIME=runc $(PYTEST) -q -n $(LANES) $(BY_MODULE) --durations=30 \
+		-m "not (fast or core or alone or extended)" $(ARGS)
 
 # Run the slow variants and long random runs that CI leaves out (as root)
 test-extended: deps-dev .venv/installed-dev
+	$(PYTEST) -q -m "alone and extended" tests/e2e $(ARGS)
 	tests/tools/with-gitea.sh $(PYTEST) -q -n $(LANES) $(BY_MODULE) -m "extended and not alone" $(ARGS)
 
-RUNTIME_TESTS := $(PYTEST) -q tests/integration/test_runtime*.py
-
-# Run the container runtime's tests with runc and with crun (as root)
-test-runtimes: deps-test .venv/installed-test
-	PYSWARM_TEST_RUNTIME=runc $(RUNTIME_TESTS)
-	PYSWARM_TEST_RUNTIME=crun scripts/with-crun.sh $(RUNTIME_TESTS)
+# Run the container runtime's tests with crun; `test-long` uses runc (as root)
+test-crun: deps-test .venv/installed-test
+	PYSWARM_TEST_RUNTIME=crun scripts/with-crun.sh $(PYTEST) -q tests/integration/test_runtime*.py $(ARGS)
 
 # `make test-SUBJECT` tests one subject, as root. docs/contributing/testing.md describes them.
 # To add a subject, add a line to one of the three tables below.
@@ -158,7 +160,7 @@ coverage: .venv/installed-test .venv/installed-coverage ## Measure what the unit
 
 check: static test-fast ## Check formatting, lint, types, imports and generated files, then run `test-fast`
 
-# Check formatting, lint, types, import contracts and generated files
+# Check formatting, lint, types, import contracts, generated files and the table of promises
 static: .venv/installed-dev $(JS_TOOLS) site
 	$(BIN)/ruff format --check $(SOURCES)
 	$(BIN)/ruff check $(SOURCES)
@@ -167,6 +169,7 @@ static: .venv/installed-dev $(JS_TOOLS) site
 	scripts/javascript/check.sh
 	$(BIN)/python proto/generate.py --check
 	$(BIN)/python scripts/generate_docs.py --check
+	$(BIN)/python -m tests.promises
 
 # Pin the newest versions of all dependencies in constraints.txt (use the oldest supported Python)
 constraints:

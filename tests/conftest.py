@@ -1,4 +1,4 @@
-"""Shared pytest settings. Tests in `integration` and `e2e` need root, and fast runs do not collect them."""
+"""Shared pytest settings. Tests in `integration`, `e2e` and `machines` need root, and fast runs do not collect them."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from tests.requirements import check_requirements
-from tests.suites import CORE, LONG
+from tests.suites import CORE, GUEST, LONG
 
-pytest_plugins = ["tests.durations"]
+pytest_plugins = ["tests.durations", "tests.inherited", "tests.parts"]
 # Failed assertions in these support modules show their values, as those in test modules do.
 pytest.register_assert_rewrite(
     "tests.e2e.example_stacks",
@@ -28,11 +28,12 @@ pytest.register_assert_rewrite(
 )
 
 TESTS = Path(__file__).parent
-NEED_ROOT = (TESTS / "integration", TESTS / "e2e")
+NEED_ROOT = (TESTS / "integration", TESTS / "e2e", TESTS / "machines")
 CORE_MODULES = {TESTS / module for module in CORE}
 LONG_MODULES = {TESTS / module for module in LONG}
 SLOW_MARKERS = {"long", "root", "e2e", "sim", "differential"}
-collect_ignore = ["machines", "migrate", "tools"]
+OTHER_GUESTS = [path for path in (TESTS / "machines").glob("test_*.py") if path != TESTS / GUEST]
+collect_ignore = [*map(str, OTHER_GUESTS), "migrate", "tools"]
 """These run only when they are named, as `make test-machines`, `test-migrate` and `test-tools` do."""
 FAILED = pytest.StashKey[bool]()
 

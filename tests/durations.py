@@ -1,11 +1,11 @@
-"""A pytest plugin that records how long each test module takes, and starts the longest first in a parallel run, so that
-no worker begins a long module while the others are finishing."""
+"""A pytest plugin that knows how long each test module takes. A parallel run starts the longest first, so that no
+worker begins a long module while the others are finishing, and names the slow modules without a record."""
 
 from __future__ import annotations
 
 import json
-from collections import Counter
-from collections.abc import Container
+from collections import Counter, defaultdict
+from collections.abc import Container, Mapping
 from pathlib import Path
 
 import pytest
@@ -13,6 +13,8 @@ import pytest
 RECORD = Path(__file__).with_name("durations.json")
 SHORTEST = 5
 """Modules that take fewer seconds than this are not recorded. They start last, in the order of their paths."""
+SLOW = 3 * SHORTEST
+"""A module that takes this long needs a recorded duration. The margin keeps a busy machine from naming short ones."""
 
 
 def suite_of(markers: Container[str]) -> str:
@@ -27,42 +29,58 @@ def recorded() -> dict[str, dict[str, int]]:
     return json.loads(RECORD.read_text())
 
 
+def unrecorded(measured: Mapping[str, Counter[str]]) -> list[tuple[str, float]]:
+    """Return the slow modules that a recorded suite lacks, with their seconds."""
+    return [
+        (module, seconds)
+        for suite, modules in recorded().items()
+        for module, seconds in measured.get(suite, Counter()).most_common()
+        if seconds >= SLOW and module not in modules
+    ]
+
+
 def _module_of(node_id: str) -> str:
     return node_id.partition("::")[0]
 
 
-class Recorder:
-    """Replaces the recorded durations of the modules that this run includes."""
+class Stopwatch:
+    """Measures the modules of a parallel run. With `record`, they replace the whole record of their suite, so that no
+    module stays in a suite that it has left."""
 
-    def __init__(self, root: Path) -> None:
-        self._root = root
-        self._seconds: Counter[tuple[str, str]] = Counter()
+    def __init__(self, *, record: bool) -> None:
+        self._record = record
+        self._seconds: defaultdict[str, Counter[str]] = defaultdict(Counter)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        self._seconds[suite_of(report.keywords), _module_of(report.nodeid)] += report.duration
+        self._seconds[suite_of(report.keywords)][_module_of(report.nodeid)] += report.duration
 
-    def pytest_sessionfinish(self) -> None:
-        suites = recorded()
-        for (suite, module), seconds in self._seconds.items():
-            suites.setdefault(suite, {})[module] = round(seconds)
-        for suite, modules in suites.items():
-            suites[suite] = {
-                module: seconds
-                for module, seconds in Counter(modules).most_common()
-                if seconds >= SHORTEST and (self._root / module).exists()
+    def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
+        if self._record:
+            measured = {
+                suite: {
+                    module: round(seconds) for module, seconds in modules.most_common() if seconds >= SHORTEST
+                }
+                for suite, modules in self._seconds.items()
             }
-        RECORD.write_text(json.dumps(suites, indent=1) + "\n")
+            RECORD.write_text(json.dumps(recorded() | measured, indent=1) + "\n")
+        elif slow := unrecorded(self._seconds):
+            terminalreporter.section(f"slow modules that {RECORD.name} lacks", yellow=True)
+            for module, seconds in slow:
+                terminalreporter.line(f"{seconds:4.0f} s  {module}")
+            terminalreporter.line(
+                "Record them on an idle machine: make test test-long ARGS=--record-durations"
+            )
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
-        "--record-durations", action="store_true", help=f"write the modules' durations to {RECORD.name}"
+        "--record-durations", action="store_true", help=f"write a whole suite's durations to {RECORD.name}"
     )
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    if config.getoption("record_durations") and not hasattr(config, "workerinput"):
-        config.pluginmanager.register(Recorder(config.rootpath))
+    if config.getoption("numprocesses", None) and not hasattr(config, "workerinput"):
+        config.pluginmanager.register(Stopwatch(record=config.getoption("record_durations")))
 
 
 @pytest.hookimpl(trylast=True)

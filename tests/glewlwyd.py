@@ -62,7 +62,7 @@ def provider(host: str, redirect_uri: str) -> Iterator[tuple[str, str, str]]:
             database.executescript(f"PRAGMA synchronous = OFF; {_SCHEMA.read_text()}")
         with subprocess.Popen(["glewlwyd", f"--config-file={home}/conf"]) as server:
             try:
-                until(lambda: _listens(host), "Glewlwyd listens", 30)
+                until(lambda: _listens(host), "Glewlwyd listens")
                 _configure(host, issuer, redirect_uri)
                 yield issuer, _CLIENT, _SECRET
             finally:

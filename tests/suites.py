@@ -19,10 +19,12 @@ LONG = (
     "unit/manager/auth/test_authors.py",
     "unit/manager/git/test_git_deploys.py",
     "unit/manager/releases/test_order_and_scope.py",
-    "unit/pyswarm/api/test_node_commands.py",
     "unit/pyswarm/status/test_reasons.py",
 )
 """These get the marker `long`. They need no root, but have too many variants for `make test`."""
+
+GUEST = "machines/test_one_node.py"
+"""The only module with a virtual machine that `make test-long` runs."""
 
 
 def parameters(values, *, extended):

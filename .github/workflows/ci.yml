@@ -39,7 +39,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, test-long, test-machines-short]
+        target: [test-crun, test, test-long]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
+import platform
+
 import pytest
 
 from tests.machines import checks, images
 from tests.machines.cluster import SITE, Cluster
 from tests.machines.debian import DEBIAN_13
+
+pytestmark = [
+    pytest.mark.e2e,
+    pytest.mark.timeout(1500),
+    pytest.mark.skipif(platform.machine() != "x86_64", reason="the guest's disk is built in an amd64 chroot"),
+]
 
 
 @pytest.fixture(scope="module")
