@@ -20,6 +20,7 @@ from manager.store.etcd_client import EtcdClient
 from pyswarm.errors import Unavailable
 from pyswarm.transport.pki import KeyPair, Subject, create_root, issue
 from pyswarm.transport.rpc import TLS
+from tests.unit.timing import DEADLINE
 
 CLUSTER = "testcluster"
 
@@ -75,6 +76,14 @@ class Member:
         assert self.process.pid is not None
         os.kill(self.process.pid, signal.SIGKILL)
 
+    async def pause(self) -> int:
+        """Send SIGSTOP to etcd, wait until all its threads have stopped, and return its pid."""
+        pid = self.process.pid
+        assert pid is not None
+        os.kill(pid, signal.SIGSTOP)
+        await asyncio.to_thread(os.waitid, os.P_PID, pid, os.WSTOPPED | os.WNOWAIT)
+        return pid
+
     def client(self, *others: Member) -> EtcdClient:
         endpoints = [self.config.local_endpoint, *(m.config.local_endpoint for m in others)]
         return EtcdClient(endpoints, self.tls)
@@ -86,7 +95,7 @@ class Member:
 async def when_ready(change: Callable[[], Awaitable[T]], retry_reasons: list[str] | None = None) -> T:
     """Retry a membership change until etcd is ready for it, as the role manager does. `retry_reasons` collects the
     reason for each retry."""
-    async with asyncio.timeout(60):
+    async with asyncio.timeout(DEADLINE):
         while True:
             try:
                 return await change()
@@ -144,9 +153,13 @@ class Group:
         return Membership(self.store(*members).client)
 
     async def leader(self) -> Member:
-        states = await self.membership().status()
-        leading = next(state.name for state in states if state.leader)
-        return next(member for member in self.members if member.config.name == leading)
+        membership = self.membership()
+        async with asyncio.timeout(DEADLINE):
+            while True:
+                for state in await membership.status(DEADLINE):
+                    if state.leader:
+                        return next(member for member in self.members if member.config.name == state.name)
+                await asyncio.sleep(0.05)
 
     async def close(self) -> None:
         for store in self.stores:

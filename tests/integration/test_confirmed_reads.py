@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -22,10 +21,9 @@ from pyswarm.objects import ManagerStatus, Node, Task
 from pyswarm.specs import NodeSpec
 from tests.etcd_rig import Group, new_root
 from tests.store_contract import task, within
+from tests.unit.timing import DEADLINE, NEVER
 
 pytestmark = pytest.mark.root
-LONG = 60.0
-"""A lease duration, in seconds, that does not expire during a test."""
 
 
 @pytest.fixture
@@ -67,9 +65,9 @@ async def at_once(candidate: str) -> None:
 
 async def test_a_deposed_leader_does_not_answer_from_memory(store: EtcdStore) -> None:
     """Another manager has revoked its lease, and it has not noticed yet. This happens after a leader was paused."""
-    async with store.campaign("first", LONG) as first, controlling(store, first) as controller:
+    async with store.campaign("first", NEVER) as first, controlling(store, first) as controller:
         assert await controller.read_latest(lambda view: view.get(Task, "t1")) is None
-        async with store.campaign("second", LONG, until_gone=at_once) as second:
+        async with store.campaign("second", NEVER, until_gone=at_once) as second:
             await store.commit([Put(task("t1"))], second.fence)
             assert await controller.read(lambda view: view.get(Task, "t1")) is None, (
                 "the deposed leader's cached state is stale"
@@ -98,10 +96,10 @@ def existing(view: View) -> Task:
 )
 async def test_a_deposed_leader_does_not_refuse_from_memory(store: EtcdStore, request_) -> None:
     """An error such as "not found" describes the cluster state, and can be as stale as a result."""
-    async with store.campaign("first", LONG) as first, controlling(store, first) as controller:
+    async with store.campaign("first", NEVER) as first, controlling(store, first) as controller:
         with pytest.raises(NotFound):
             await request_(controller)
-        async with store.campaign("second", LONG, until_gone=at_once) as second:
+        async with store.campaign("second", NEVER, until_gone=at_once) as second:
             await store.commit([Put(task("t1"))], second.fence)
             with pytest.raises(Deposed):
                 await request_(controller)
@@ -113,8 +111,8 @@ async def test_a_request_is_not_refused_because_of_a_write_that_fails(store: Etc
             raise Conflict("t1 exists")
         tx.put(task("t1"))
 
-    async with store.campaign("first", LONG) as first, controlling(store, first) as controller:
-        async with store.campaign("second", LONG, until_gone=at_once):
+    async with store.campaign("first", NEVER) as first, controlling(store, first) as controller:
+        async with store.campaign("second", NEVER, until_gone=at_once):
             answers = await asyncio.gather(
                 controller.submit(create), controller.submit(create), return_exceptions=True
             )
@@ -123,7 +121,7 @@ async def test_a_request_is_not_refused_because_of_a_write_that_fails(store: Etc
 
 async def test_a_committed_removal_succeeds_although_leadership_ends_right_after(store: EtcdStore) -> None:
     """Deposed means that nothing was changed, so the request would be repeated on the next leader."""
-    async with store.campaign("first", LONG) as first:
+    async with store.campaign("first", NEVER) as first:
         await store.commit([Put(task("t1"))], first.fence)
         first.confirm = AsyncMock(side_effect=Deposed("not the leader"))
         async with controlling(store, first) as controller:
@@ -141,7 +139,7 @@ async def test_a_committed_removal_succeeds_although_leadership_ends_right_after
     ],
 )
 async def test_only_a_sole_manager_reads_without_confirmation(store, other, one_member, asks) -> None:
-    async with store.campaign("first", LONG) as first:
+    async with store.campaign("first", NEVER) as first:
         await store.commit([Put(Node(id="a", role="manager")), Put(other)], first.fence)
         assert first.one_member()
         first.confirm, first.one_member = AsyncMock(wraps=first.confirm), lambda: one_member
@@ -153,21 +151,19 @@ async def test_only_a_sole_manager_reads_without_confirmation(store, other, one_
 async def test_concurrent_readers_share_a_confirmation_that_starts_after_their_requests(
     store: EtcdStore,
 ) -> None:
-    async with store.campaign("first", LONG) as first:
+    async with store.campaign("first", NEVER) as first:
         await asyncio.gather(*(first.confirm() for _ in range(50)))
-        async with store.campaign("second", LONG, until_gone=at_once):
+        async with store.campaign("second", NEVER, until_gone=at_once):
             answers = await asyncio.gather(*(first.confirm() for _ in range(50)), return_exceptions=True)
             assert all(isinstance(answer, Deposed) for answer in answers)
 
 
 async def test_a_dead_leader_is_replaced_before_its_lease_expires(store: EtcdStore) -> None:
-    async with store.campaign("first", LONG) as first:
+    async with store.campaign("first", NEVER) as first:
         with suppress(TimeoutError):
-            async with asyncio.timeout(0.5), store.campaign("second", LONG, until_gone=never):
+            async with asyncio.timeout(0.5), store.campaign("second", NEVER, until_gone=never):
                 raise AssertionError("two leaders at once")
-        start = time.monotonic()
-        async with store.campaign("second", LONG, until_gone=at_once) as second:
-            assert time.monotonic() - start < LONG / 2
+        async with asyncio.timeout(DEADLINE), store.campaign("second", NEVER, until_gone=at_once) as second:
             with pytest.raises(Deposed):
                 await store.commit([Put(task("t1"))], first.fence)
             await store.commit([Put(task("t1"))], second.fence)

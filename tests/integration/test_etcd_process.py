@@ -21,7 +21,7 @@ import pytest
 from manager.raft import log_settings
 from manager.raft.etcd_errors import DataDamaged
 from manager.raft.etcd_process import EtcdProcess, find_etcd
-from manager.store import Put
+from manager.store import Put, etcd_lease
 from manager.store.etcd import EtcdStore
 from manager.store.etcd_client import EtcdClient
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
@@ -30,10 +30,9 @@ from pyswarm.transport.pki import KeyPair, Subject, identity, issue
 from pyswarm.transport.rpc import TLS
 from tests.etcd_rig import CLUSTER, Member, free_port, manager_tls, new_root
 from tests.store_contract import task, within
+from tests.unit.timing import DEADLINE, NEVER
 
 pytestmark = pytest.mark.root
-HANG = 20.0
-"""Seconds after which a test counts as hung. benchmarks/store.py measures how long these operations really take."""
 
 
 @pytest.fixture(scope="module")
@@ -50,8 +49,8 @@ async def member(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Member, None]:
         await member.stop()
 
 
-async def until(condition: Callable[[], bool], seconds: float = 10.0) -> None:
-    async with asyncio.timeout(seconds):
+async def until(condition: Callable[[], bool]) -> None:
+    async with asyncio.timeout(DEADLINE):
         while not condition():  # noqa: ASYNC110 - there is no event for another process's state
             await asyncio.sleep(0.01)
 
@@ -111,14 +110,11 @@ async def test_writes_resume_after_a_kill(member: Member) -> None:
     store = member.store()
     version = await store.commit([Put(task("t1"))])
     member.kill()
-    start = time.monotonic()
-    while True:
-        try:
-            await store.commit([Put(task(f"n{time.monotonic_ns()}"))])
-            break
-        except Unavailable:
-            assert time.monotonic() - start < HANG
-    assert time.monotonic() - start < HANG
+    async with asyncio.timeout(DEADLINE):
+        while True:
+            with contextlib.suppress(Unavailable):
+                await store.commit([Put(task(f"n{time.monotonic_ns()}"))])
+                break
     found = await store.get("task", "t1")
     assert found is not None and found.meta.version == version
     await store.close()
@@ -128,19 +124,15 @@ async def test_leadership_is_kept_or_soon_regained_after_a_kill(member: Member) 
     """etcd may be back before the lease has expired. In both cases, the leader can write again."""
     await member.start()
     store = member.store()
-    start = time.monotonic()
-    while True:
-        async with store.campaign("a") as leadership:
-            if not member.process.restarts:
-                member.kill()
-                await until(lambda: member.process.restarts == 1)
-                start = time.monotonic()
-            try:
-                await store.commit([Put(task("t1"))], leadership.fence)
-                break
-            except Unavailable:  # Deposed is a subclass
-                assert time.monotonic() - start < HANG
-    assert time.monotonic() - start < HANG
+    async with asyncio.timeout(DEADLINE):
+        while True:
+            async with store.campaign("a") as leadership:
+                if not member.process.restarts:
+                    member.kill()
+                    await until(lambda: member.process.restarts == 1)
+                with contextlib.suppress(Unavailable):  # Deposed is a subclass
+                    await store.commit([Put(task(f"n{time.monotonic_ns()}"))], leadership.fence)
+                    break
     await store.close()
 
 
@@ -154,11 +146,9 @@ async def test_leadership_is_lost_when_etcd_is_paused(member: Member, patience: 
         for silence in patience[1:]:
             await leadership.set_lease_ttl(silence)
         os.kill(pid, signal.SIGSTOP)
-        start = time.monotonic()
-        await within(leadership.lost(), HANG)
-        assert time.monotonic() - start < HANG
+        await within(leadership.lost())
         os.kill(pid, signal.SIGCONT)
-    async with asyncio.timeout(HANG), store.campaign("a") as leadership:
+    async with asyncio.timeout(DEADLINE), store.campaign("a", NEVER) as leadership:
         await store.commit([Put(task("t1"))], leadership.fence)
     await store.close()
 
@@ -167,7 +157,7 @@ async def test_a_write_waits_for_a_stalled_only_member(member: Member) -> None:
     await member.start()
     store, pid = member.store(), member.process.pid
     assert pid is not None
-    store.client.timeout = HANG
+    store.client.timeout = DEADLINE
     await store.list()
     os.kill(pid, signal.SIGSTOP)
     writing = asyncio.create_task(store.commit([Put(task("t1"))]))
@@ -237,7 +227,7 @@ async def manager_process(member: Member) -> tuple[asyncio.subprocess.Process, i
         cwd=Path(__file__).parents[2],
     )
     assert manager.stdout is not None
-    return manager, int(await within(manager.stdout.readline(), 20))
+    return manager, int(await within(manager.stdout.readline()))
 
 
 @contextlib.asynccontextmanager
@@ -261,7 +251,7 @@ async def test_killing_the_manager_also_kills_etcd(member: Member) -> None:
         async with manager_running(member) as (manager, pid):
             manager.kill()
             await manager.wait()
-            await until(lambda pid=pid: not alive(pid), 2.0)
+            await until(lambda pid=pid: not alive(pid))
     await member.start()
     assert await read_ids(member) == ["t1", "t2"]
 
@@ -276,7 +266,7 @@ async def test_next_manager_starts_at_once_after_a_kill(member: Member) -> None:
             assert not alive(first_pid)
             assert alive(second_pid)
             second.kill()
-            await until(lambda: not alive(second_pid), 2.0)
+            await until(lambda: not alive(second_pid))
 
 
 async def test_an_orphaned_etcd_is_stopped_before_a_new_one_starts(member: Member) -> None:
@@ -389,7 +379,7 @@ async def test_damage_while_running_ends_the_supervision(member: Member) -> None
     member.kill()
     assert member.supervision is not None
     with pytest.raises(Fatal, match="is damaged"):
-        await within(member.supervision, 10)
+        await within(member.supervision)
 
 
 async def test_a_shortened_log_is_recognized(member: Member) -> None:
@@ -413,14 +403,14 @@ async def test_etcd_is_not_restarted_as_an_empty_cluster(member: Member) -> None
     member.kill()
     assert member.supervision is not None
     with pytest.raises(DataDamaged):
-        await within(member.supervision, 10)
+        await within(member.supervision)
 
 
 async def test_stop_at_any_moment_of_a_restart_leaves_nothing(member: Member) -> None:
     for turns in range(0, 40, 4):
         await member.start(ready=False)
         member.kill()
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(DEADLINE):
             while member.process.pid is not None:  # noqa: ASYNC110
                 await asyncio.sleep(0)
         await asyncio.sleep(0.05 + turns * 0.0005)  # roughly when etcd is restarted
@@ -488,8 +478,8 @@ async def test_revoked_certificates_are_refused_across_restarts(member: Member, 
     await write_some(member)
     previous = manager_tls(root, "m2", "127.0.0.1")
 
-    async def tries(tls: TLS) -> bool:
-        client = EtcdClient([member.config.local_endpoint], tls, timeout=2.0)
+    async def tries(tls: TLS, seconds: float = DEADLINE) -> bool:
+        client = EtcdClient([member.config.local_endpoint], tls, timeout=seconds)
         try:
             return len((await EtcdStore(client).list()).objects) == 2
         except Unavailable:
@@ -499,21 +489,31 @@ async def test_revoked_certificates_are_refused_across_restarts(member: Member, 
 
     assert await tries(previous)
     member.process.set_revoked([identity(previous.cert).serial, "abcdef"], time.time())
-    assert not await tries(previous)
+    assert not await tries(previous, 2.0)
     assert await tries(member.tls)
     assert await tries(manager_tls(root, "m3", "127.0.0.1"))
     member.kill()
     await until(lambda: member.process.restarts == 1)
     await member.process.wait_ready()
-    assert not await tries(previous)
+    assert not await tries(previous, 2.0)
     await member.stop()
     await member.start()
-    assert not await tries(previous)
+    assert not await tries(previous, 2.0)
     member.process.set_revoked([], time.time())
     assert await tries(previous)
 
 
-async def test_renewed_certificate_is_used_without_a_restart(member: Member, root: KeyPair) -> None:
+async def test_renewed_certificate_is_used_without_a_restart(
+    member: Member, root: KeyPair, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    granted, renew = list[int | None](), etcd_lease._Stream.renew
+
+    def recording(*arguments):
+        granted.append(renew(*arguments))
+        return granted[-1]
+
+    monkeypatch.setattr(etcd_lease._Stream, "renew", recording)
+    monkeypatch.setattr(etcd_lease, "MAX_INTERVAL", 0.1)
     await member.start()
     pid = member.process.pid
     await write_some(member)
@@ -524,7 +524,7 @@ async def test_renewed_certificate_is_used_without_a_restart(member: Member, roo
     assert len((await store.list()).objects) == 2
     async with (
         store.watch((await store.list()).revision) as batches,
-        store.campaign("one") as leadership,
+        store.campaign("one", NEVER) as leadership,
     ):
         lost = asyncio.create_task(leadership.lost())
         watching = asyncio.ensure_future(anext(batches))
@@ -536,7 +536,8 @@ async def test_renewed_certificate_is_used_without_a_restart(member: Member, roo
         await client.configure(tls=renewed)
         await store.commit([Put(task("t3"))], leadership.fence)
         assert (await within(watching)).events[0].id == "t3"
-        await asyncio.sleep(1.5)  # longer than the lease
+        renewals = granted.count(NEVER)
+        await until(lambda: granted.count(NEVER) >= renewals + 3)
         assert not lost.done() and not following.done()
         lost.cancel()
     assert await within(following) is None

@@ -17,7 +17,7 @@ import pytest
 from manager.raft.etcd_errors import MemberRemoved
 from manager.raft.etcd_process import EtcdProcess
 from manager.raft.membership import Membership, MemberState
-from manager.store import Put, Store, backup
+from manager.store import Leadership, Put, Store, backup
 from manager.store.etcd_client import PUT, STATUS
 from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import in_parts
@@ -25,8 +25,10 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, NotFound, Unavailable
 from pyswarm.transport.pki import KeyPair
 from pyswarm.transport.wire import with_version
+from tests import store_contract
 from tests.etcd_rig import Group, manager_tls, new_root, three_members, when_ready
 from tests.store_contract import lead_once, service, take, task, within
+from tests.unit.timing import DEADLINE, NEVER
 
 pytestmark = pytest.mark.root
 
@@ -45,9 +47,9 @@ async def group(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Group, None]:
         await group.close()
 
 
-async def eventually(call: Callable[[], Coroutine[Any, Any, int]], seconds: float = 10.0) -> int:
+async def eventually(call: Callable[[], Coroutine[Any, Any, int]]) -> int:
     """Retry until the store responds."""
-    async with asyncio.timeout(seconds):
+    async with asyncio.timeout(DEADLINE):
         while True:
             with contextlib.suppress(Unavailable):
                 return await call()
@@ -61,7 +63,7 @@ def summary(states: list[MemberState]) -> list[tuple[str, bool, bool]]:
 async def test_growing_to_three_and_shrinking_to_one(group: Group) -> None:
     members = await three_members(group)
     membership = group.membership()
-    assert summary(await membership.status()) == [(f"m{n}", False, True) for n in (1, 2, 3)]
+    assert summary(await membership.status(DEADLINE)) == [(f"m{n}", False, True) for n in (1, 2, 3)]
     assert "waiting until all managers have been connected for 5 seconds" in group.retry_reasons
     stores = [group.store(member) for member in members]
     await stores[0].commit([Put(task("t1"))])
@@ -79,7 +81,7 @@ async def test_growing_to_three_and_shrinking_to_one(group: Group) -> None:
     await when_ready(lambda: survivors.remove(leader.config.name))
     last = rest[1]
     await when_ready(lambda: group.membership(last).remove(rest[0].config.name))
-    assert summary(await group.membership(last).status()) == [(last.config.name, False, True)]
+    assert summary(await group.membership(last).status(DEADLINE)) == [(last.config.name, False, True)]
     await eventually(lambda: group.store(last).commit([Put(task(f"t{time.monotonic_ns()}"))]))
     with pytest.raises(Conflict, match="the last manager"):
         await when_ready(lambda: group.membership(last).remove(last.config.name))
@@ -95,10 +97,7 @@ async def test_writes_continue_after_the_leader_is_killed(group: Group) -> None:
         batches = await stack.enter_async_context(store.watch((await store.list()).revision))
         revisions = [await store.commit([Put(task(f"a{n}"))]) for n in range(20)]
         await leader.process.stop()  # no supervisor restarts it
-        start = time.monotonic()
-        revisions.append(await eventually(lambda: candidate.commit([Put(task("after"))])))
-        taken = time.monotonic() - start
-        assert taken < 20.0, f"{taken:.2f} s until the next write"
+        revisions.append(await within(store_contract.eventually(candidate, task("after"))))
         seen = await take(batches, 21)
         assert [batch.revision for batch in seen] == revisions
         assert [e.id for b in seen for e in b.events] == [*(f"a{n}" for n in range(20)), "after"]
@@ -119,7 +118,7 @@ async def test_a_member_is_found_at_its_machines_new_address(group: Group) -> No
     )
     await second.stop()
     store = group.store(group.members[0])
-    assert await eventually(lambda: store.commit([Put(task("after"))]))
+    assert await within(store_contract.eventually(store, task("after")))
 
 
 async def test_campaign_moves_when_a_manager_dies_with_its_etcd(group: Group) -> None:
@@ -127,27 +126,24 @@ async def test_campaign_moves_when_a_manager_dies_with_its_etcd(group: Group) ->
     leader = await group.leader()
     others = [m for m in members if m is not leader]
     here, there = group.store(leader), group.store(*others)
-    won = asyncio.Event()
+    won = asyncio.Queue[Leadership]()
 
     async def lead_until_lost(store: Store) -> None:
-        async with store.campaign("here") as leadership:
-            won.set()
+        async with store.campaign("here", NEVER) as leadership:
+            won.put_nowait(leadership)
             await leadership.lost()
 
     leading = asyncio.create_task(lead_until_lost(here))
-    await within(won.wait(), 30.0)
+    leadership = await within(won.get())
     assert await there.leader() == "here"
-    waiting = asyncio.create_task(lead_once(there, "there"))
-    assert leader.process.pid is not None
-    os.kill(leader.process.pid, signal.SIGSTOP)
-    start = time.monotonic()
+    await leadership.set_lease_ttl(1.0)
+    waiting = asyncio.create_task(lead_once(there, "there", NEVER))
+    pid = await leader.pause()
     try:
-        assert await within(waiting, 30.0) == "there"
-        taken = time.monotonic() - start
-        assert taken < 20.0, f"{taken:.2f} s until the next leader"
-        await within(leading, 30.0)
+        assert await within(waiting) == "there"
+        await within(leading)
     finally:
-        os.kill(leader.process.pid, signal.SIGCONT)
+        os.kill(pid, signal.SIGCONT)
 
 
 async def test_clients_of_a_partitioned_member_switch_to_the_others(group: Group) -> None:
@@ -156,15 +152,13 @@ async def test_clients_of_a_partitioned_member_switch_to_the_others(group: Group
     store = group.store(*members)
     async with store.watch((await store.list()).revision) as batches:
         first = await store.commit([Put(task("t1"))])
-        pid = members[0].process.pid
-        assert pid is not None
-        os.kill(pid, signal.SIGSTOP)
+        pid = await members[0].pause()
         try:
-            second = await eventually(lambda: store.commit([Put(task(f"n{time.monotonic_ns()}"))]), 15)
+            second = await eventually(lambda: store.commit([Put(task(f"n{time.monotonic_ns()}"))]))
             assert [o.id for o in (await store.list()).objects if o.id == "t1"] == ["t1"]
-            seen = [(await within(anext(batches), 15)).revision]
+            seen = [(await within(anext(batches))).revision]
             while seen[-1] < second:
-                seen.append((await within(anext(batches), 15)).revision)
+                seen.append((await within(anext(batches))).revision)
             assert seen[0] == first and seen[-1] == second
         finally:
             os.kill(pid, signal.SIGCONT)
@@ -178,16 +172,16 @@ async def test_without_a_quorum_nothing_is_written_and_the_error_says_so(group: 
         await member.stop()
     await asyncio.sleep(0)
     with pytest.raises(Unavailable):
-        await within(store.commit([Put(task("t2"))]), 8)
+        await within(store.commit([Put(task("t2"))]))
     with pytest.raises(Unavailable, match="no quorum"):
-        async with asyncio.timeout(15):
+        async with asyncio.timeout(DEADLINE):
             while True:
                 await members[0].process.wait_ready(timeout=0.5)
                 await asyncio.sleep(0.1)
     # Apply the fix that the message names: continue as a single member, with every acknowledged write.
     await members[0].stop()
     await members[0].start(force_new_cluster=True)
-    assert summary(await group.membership(members[0]).status()) == [("m1", False, True)]
+    assert summary(await group.membership(members[0]).status(DEADLINE)) == [("m1", False, True)]
     assert [o.id for o in (await store.list()).objects if o.id == "t1"] == ["t1"]
     await store.commit([Put(task("t3"))])
 
@@ -225,7 +219,7 @@ async def test_endpoints_are_the_voters_with_ours_first(group: Group) -> None:
     store = group.store()
     async with (
         run_concurrently(Membership(store.client).follow(second.config.local_endpoint)),
-        asyncio.timeout(5),
+        asyncio.timeout(DEADLINE),
     ):
         while store.client.endpoints[0] != second.config.local_endpoint:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
@@ -243,14 +237,14 @@ async def test_client_follows_added_and_removed_managers(group: Group) -> None:
     following = asyncio.create_task(membership.follow(first.config.local_endpoint, 0.05))
     try:
         second = await group.join(membership)
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(DEADLINE):
             while second.config.client_endpoint not in store.client.endpoints:  # noqa: ASYNC110
                 await asyncio.sleep(0.02)
         assert store.client.endpoints[0] == first.config.local_endpoint
         await store.commit([Put(task("t1"))])
         await when_ready(lambda: group.membership(second).remove("m1"))
         await eventually(lambda: store.commit([Put(task(f"n{time.monotonic_ns()}"))]))
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(DEADLINE):
             while first.config.client_endpoint in store.client.endpoints:  # noqa: ASYNC110
                 await asyncio.sleep(0.02)
     finally:
@@ -297,8 +291,8 @@ async def test_a_confirmed_read_goes_through_the_log_where_there_are_several_mem
     second = await group.join()
     await client.configure([second.config.local_endpoint, first.config.local_endpoint])
     assert await entries() > 0
-    os.kill(second.process.pid or 0, signal.SIGSTOP)
+    pid = await second.pause()
     with pytest.raises(Unavailable):
         await client.read(request)
-    os.kill(second.process.pid or 0, signal.SIGCONT)
+    os.kill(pid, signal.SIGCONT)
     assert await eventually(entries) > 0, "reads need the other members, and work again after the pause"

@@ -32,6 +32,7 @@ from pyswarm.transport.pki import Subject, issue
 from pyswarm.transport.rpc import TLS, Stub, add_service, channel, identify_tls
 from tests.etcd_rig import CLUSTER, Group, Member, free_port, manager_tls, new_root
 from tests.store_contract import task, within
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 ADDRESSES = ("10.0.0.9:2377", "10.0.0.9:2378")
@@ -81,7 +82,13 @@ class Cluster:
             Sealer(*answer.seal_keys).save(key)
 
         member.process = await joining.join(
-            member.config, lambda: member.tls, self.ask(member), keep, ADDRESSES, notes.append, timeout=60
+            member.config,
+            lambda: member.tls,
+            self.ask(member),
+            keep,
+            ADDRESSES,
+            notes.append,
+            timeout=DEADLINE,
         )
         member.supervise()
 
@@ -156,7 +163,7 @@ async def cluster(tmp_path: Path) -> AsyncGenerator[Cluster, None]:
 
 
 async def voters(store: EtcdStore) -> list[str]:
-    states = await Membership(store.client).status()
+    states = await Membership(store.client).status(DEADLINE)
     return sorted(state.name for state in states if not state.learner and state.reachable)
 
 
@@ -177,14 +184,14 @@ async def test_three_managers_join_and_share_the_sealing_key(cluster: Cluster) -
 
 async def test_a_sole_manager_is_notified_before_a_second_one_joins(cluster: Cluster) -> None:
     """It is notified again if the second manager never arrives, because a sole manager may use a long lease."""
-    async with asyncio.timeout(15):
+    async with asyncio.timeout(DEADLINE):
         while cluster.sole_manager_reports != [True]:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
     member = await cluster.new()
     answer = await cluster.ask(member)("Raft.Join", JoinRaftRequest(peer_url=member.config.peer_url))
     assert cluster.sole_manager_reports == [True, False]
     cluster.expire_learner(answer.member_id)
-    async with asyncio.timeout(15):
+    async with asyncio.timeout(DEADLINE):
         while cluster.sole_manager_reports != [True, False, True]:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
 
@@ -260,7 +267,7 @@ async def test_the_leader_removes_demoted_members_and_keeps_the_node_records_cur
     await cluster.role("m2", "worker")
     assert member.supervision is not None
     with pytest.raises(MemberRemoved):
-        await within(member.supervision, 15)
+        await within(member.supervision)
     await eventually(cluster, lambda node: node.manager_status is None)
     assert await voters(cluster.store) == ["m1"]
 
@@ -275,7 +282,7 @@ async def test_a_removed_manager_that_is_promoted_again_starts_with_an_empty_sto
     await cluster.role("m2", "worker")
     assert member.supervision is not None
     with pytest.raises(MemberRemoved):
-        await within(member.supervision, 15)
+        await within(member.supervision)
     joining.record_removal(member.config)  # the manager's process does this when it is removed
     assert not joining.is_initialized(member.config)
     await member.stop()
@@ -327,7 +334,7 @@ async def test_a_sole_manager_does_not_ask_others_whether_it_is_a_member(tmp_pat
         asked.append(looks)
         return JoinRaftResponse(member_id="2")
 
-    await within(joining.watch_membership(member.config, lambda: member.tls, ask, others, period=0.001), 20)
+    await within(joining.watch_membership(member.config, lambda: member.tls, ask, others, period=0.001))
     assert asked == [21]
 
 
@@ -346,7 +353,7 @@ async def test_a_manager_detects_its_removal_without_being_notified(cluster: Clu
     process = EtcdProcess(cut_off, manager_tls(new_root(), "m2", "127.0.0.1"))
     starting = asyncio.create_task(process.start())
     try:
-        await within(watching, 20)
+        await within(watching)
     finally:
         for each in (watching, starting):
             each.cancel()
@@ -356,6 +363,6 @@ async def test_a_manager_detects_its_removal_without_being_notified(cluster: Clu
 
 async def eventually(cluster: Cluster, condition: Callable[[Node], bool]) -> None:
     """Wait until the record of m2 meets the condition."""
-    async with asyncio.timeout(15):
+    async with asyncio.timeout(DEADLINE):
         while not condition(await cluster.node("m2")):  # noqa: ASYNC110
             await asyncio.sleep(0.05)

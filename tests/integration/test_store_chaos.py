@@ -9,7 +9,7 @@ import os
 import random
 import signal
 import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -21,6 +21,7 @@ from pyswarm.errors import Unavailable
 from pyswarm.objects import Task
 from tests.etcd_rig import Group, Member, new_root, three_members
 from tests.store_contract import task
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -131,9 +132,15 @@ async def disturb(members: list[Member], chance: random.Random) -> None:
                 os.kill(pid, signal.SIGCONT)
 
 
+async def until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(DEADLINE):
+        while not condition():  # noqa: ASYNC110
+            await asyncio.sleep(0.02)
+
+
 async def settled(store: EtcdStore) -> int:
     """Wait until the store responds again, make a last write, and return its revision."""
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(DEADLINE):
         while True:
             with contextlib.suppress(Unavailable):
                 return await store.commit([Put(task(f"last{time.monotonic_ns()}"))])
@@ -154,14 +161,13 @@ async def test_nothing_is_lost_and_nothing_seen_twice(group: Group, seed: int) -
     ]
     try:
         await disturb(members, random.Random(seed))
-        await asyncio.sleep(1.0)
+        written, counted = max(len(record.acknowledged), 100), max(record.counted, 20)
+        await until(lambda: len(record.acknowledged) > written and record.counted > counted)
         for actor in actors[:-1]:
             actor.cancel()
         await asyncio.gather(*actors[:-1], return_exceptions=True)
         last = await settled(stores[0])
-        async with asyncio.timeout(20):
-            while not record.batches or record.batches[-1].revision < last:  # noqa: ASYNC110
-                await asyncio.sleep(0.02)
+        await until(lambda: record.batches and record.batches[-1].revision >= last)
     finally:
         for actor in actors:
             actor.cancel()
@@ -175,7 +181,6 @@ async def check(store: EtcdStore, record: Record) -> None:
     written = {id: obj.meta.version for id, obj in listing.items() if id.startswith("w")}
     assert record.acknowledged.items() <= written.items(), "an acknowledged write was lost"
     assert written.keys() <= record.acknowledged.keys() | record.in_doubt
-    assert len(record.acknowledged) > 100
 
     revisions = [batch.revision for batch in record.batches]
     assert revisions == sorted(set(revisions)), "the watch repeated itself or went back"
@@ -185,7 +190,6 @@ async def check(store: EtcdStore, record: Record) -> None:
     counter = listing["counter"]
     assert isinstance(counter, Task)
     assert record.counted <= counter.slot <= record.counted + record.doubted
-    assert record.counted > 20
     steps = [
         e.obj.slot for b in record.batches for e in b.events if isinstance(e.obj, Task) and e.id == "counter"
     ]

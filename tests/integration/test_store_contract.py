@@ -24,6 +24,7 @@ from pyswarm.transport.pki import KeyPair
 from tests.etcd_rig import Member, new_root
 from tests.memory_store import MemoryStore
 from tests.store_contract import Backing, StoreContract, at, service, take, task, within
+from tests.unit.timing import DEADLINE, NEVER
 
 pytestmark = pytest.mark.root
 
@@ -90,15 +91,13 @@ async def test_a_commit_of_unknown_outcome_does_not_happen_after_the_next_read(
     try:
         await member.start()
         impatient, witness = EtcdStore(member.client()), member.store()
-        async with impatient.campaign("one", ttl=30) as leadership:
+        async with impatient.campaign("one", ttl=NEVER) as leadership:
             version = await impatient.commit([Put(task("t"))], leadership.fence)
-            pid = member.process.pid
-            assert pid is not None
             for round in range(2):
-                impatient.client.timeout = 5.0
+                impatient.client.timeout = DEADLINE
                 await impatient.list()
                 impatient.client.timeout = 0.1
-                os.kill(pid, signal.SIGSTOP)
+                pid = await member.pause()
                 late = [
                     asyncio.create_task(impatient.commit([Put(task(f"r{round}n{n}"))], leadership.fence))
                     for n in range(3)
@@ -106,7 +105,7 @@ async def test_a_commit_of_unknown_outcome_does_not_happen_after_the_next_read(
                 results = await asyncio.gather(*late, return_exceptions=True)
                 os.kill(pid, signal.SIGCONT)
                 assert all(isinstance(result, Unavailable) for result in results)
-                impatient.client.timeout = 5.0
+                impatient.client.timeout = DEADLINE
                 seen = await impatient.list()
                 async with witness.watch(seen.revision) as batches:
                     version = await impatient.commit(
@@ -138,7 +137,7 @@ async def test_a_candidate_whose_lease_expired_before_it_campaigned_gets_a_new_l
             return await enlist(key, candidate, lease)
 
         monkeypatch.setattr(election, "_register", late)
-        async with asyncio.timeout(30), store.campaign("one", ttl=30) as leadership:
+        async with asyncio.timeout(DEADLINE), store.campaign("one", ttl=NEVER) as leadership:
             await store.commit([Put(task("t"))], leadership.fence)
         assert len(leases) == 2
         await store.close()
@@ -159,7 +158,7 @@ async def test_leadership_moves_to_a_longer_lease_when_the_store_grows(
         async with store.campaign("one", ttl=5) as leadership:
             key, since = leadership.fence.key.encode(), leadership.fence.create_revision
             await store.commit([Put(task(f"t{n}")) for n in range(80)], leadership.fence)
-            async with asyncio.timeout(30), aclosing(store.client.watch(key, b"", since)) as revisions:
+            async with asyncio.timeout(DEADLINE), aclosing(store.client.watch(key, b"", since)) as revisions:
                 first = (await anext(revisions))[1][0].kv.lease
                 second = (await anext(revisions))[1][0].kv.lease
             assert first != second
@@ -167,7 +166,7 @@ async def test_leadership_moves_to_a_longer_lease_when_the_store_grows(
             await store.commit([Put(task("more"))], leadership.fence)
             await leadership.confirm()
             await store.client.call(LEASE_REVOKE, pb.LeaseRevokeRequest(ID=second))
-            async with asyncio.timeout(30):
+            async with asyncio.timeout(DEADLINE):
                 await leadership.lost()
         await store.close()
     finally:
@@ -181,7 +180,7 @@ async def test_a_barrier_refuses_what_was_sent_before_and_not_what_is_sent_after
     try:
         await member.start()
         store, other = member.store(), member.store()
-        async with store.campaign("one", ttl=30) as leadership:
+        async with store.campaign("one", ttl=NEVER) as leadership:
             fence = leadership.fence
             # Simulates a transaction that is still queued in etcd when its sender gives up.
             delayed = store._transaction([Put(task("late"))], [], fence)  # pyright: ignore[reportPrivateUsage]
@@ -250,7 +249,7 @@ async def test_memory_and_etcd_answer_alike(backing: Backing, seed: int) -> None
     chance = random.Random(seed)
     pair: tuple[Store, Store] = (backing.connect(), MemoryStore())
     batches: list[list[list[tuple[str, str, Object | None]]]] = [[], []]
-    async with pair[0].campaign("x", 30) as real, pair[1].campaign("x", 30) as fake:
+    async with pair[0].campaign("x", NEVER) as real, pair[1].campaign("x", NEVER) as fake:
         fences = [real.fence, fake.fence]
         starts = [(await store.list()).revision for store in pair]
         written = 0

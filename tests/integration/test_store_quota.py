@@ -22,6 +22,7 @@ from pyswarm.errors import Unavailable
 from pyswarm.objects import Config, Task
 from pyswarm.specs import ConfigSpec
 from tests.etcd_rig import Member, new_root
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -65,7 +66,7 @@ async def test_a_full_store_frees_space_automatically(member: Member) -> None:
             membership.keep_store_under_quota(member.config.local_endpoint, period=0.2)
         )
         try:
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(DEADLINE):
                 while await overwrite(store, 1):  # noqa: ASYNC110
                     await asyncio.sleep(0.05)
         finally:
@@ -85,11 +86,11 @@ async def test_the_database_shrinks_before_it_is_full(
     monkeypatch.setattr("manager.raft.compaction.SLACK", 1 << 20)
     store, endpoint = member.store(), member.config.local_endpoint
     compactor = Compactor(store.client, endpoint, member.config.directory)
-    async with store.client, asyncio.timeout(30):
+    async with store.client, asyncio.timeout(DEADLINE):
         assert await overwrite(store, 30) == ""
         sizes = [0]
         while max(sizes) < 5 << 20 or sizes[-1] > 2 << 20:
-            status = await store.client.status(endpoint, 10)
+            status = await store.client.status(endpoint, DEADLINE)
             assert status is not None
             sizes.append(status.dbSize)
             if max(sizes) >= 5 << 20:
