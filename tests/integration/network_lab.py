@@ -45,6 +45,7 @@ from pyswarm.specs import (
     PortConfig,
     TaskSpec,
 )
+from tests.unit.timing import DEADLINE
 
 T = TypeVar("T")
 OUTSIDE = "10.77.0.9"
@@ -275,13 +276,13 @@ def have_address6(address: str) -> None:
         route.run([route_messages.address(2, f"{address}/64")])
 
 
-def tcp(address: str, port: int = 80, timeout: float = 3.0) -> str:
+def tcp(address: str, port: int = 80, timeout: float = DEADLINE) -> str:
     """Connect to an Echo and return its reply, `NAME CLIENT`. Call this inside a namespace."""
     with socket.create_connection((address, port), timeout=timeout) as connection:
         return connection.recv(1000).decode().strip()
 
 
-def udp(address: str, port: int = 80, timeout: float = 3.0) -> str:
+def udp(address: str, port: int = 80, timeout: float = DEADLINE) -> str:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as item:
         item.settimeout(timeout)
         item.connect((address, port))
@@ -289,9 +290,9 @@ def udp(address: str, port: int = 80, timeout: float = 3.0) -> str:
         return item.recv(1000).decode()
 
 
-def until(check: Callable[[], bool], seconds: float = 30.0) -> None:
+def until(check: Callable[[], bool]) -> None:
     """Wait for `check` to become true."""
-    deadline = time.monotonic() + seconds
+    deadline = time.monotonic() + DEADLINE
     while not check():
         assert time.monotonic() < deadline, "the condition was not met in time"
         time.sleep(0.01)

@@ -21,27 +21,26 @@ from tests.integration.network_lab import (
     task,
 )
 from tests.integration.upstream_dns import Upstream
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=1)
 
 
-def ask(
-    machine: Machine, task_id: str, name: str, kind: str = "A", *, tcp: bool = False, timeout: float = 8
-) -> dnslib.DNSRecord:
+def ask(machine: Machine, task_id: str, name: str, kind: str = "A", *, tcp: bool = False) -> dnslib.DNSRecord:
     query = dnslib.DNSRecord.question(name, kind)
 
     def over_udp() -> bytes:
         """Query over a connected socket, as libc's resolver does, so that only replies from the queried address
         arrive."""
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as item:
-            item.settimeout(timeout)
+            item.settimeout(DEADLINE)
             item.connect(("127.0.0.11", 53))
             item.send(query.pack())
             return item.recv(4096)
 
     def over_tcp() -> bytes:
-        return query.send("127.0.0.11", 53, tcp=True, timeout=timeout)
+        return query.send("127.0.0.11", 53, tcp=True, timeout=DEADLINE)
 
     return dnslib.DNSRecord.parse(machine.in_task(task_id, over_tcp if tcp else over_udp))
 

@@ -27,6 +27,7 @@ from tests.integration.network_lab import (
     until,
 )
 from tests.integration.wire_capture import ENCRYPTED, Wire, send_text, tapped
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -44,7 +45,7 @@ async def _tunnel_ends(machines: Sequence[Machine]) -> tuple[TunnelEnd, ...]:
 
 
 def _resolve(name: str) -> list[str]:
-    answer = dnslib.DNSRecord.question(name).send("127.0.0.11", 53, timeout=5)
+    answer = dnslib.DNSRecord.question(name).send("127.0.0.11", 53, timeout=DEADLINE)
     return sorted(str(rr.rdata) for rr in dnslib.DNSRecord.parse(answer).rr)
 
 
@@ -98,7 +99,7 @@ async def test_traffic_continues_while_keys_programs_and_agents_are_replaced(lab
         await _deploy((three,), (net,), tasks)
         for machine in (one, two):
             await machine.call("apply", tables(net), (), by_id(tasks[machine.name]))
-        assert three.in_task("m3", lambda: tcp("10.0.2.10", timeout=20)) == "m1 10.0.2.12"
+        assert three.in_task("m3", lambda: tcp("10.0.2.10")) == "m1 10.0.2.12"
         # a new key is reported first, and used once it is in the tables
         previous = await one.call("wireguard_key")
         assert await one.call("renew_wireguard_key", 4e9, 1.0)
@@ -108,7 +109,7 @@ async def test_traffic_continues_while_keys_programs_and_agents_are_replaced(lab
         for machine in (two, one, three):
             await machine.call("apply", tables(net), (), by_id(tasks[machine.name]))
         talk.send_text()
-        assert three.in_task("m3", lambda: tcp("10.0.2.10", timeout=20)) == "m1 10.0.2.12"
+        assert three.in_task("m3", lambda: tcp("10.0.2.10")) == "m1 10.0.2.12"
         # the agent dies: the network keeps working, and the next agent takes it over
         one.kill()
         talk.send_text()
@@ -147,7 +148,7 @@ class _OpenConnection:
     """A connection to an Echo that must stay open throughout the test."""
 
     def __init__(self, address: str) -> None:
-        self._connection = socket.create_connection((address, 80), timeout=10)
+        self._connection = socket.create_connection((address, 80), timeout=DEADLINE)
         self._connection.recv(1000)
 
     def send_text(self) -> None:
@@ -182,6 +183,4 @@ async def test_a_node_without_wireguard_says_what_to_install(lab: Lab) -> None:
     await one.call("apply", tables(net), (), by_id(tasks["m1"]))
     await _deploy((two,), (net,), tasks)
     with echo(one, "m1"):
-        assert (
-            await asyncio.to_thread(two.in_task, "m2", lambda: tcp("10.0.2.10", timeout=20)) == "m1 10.0.2.11"
-        )
+        assert await asyncio.to_thread(two.in_task, "m2", lambda: tcp("10.0.2.10")) == "m1 10.0.2.11"

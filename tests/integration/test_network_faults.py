@@ -33,6 +33,7 @@ from tests.integration.network_lab import (
     until,
 )
 from tests.integration.upstream_dns import Upstream
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)
@@ -244,7 +245,7 @@ async def test_name_server_in_the_tasks_own_network(lab: Lab) -> None:
 
     def ask(tcp_too: bool) -> list[str]:
         query = dnslib.DNSRecord.question("example.com")
-        answer = query.send("127.0.0.11", 53, tcp=tcp_too, timeout=5)
+        answer = query.send("127.0.0.11", 53, tcp=tcp_too, timeout=DEADLINE)
         return [str(rr.rdata) for rr in dnslib.DNSRecord.parse(answer).rr]
 
     assert machine.in_task("client", lambda: ask(False)) == ["198.51.100.7"]
@@ -257,7 +258,7 @@ async def test_name_server_in_the_tasks_own_network(lab: Lab) -> None:
 
 
 def _addresses(name: str) -> list[str]:
-    answer = dnslib.DNSRecord.question(name).send("127.0.0.11", 53, timeout=5)
+    answer = dnslib.DNSRecord.question(name).send("127.0.0.11", 53, timeout=DEADLINE)
     return [str(rr.rdata) for rr in dnslib.DNSRecord.parse(answer).rr]
 
 
@@ -402,7 +403,7 @@ def _veths() -> int:
 def _has_resolver() -> bool:
     query = dnslib.DNSRecord.question("nothing.at.all")
     with contextlib.suppress(TimeoutError):
-        return bool(query.send("127.0.0.11", 53, timeout=8))
+        return bool(query.send("127.0.0.11", 53, timeout=DEADLINE))
     return False
 
 

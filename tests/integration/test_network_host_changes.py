@@ -58,9 +58,9 @@ async def test_published_ports_come_back_after_a_firewall_reload(lab: Lab) -> No
 
     with echo(machine, "web"):
         for change in ("flush ruleset", _UFW):
-            until(answers, 30)
+            until(answers)
             subprocess.run(["nsenter", f"--net={machine.net}", "nft", change], check=True)  # noqa: ASYNC221
-        until(answers, 30)
+        until(answers)
 
 
 def _mtus() -> dict[str, int]:
@@ -89,7 +89,7 @@ async def test_networks_and_running_tasks_follow_the_links_mtu(lab: Lab) -> None
     assert everything_has(1500)
     for mtu in (1280, 9000):
         _set_mtu(machine, mtu)
-        until(lambda mtu=mtu: everything_has(mtu), 30)
+        until(lambda mtu=mtu: everything_has(mtu))
     await machine.call("attach", new)
     assert machine.in_task("new", _mtus) == {"eth0": 8950}
     assert await machine.call("repair") == []
@@ -134,9 +134,9 @@ async def test_tasks_call_out_and_serve_on_a_host_without_an_ipv4_route(lab: Lab
     assert not machine.inside(lacks_ipv6_forwarding)
     with lab.in_outside(lambda: Echo("outside", host="::")), echo(machine, "web"):
         for name in ("web", "alone"):
-            assert machine.in_task(name, lambda: tcp(OUTSIDE6, timeout=20)) == f"outside {HERE6}"
+            assert machine.in_task(name, lambda: tcp(OUTSIDE6)) == f"outside {HERE6}"
         with pytest.raises(OSError):
-            machine.in_task("db", lambda: tcp(OUTSIDE6))
+            machine.in_task("db", lambda: tcp(OUTSIDE6, timeout=3))
         with pytest.raises(ConnectionRefusedError):
             machine.in_task("web", lambda: tcp("203.0.113.1"))
         assert lab.in_outside(lambda: tcp(HERE6, 8080)).startswith("web ")

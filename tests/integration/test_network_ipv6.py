@@ -24,6 +24,7 @@ from tests.integration.network_lab import (
     tcp,
     until,
 )
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)
@@ -75,19 +76,19 @@ def _answer(talking: socket.socket) -> str:
 
 
 def _ask(address: str) -> str:
-    with socket.create_connection((address, 80), timeout=5) as connection:
+    with socket.create_connection((address, 80), timeout=DEADLINE) as connection:
         return connection.recv(1000).decode()
 
 
 def _ask_udp(port: int) -> str:
     with socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as item:
-        item.settimeout(5)
+        item.settimeout(DEADLINE)
         item.sendto(b"hello", ("::1", port))
         return item.recv(1000).decode()
 
 
 def _resolve(name: str, kind: str) -> list[str]:
-    answer = dnslib.DNSRecord.question(name, kind).send("127.0.0.11", 53, timeout=5)
+    answer = dnslib.DNSRecord.question(name, kind).send("127.0.0.11", 53, timeout=DEADLINE)
     return sorted(str(rr.rdata) for rr in dnslib.DNSRecord.parse(answer).rr)
 
 
@@ -104,7 +105,7 @@ async def test_published_ports_answer_ipv6_clients_too(lab: Lab) -> None:
     long = b"0123456789" * 5_000
 
     def talk() -> bytes:
-        with socket.create_connection(("::1", 8080), timeout=5) as connection:
+        with socket.create_connection(("::1", 8080), timeout=DEADLINE) as connection:
             greeting = connection.recv(1000)
             connection.sendall(long)
             connection.shutdown(socket.SHUT_WR)
@@ -115,7 +116,7 @@ async def test_published_ports_answer_ipv6_clients_too(lab: Lab) -> None:
         assert await asyncio.to_thread(two.inside, talk) == b"web" + long
         assert (await asyncio.to_thread(one.inside, lambda: _ask_udp(8081))).split()[0] == "web"
     with pytest.raises(OSError):
-        await asyncio.to_thread(one.inside, lambda: tcp("::1", 8080))
+        await asyncio.to_thread(one.inside, lambda: tcp("::1", 8080, timeout=3))
     await one.call("apply", {}, (), {})
     with pytest.raises(ConnectionRefusedError):
         await asyncio.to_thread(one.inside, lambda: tcp("::1", 8080))
@@ -146,7 +147,9 @@ async def test_names_and_virtual_ips_of_both_families(lab: Lab) -> None:
             talking.settimeout(0.1)
             talking.connect(("fd00:1::2", 80))
             until(lambda: _answer(talking) in ("b", "c"))
+            talking.settimeout(DEADLINE)
             net.set_health(gone := _answer(talking), False)
+            talking.settimeout(0.1)
             await one.call("apply", tables(net), (), by_id(tasks["a"], tasks["b"]))
             until(lambda: _answer(talking) == ("b" if gone == "c" else "c"))
         net.set_health("c", True)

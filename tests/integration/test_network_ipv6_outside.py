@@ -26,6 +26,7 @@ from tests.integration.network_lab import (
     tcp,
     until,
 )
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -129,7 +130,7 @@ async def test_published_ports_keep_the_clients_address(lab: Lab, others: int) -
 
 def _refused() -> bool:
     try:
-        socket.create_connection((HERE6, 8080), timeout=1).close()
+        socket.create_connection((HERE6, 8080), timeout=DEADLINE).close()
     except ConnectionRefusedError:
         return True
     return False

@@ -19,6 +19,7 @@ from tests.integration.network_lab import (
     task,
     tcp,
 )
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)
@@ -30,7 +31,7 @@ def _lan(parent: str = "eth0") -> Net:
 
 
 def _resolve(name: str) -> list[str]:
-    answer = dnslib.DNSRecord.question(name).send("127.0.0.11", 53, timeout=5)
+    answer = dnslib.DNSRecord.question(name).send("127.0.0.11", 53, timeout=DEADLINE)
     return sorted(str(rr.rdata) for rr in dnslib.DNSRecord.parse(answer).rr)
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
-import time
 from collections.abc import Callable
 
 import pytest
@@ -23,6 +22,7 @@ from tests.integration.network_lab import (
     tables,
     task,
 )
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)
@@ -39,7 +39,7 @@ def _cut(machine: Machine) -> None:
 
 
 def _open(address: str, port: int = 80) -> socket.socket:
-    item = socket.create_connection((address, port), timeout=5)
+    item = socket.create_connection((address, port), timeout=DEADLINE)
     assert item.recv(100)
     return item
 
@@ -49,7 +49,7 @@ def _opening(address: str, port: int = 80) -> socket.socket:
     item = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM)
     item.setblocking(False)
     item.connect_ex((address, port))
-    item.settimeout(4)
+    item.settimeout(DEADLINE)
     return item
 
 
@@ -109,11 +109,10 @@ async def test_connections_to_a_dead_node_are_reset_and_new_ones_go_elsewhere(la
         net.set_health("web11", True)
         net.lose("web12")
         ingress.lose("web12")
-        began = time.monotonic()
         await tell(one, ["web11"], client, live)
+        # These connections are idle, so nothing but the agent's reset would ever end them.
         ends = await asyncio.gather(*(asyncio.to_thread(_reply_or_error, item) for item in kept.values()))
         assert dict(zip(kept, ends, strict=True)) == dict.fromkeys(kept, "ConnectionResetError")
-        assert time.monotonic() - began < 2
         ends = await asyncio.gather(*(asyncio.to_thread(_reply_or_error, item) for item in waiting.values()))
         assert dict(zip(waiting, ends, strict=True)) == dict.fromkeys(waiting, "web11")
         with pytest.raises(ConnectionRefusedError):

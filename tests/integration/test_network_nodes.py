@@ -32,6 +32,7 @@ from tests.integration.network_lab import (
     udp,
     until,
 )
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)
@@ -101,7 +102,7 @@ async def test_a_single_replica_connects_from_its_vip_through_an_update(lab: Lab
 
     def bound(name: str, kind: socket.SocketKind) -> socket.socket:
         item = stack.enter_context(places[name].in_task(name, lambda: socket.socket(family, kind)))
-        item.settimeout(10)
+        item.settimeout(DEADLINE)
         item.bind((own[name], 7000))
         return item
 
@@ -157,7 +158,7 @@ async def test_connections_between_machines_do_not_fill_their_conntrack_tables(l
 
 def _bulk(address: str) -> int:
     """Send two million bytes to an Echo and count what comes back: full-sized packets both ways."""
-    with socket.create_connection((address, 80), timeout=5) as connection:
+    with socket.create_connection((address, 80), timeout=DEADLINE) as connection:
         connection.recv(1000)
         received = 0
         for sent in range(100_000, 2_000_001, 100_000):
@@ -247,8 +248,8 @@ async def test_agent_killed_and_restarted_disturbs_nothing(lab: Lab) -> None:
     await machine.call("apply", *everything)
     await machine.call("attach_many", tasks)
     with echo(machine, "web1"):
-        connection = machine.in_task("client", lambda: socket.create_connection((vip, 80), timeout=3))
-        outside = lab.in_outside(lambda: socket.create_connection((machine.addr, 8080), timeout=3))
+        connection = machine.in_task("client", lambda: socket.create_connection((vip, 80), timeout=DEADLINE))
+        outside = lab.in_outside(lambda: socket.create_connection((machine.addr, 8080), timeout=DEADLINE))
         with connection, outside:
             assert connection.recv(100) and outside.recv(100)
             machine.kill()
@@ -274,7 +275,7 @@ async def test_agent_killed_and_restarted_disturbs_nothing(lab: Lab) -> None:
 
 def _resolve_web() -> str:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as item:
-        item.settimeout(3)
+        item.settimeout(DEADLINE)
         item.sendto(bytes.fromhex("123401000001000000000000") + b"\x03web\0\0\1\0\1", ("127.0.0.11", 53))
         return socket.inet_ntoa(item.recv(512)[-4:])
 

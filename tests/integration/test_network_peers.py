@@ -28,6 +28,7 @@ from tests.integration.network_lab import (
     until,
 )
 from tests.integration.wire_capture import ENCRYPTED, send_text, tapped
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=3)
@@ -110,10 +111,10 @@ async def test_plain_vxlan_is_exchanged_only_with_known_nodes(lab: Lab) -> None:
     one, two, three = lab.machines
     cluster = Cluster(lab.machines)
     await cluster.apply(None)
-    assert _arrives(three, one, timeout=10)
+    assert _arrives(three, one, timeout=DEADLINE)
     peers = await cluster.peers(OFF)
     await cluster.apply(replace(peers, peers=peers.peers[:2]), one)
-    assert _arrives(two, one, timeout=10) and _arrives(one, two, timeout=10)
+    assert _arrives(two, one, timeout=DEADLINE) and _arrives(one, two, timeout=DEADLINE)
     assert not _arrives(three, one) and not _arrives(one, three)
     assert "mtu 1450" in one.in_task("m1", lambda: _shell("ip link show eth0"))
     assert not (one.paths.run / "network" / "tunnel").exists()
@@ -167,7 +168,7 @@ async def test_connections_survive_each_step_of_a_switch_and_back(lab: Lab) -> N
             assert await one.call("repair") == []
             _exchange(from_outside)
             for sender, receiver in ((one, two), (two, one), (three, one)):
-                assert all(_arrives(sender, receiver, size, 10) for size in (1342, 1400, 9000))
+                assert all(_arrives(sender, receiver, size, DEADLINE) for size in (1342, 1400, 9000))
         assert wire.frames and not wire.carries(SECRET)
         assert "vx4097" not in _in_fabric(two, "ip link")
         await switch(steps[-2::-1])
@@ -195,7 +196,7 @@ async def test_a_translated_node_is_relayed_repaired_and_never_sent_plain_packet
         _in_fabric(one, drift)
         assert await one.call("repair"), drift
         assert await one.call("repair") == [], drift
-        assert _arrives(one, two, 5000, 10), drift
+        assert _arrives(one, two, 5000, DEADLINE), drift
 
     for here, there in ((one, two), (two, one)):
         here.inside(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import select
 import socket
 from collections import Counter
 from dataclasses import replace
@@ -28,6 +29,7 @@ from tests.integration.network_lab import (
     udp,
     until,
 )
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 lab = lab_fixture(machines=2)
@@ -277,7 +279,7 @@ async def test_a_removed_backend_cannot_keep_a_udp_client_by_sending_to_it(
         lab.in_outside(_udp_client) as other,
     ):
         client.bind((OUTSIDE, 0))
-        assert _ask(other, published) == f"web1 {OUTSIDE}"
+        assert _ask(other, published, DEADLINE) == f"web1 {OUTSIDE}"
         if when == "before":
             web1.udp.sendto(b"first", client.getsockname())
             assert client.recvfrom(100) == (b"first", published)  # a backend keeps its source port
@@ -286,21 +288,19 @@ async def test_a_removed_backend_cannot_keep_a_udp_client_by_sending_to_it(
         if when == "after":
             web1.udp.sendto(b"late", client.getsockname())
             assert client.recv(100) == b"late"
-        until(lambda: _ask(client, published) == f"web2 {OUTSIDE}", 10)
+        until(lambda: _ask(client, published) == f"web2 {OUTSIDE}")
 
 
 def _udp_client() -> socket.socket:
     client = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-    client.settimeout(1)
+    client.settimeout(DEADLINE)
     return client
 
 
-def _ask(client: socket.socket, destination: tuple[str, int]) -> str:
+def _ask(client: socket.socket, destination: tuple[str, int], seconds: float = 1.0) -> str:
     """Return the reply to one datagram, or "" if it was lost while its flow was being redirected."""
     client.sendto(b"hello", destination)
-    with contextlib.suppress(TimeoutError):
-        return client.recv(1000).decode()
-    return ""
+    return client.recv(1000).decode() if select.select([client], [], [], seconds)[0] else ""
 
 
 async def test_host_mode_ports(lab: Lab) -> None:

@@ -151,7 +151,7 @@ async def test_an_ipv6_client_is_served_named_and_checked_also_across_a_reload(r
     assert (await rig.seen("shop.test"))["x-forwarded-for"] == "::1"
     assert (await rig.seen("shop.test", trust=own))["x-real-ip"] == "::1"
     pid = rig.pid
-    await rig.serve(service("web", [*routes, plain("new.test", timeout=5)], app), certificates=(own,))
+    await rig.serve(service("web", [*routes, plain("new.test", timeout=90)], app), certificates=(own,))
     await until(lambda: not Path(f"/proc/{pid}").exists() or stopping(pid))
     assert (await rig.seen("shop.test", trust=own))["x-forwarded-for"] == "::1"
     assert (await rig.fetch("shop.test/ipv4")).status == 403
@@ -308,7 +308,7 @@ async def test_grpc_passes_before_and_after_a_reload(rig):
         await rig.serve(api, certificates=(own,))
         trust = grpc.ssl_channel_credentials(own.chain.encode())
         async with grpc.aio.secure_channel(f"127.0.0.1:{PORTS[1]}", trust, options) as channel:
-            for timeout in (5, 6):
+            for timeout in (90, 91):
                 call = channel.stream_stream("/test/Echo")()
                 for message in (b"before", b"after"):
                     await call.write(message)
@@ -480,7 +480,7 @@ async def test_more_routes_and_tasks_than_spare_slots(rig):
 async def test_weights_share_the_requests_and_counters_follow_tasks_over_reloads(rig):
     stable, canary = await rig.app("stable"), await rig.app("canary")
     canary.status = 500
-    for timeout, total in ((5, 50), (6, 100)):
+    for timeout, total in ((90, 50), (91, 100)):
         await rig.serve(
             service("web", [plain("shop.test", timeout=timeout)], stable.target(90), canary.target(10))
         )
@@ -504,9 +504,9 @@ async def test_requests_are_counted_while_a_reload_is_in_progress(rig, monkeypat
             ).result()
         start(*arguments)
 
-    await rig.serve(service("web", [plain("shop.test", timeout=5)], app))
+    await rig.serve(service("web", [plain("shop.test", timeout=90)], app))
     monkeypatch.setattr(haproxy, "_run", start_after_requests)
-    report = await rig.serve(service("web", [plain("shop.test", timeout=6)], app))
+    report = await rig.serve(service("web", [plain("shop.test", timeout=91)], app))
     assert [each.requests for each in (*report.routes, *report.tasks)] == [3, 3]
 
 

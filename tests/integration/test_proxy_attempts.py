@@ -29,6 +29,7 @@ from tests.integration.proxy_rig import (
     stopping,
     until,
 )
+from tests.unit.timing import DEADLINE
 
 API_CERTIFICATE = certificate("api.test")
 
@@ -140,7 +141,7 @@ async def test_a_request_dropped_after_a_reload_is_repeated_at_its_routes_new_ta
     pid, request = rig.pid, asyncio.create_task(rig.fetch("shop.test/silent"))
     await until(lambda: len(old.seen) == 2)
     await rig.serve(
-        service("a", [plain("a.test", timeout=5)], other), service("web", [plain("shop.test")], new)
+        service("a", [plain("a.test", timeout=90)], other), service("web", [plain("shop.test")], new)
     )
     await until(lambda: not Path(f"/proc/{pid}").exists() or stopping(pid))
     old.connections[-1].close()
@@ -224,7 +225,7 @@ async def test_either_side_can_end_a_relayed_grpc_call(rig, ending, still_writin
     target = target_at(server.add_insecure_port("127.0.0.1:0"))
     await server.start()
     try:
-        async with grpc_channel(rig, target, REFUSING) as channel, asyncio.timeout(30):
+        async with grpc_channel(rig, target, REFUSING) as channel, asyncio.timeout(DEADLINE):
             for _ in ("one call is retried", "and one is not"):
                 call = channel.stream_stream("/test/Watch")()
                 await call.write(b"topic")

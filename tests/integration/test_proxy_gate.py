@@ -21,6 +21,7 @@ from pyswarm.objects import Gate, Visitor
 from pyswarm.rules.sign_in import TICKET_PATH, signing_key
 from pyswarm.specs import Route
 from tests.integration.proxy_rig import PORTS, curl, running, service
+from tests.unit.timing import DEADLINE
 
 LINK = new_link("cluster", time.time(), bytes)
 LATER = time.time() + 40_000
@@ -222,7 +223,7 @@ async def test_only_plain_paths_below_an_open_one_are_open(rig):
         ),
     )
     for path in tricks:
-        with socket.create_connection(("127.0.0.1", PORTS[0]), timeout=10) as raw:
+        with socket.create_connection(("127.0.0.1", PORTS[0]), timeout=DEADLINE) as raw:
             raw.sendall(f"GET /{path} HTTP/1.1\r\nHost: app.test\r\nX-Forwarded-Uri: /hooks\r\n\r\n".encode())
             assert raw.recv(12)[9:] in (b"400", b"401"), path
     assert not rig.task.seen
@@ -237,7 +238,7 @@ async def test_other_clients_get_401_and_a_form_is_not_lost(rig):
     assert "<a href=https://app.test/new target=_blank>" in await stale.text()
 
     assert not cookies_of(await rig.fetch("app.test/", headers=cookie()))
-    posted = await rig.fetch("app.test/", "POST", headers=cookie(exp=int(time.time()) + 5), data="text=1")
+    posted = await rig.fetch("app.test/", "POST", headers=cookie(exp=int(time.time()) + 120), data="text=1")
     assert ((await posted.json())["size"], posted.headers["Cache-Control"]) == (6, "private")
     key = jwk.OctKey.import_key(signing_key(LINK.proxy, "cookie"))
     assert jwt.decode(cookies_of(posted)[COOKIE].value, key).claims["exp"] > time.time() + 3500

@@ -14,6 +14,7 @@ import pytest
 from node_agent.runtime.connections import has_outside_client
 from node_agent.runtime.listeners import closed_port
 from tests.integration.proxy_rig import certificate, plain, running, service
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -45,7 +46,7 @@ def test_a_port_must_be_open_at_the_address_of_the_task(host: str, dual_stack: b
 
 @pytest.mark.parametrize("reload", [False, True])
 async def test_a_removed_task_keeps_only_connections_with_requests(tmp_path: Path, reload: bool) -> None:
-    async with running(tmp_path) as rig, asyncio.timeout(30):
+    async with running(tmp_path) as rig, asyncio.timeout(DEADLINE):
         idle, busy, new = [await rig.app(name) for name in ("idle", "busy", "new")]
         finish = asyncio.Event()
 

@@ -18,6 +18,7 @@ from pyswarm.errors import Conflict
 from pyswarm.status.codes import Code
 from tests.integration.network_lab import until
 from tests.integration.tunnel_lab import PORT, Site, TunnelLab
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -33,7 +34,7 @@ def request(client: Site, server: Site) -> None:
     payload = b"x" * 30_000
     connection = namespaces.run_in(client.container.path, socket.socket)
     with connection, connection.makefile("rb") as replies:
-        connection.settimeout(40)
+        connection.settimeout(DEADLINE)
         connection.connect((server.address, 80))
         connection.sendall(payload)
         assert replies.readline().split()[0].decode() == server.name

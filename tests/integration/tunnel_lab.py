@@ -19,6 +19,7 @@ from pyswarm.data_path import tunnel_address
 from pyswarm.objects import PeerPath
 from tests.e2e.internet import GATEWAY, GATEWAY_IPV6, Namespace
 from tests.integration.network_lab import Echo
+from tests.unit.timing import DEADLINE
 
 PORT = 4790
 ROUND = 0.08
@@ -152,7 +153,7 @@ class TunnelLab:
         )
 
     def run_until(self, condition: Callable[[], object]) -> None:
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + DEADLINE
         while not condition():
             assert time.monotonic() < deadline, [(site.name, site.tunnel.paths) for site in self.sites]
             for site in self.sites:

@@ -10,6 +10,7 @@ from collections.abc import Generator
 from node_agent.network import namespaces
 from pyswarm.specs import Driver
 from tests.integration.network_lab import Lab, Machine
+from tests.unit.timing import DEADLINE
 
 ENCRYPTED = Driver(name="overlay", options={"encrypted": ""})
 
@@ -28,7 +29,10 @@ class Wire:
         self._thread.start()
 
     def _listen(self) -> None:
-        while not self._done.is_set():
+        """Read until the queue is empty after `close` was called."""
+        done = False
+        while not done:
+            done = self._done.is_set()
             with contextlib.suppress(TimeoutError):
                 while True:
                     self.frames.append(self._socket.recv(65536))
@@ -53,7 +57,7 @@ def tapped(lab: Lab, machine: Machine) -> Generator[Wire]:
 
 def send_text(address: str, text: bytes, port: int = 80) -> bytes:
     """Send text to an Echo, and return the reply."""
-    with socket.create_connection((address, port), timeout=10) as connection:
+    with socket.create_connection((address, port), timeout=DEADLINE) as connection:
         greeting = connection.recv(1000)
         connection.sendall(text)
         answer = b""
