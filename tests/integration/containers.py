@@ -17,9 +17,9 @@ from node_agent.runtime.oci import Conmon
 from node_agent.runtime.processes import readable
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, ResourceRequirements, TaskSpec
+from tests.unit.timing import DEADLINE
 
 BUSYBOX = Path("/bin/busybox")
-DEADLINE = 20.0
 APPLETS = (
     "sh cat echo sleep true false id env hostname mount umount unshare grep ls kill head dd stty wc touch seq "
     "ps readlink stat setsid test uname tr printf mkdir yes df"

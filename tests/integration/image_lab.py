@@ -26,6 +26,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.errors import Unavailable
 from pyswarm.images.access import RegistryAccess
 from tests.unit.node_link import NodeLink
+from tests.unit.timing import DEADLINE
 
 BUSYBOX = Path("/bin/busybox")
 
@@ -129,11 +130,11 @@ def serve_registry(directory: Path, auth: str) -> Generator[LocalRegistry]:
         yield LocalRegistry(f"127.0.0.1:{port}")
     finally:
         process.terminate()
-        process.wait(10)
+        process.wait(DEADLINE)
 
 
 def _wait_for(port: int, process: subprocess.Popen[bytes]) -> None:
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + DEADLINE
     while time.monotonic() < deadline and process.poll() is None:
         try:
             socket.create_connection(("127.0.0.1", port), timeout=1).close()

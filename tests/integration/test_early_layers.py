@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import re
+from contextlib import closing
 
 import pytest
 
@@ -14,6 +15,7 @@ from pyswarm.api.node_commands import BuildImage, PrefetchLayers
 from pyswarm.errors import Invalid
 from pyswarm.remote.node_client import ask
 from tests.integration.image_lab import AdvancedClock, another, built, link_to, serve_registry
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -41,20 +43,39 @@ def files_on(node):
 async def test_a_build_reports_only_layers_of_its_result_and_they_are_sent_once(lab, images, monkeypatch):
     monkeypatch.setattr("node_agent.images.builds.finished_layers.PERIOD", 0.05)
     await built(lab, images)
-    text = (
-        f"FROM demo:1 AS tools\n{copies(lab, 'private')}RUN sleep 1; touch /made\n"
-        f"FROM demo:1 AS app\n{copies(lab, 'shared')}RUN echo {'a' * 64}; printf end; sleep 1\n"
-        "COPY --from=tools /made /\nFROM app\nCMD true"
-    )
-    lines, received = [], []
-    request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("app",), for_deploy=True)
-    await build_on(
-        link_to(images, lab.paths).client,
-        request,
-        "",
-        lines.append,
-        on_layers=lambda id: lines.append(f"layers {id}"),
-    )
+    lines, received, store = [], [], images.store.library.store
+    refresh, looks = store.refresh, asyncio.Condition()
+
+    async def look():
+        await refresh()
+        async with looks:
+            looks.notify_all()
+
+    async def hold_step(reader, writer):
+        """End the nth step that connects after the nth report, and after two more looks for layers to report."""
+        with closing(writer):
+            number = int(await reader.readline())
+            async with asyncio.timeout(DEADLINE), looks:
+                await looks.wait_for(lambda: sum(line.startswith("layers ") for line in lines) >= number)
+                for _ in range(2):
+                    await looks.wait()
+
+    monkeypatch.setattr(store, "refresh", look)
+    async with await asyncio.start_server(hold_step, "127.0.0.1", 0) as gate:
+        wait = f"nc 127.0.0.1 {gate.sockets[0].getsockname()[1]} -e sh -c 'echo $0; cat'"
+        text = (
+            f"FROM demo:1 AS tools\n{copies(lab, 'private')}RUN {wait} 1; touch /made\n"
+            f"FROM demo:1 AS app\n{copies(lab, 'shared')}RUN echo {'a' * 64}; printf end; {wait} 2\n"
+            "COPY --from=tools /made /\nFROM app\nCMD true"
+        )
+        request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("app",), for_deploy=True)
+        await build_on(
+            link_to(images, lab.paths).client,
+            request,
+            "",
+            lines.append,
+            on_layers=lambda id: lines.append(f"layers {id}"),
+        )
     pinned = f"app@{await images.transfer.lookups.resolve('app')}"
     reported = [line.split()[1] for line in lines if line.startswith("layers ")]
     assert images.store.library.get(reported[0]).layer == images.store.library.get("demo:1").layer
@@ -96,7 +117,7 @@ async def test_a_layer_is_imported_while_the_next_arrives(lab, images, monkeypat
     async def fetch(reference, have):
         async for name, data in images.transfer.copies.export(reference, have):
             if last.endswith(name) and data:
-                async with asyncio.timeout(60):
+                async with asyncio.timeout(DEADLINE):
                     while not held_layers.layer_images(second.store.library):  # noqa: ASYNC110 - another program
                         await asyncio.sleep(0.05)
                 data = data[::-1] if damaged else data

@@ -26,6 +26,7 @@ from pyswarm.transport.local_socket import listen
 from pyswarm.transport.pki import Subject
 from tests.etcd_rig import free_port
 from tests.unit.cli_manager import CliManager
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -107,7 +108,7 @@ async def served(directory: Path) -> AsyncGenerator[tuple[str, asyncio.Task[None
     path = directory / "docker.sock"
     config = NodeConfig(node_id="m", cluster_id="c", run_dir=str(directory))
     with CliManager(directory), listen(path, None) as listening:
-        async with Client.local(config.socket) as client, asyncio.timeout(30):
+        async with Client.local(config.socket) as client, asyncio.timeout(DEADLINE):
             server = main.Server(Backend(client, config, SystemClock()), {"local": listening})
             running = asyncio.create_task(server.run())
             yield str(path), running
@@ -118,28 +119,46 @@ async def served(directory: Path) -> AsyncGenerator[tuple[str, asyncio.Task[None
 async def test_an_idle_connection_without_a_request_is_closed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(main, "HANDSHAKE_TIMEOUT", 0.2)
+    hang_up, due = main._hang_up, asyncio.Queue()
+    monkeypatch.setattr(main, "HANDSHAKE_TIMEOUT", 0.05)
+    # A connection's time is up only once the test has sent what it meant to send.
+    monkeypatch.setattr(main, "_hang_up", lambda *arguments: due.put_nowait(arguments))
     async with served(tmp_path) as (path, _):
         async with aiohttp.ClientSession(connector=aiohttp.UnixConnector(path)) as http:
             async with http.get("http://docker/events") as events:
+                hang_up(*await due.get())
                 for sent in (b"", b"GET /_ping HTTP/1.1\r\nX-Slow: "):
                     reader, writer = await asyncio.open_unix_connection(path)
                     writer.write(sent)
+                    hang_up(*await due.get())
                     assert await reader.read() == b""
                     writer.close()
-                assert not events.content.at_eof(), "a stream without events was taken for a silent client"
+                assert not events.content.at_eof() and not events.content.exception(), (
+                    "a stream without events was taken for a silent client"
+                )
 
 
 async def test_the_server_exits_when_it_has_no_clients(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(main, "IDLE", 0.2)
+    was_used, connected, periods = main.Server._was_used, asyncio.Event(), asyncio.Queue()
+
+    async def once_connected(*arguments) -> bool:
+        await connected.wait()
+        periods.put_nowait(used := await was_used(*arguments))
+        return used
+
+    monkeypatch.setattr(main, "IDLE", 0.05)
+    monkeypatch.setattr(main.Server, "_was_used", once_connected)
     async with served(tmp_path) as (path, running):
         async with aiohttp.ClientSession(connector=aiohttp.UnixConnector(path)) as http:
             async with http.get("http://docker/events") as events:
                 assert events.status == 200
-                done, _ = await asyncio.wait([running], timeout=1.0)
-                assert not done, "the server exited with a client connected"
+                connected.set()
+                for _ in range(3):
+                    assert await periods.get() and not running.done(), (
+                        "the server exits with a client connected"
+                    )
         await running
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import time
+import threading
 from collections import Counter
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
@@ -30,6 +30,7 @@ from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.remote.node_client import ask, named_pieces
 from tests.integration.image_lab import Lab, LocalRegistry, another, built, link_to
 from tests.integration.transfer_pair import Pair
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -194,33 +195,39 @@ async def test_a_large_image_goes_directly_to_the_node_or_else_through_the_manag
     )
     image_id, pair, export = (
         await images.builds.builder.build(request, print),
-        Pair(tmp_path),
+        Pair(tmp_path, monkeypatch),
         images.transfer.copies.export,
     )
     link = link_to(images, lab.paths, DirectImages(pair.ends["one"]))
 
+    accepted_late, may_accept = fault == "breaks before it is accepted", threading.Event()
+
     async def breaking(reference: str, have: Sequence[str], chunk: int) -> AsyncGenerator[Piece]:
         images.transfer.copies.export, sent = export, 0
         async for name, data in export(reference, have):
-            if (sent := sent + len(data)) > 1_000_000:
+            if (sent := sent + len(data)) > (0 if accepted_late else 1_000_000):
                 raise Unavailable("broke off")
             yield name, data
 
-    def relay(reference: str, have: Sequence[str], token: str) -> AsyncGenerator[Piece]:
+    async def relay(reference: str, have: Sequence[str], token: str) -> AsyncGenerator[Piece]:
         to = "three" if fault == "unreachable" else "two"
         asked = SendImage(
             reference=reference, have=tuple(have), to=to, at=f"127.0.0.1:{pair.port}", token=token
         )
-        return named_pieces(link.client, asked)
+        try:
+            async for piece in named_pieces(link.client, asked):
+                yield piece
+        finally:
+            may_accept.set()
 
     def slow_greeting(caller, read=pair.ends["two"]._read_greeting):
         greeting = read(caller)
-        time.sleep(1)
+        may_accept.wait(DEADLINE)
         return greeting
 
     if fault.startswith("breaks"):
         images.transfer.copies.export = breaking
-    if fault == "breaks before it is accepted":
+    if accepted_late:
         monkeypatch.setattr(pair.ends["two"], "_read_greeting", slow_greeting)
     async with another(lab, 2, partial(DirectImages(pair.ends["two"]).fetch, relay)) as second:
         assert (
@@ -241,11 +248,11 @@ async def test_concurrent_transfers_bring_a_shared_layer_once(
         request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=(name,))
         image_id = await images.builds.builder.build(request, print)
         ids[f"{name}@{await images.transfer.lookups.resolve(name)}"] = image_id
-    (web, worker), pair = ids, Pair(tmp_path)
+    (web, worker), pair = ids, Pair(tmp_path, monkeypatch)
     link, direct = link_to(images, lab.paths, DirectImages(pair.ends["one"])), DirectImages(pair.ends["two"])
     web_started, worker_withdrew, received = asyncio.Event(), asyncio.Event(), Counter()
 
-    def relay(reference: str, have: Sequence[str], token: str) -> AsyncGenerator[Piece]:
+    async def relay(reference: str, have: Sequence[str], token: str) -> AsyncGenerator[Piece]:
         assert token, "a withdrawn transfer does not count as a broken connection"
         at = f"127.0.0.1:{pair.port}"
         asked = SendImage(reference=reference, have=tuple(have), to="two", at=at, token=token)

@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -88,13 +89,14 @@ async def test_a_release_runs_buildah_only_after_a_change(lab: Lab, images: Imag
     assert not mounts.is_mount(root)
 
 
-async def test_an_ensure_with_nothing_to_do_is_cheap(lab: Lab, images: Images) -> None:
+async def test_an_ensure_with_nothing_to_do_is_cheap(lab: Lab, images: Images, monkeypatch) -> None:
     await built(lab, images)
     await images.for_tasks.ensure("demo:1", "", "")
-    start = time.perf_counter()
+    buildah = images.store.library.buildah
+    monkeypatch.setattr(buildah, "run", AsyncMock(wraps=buildah.run))
     for _ in range(100):
         await images.for_tasks.ensure("demo:1", "", "")
-    assert time.perf_counter() - start < 2.0, "a hundred runs of buildah would take five seconds"
+    assert buildah.run.call_args_list == []
 
 
 async def test_a_rebuilt_tag_is_noticed(lab: Lab, images: Images) -> None:
@@ -414,7 +416,7 @@ async def test_a_cancelled_build_ends_its_step(lab: Lab, images: Images) -> None
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
-    await asyncio.to_thread(until, lambda: not _is_running(f"sleep {seconds}"), "the step has ended", 30)
+    await asyncio.to_thread(until, lambda: not _is_running(f"sleep {seconds}"), "the step has ended")
     assert not list(Path(lab.paths.state / "images-tmp").glob("build-*"))
 
 

@@ -15,6 +15,7 @@ from cli.machine.lab_hardware import Disk, call
 from pyswarm.errors import Fatal
 from tests import lane
 from tests.e2e.cluster import until
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -31,7 +32,7 @@ def test_a_power_cut_kills_frozen_processes(tmp_path: Path) -> None:
             (group / "cgroup.procs").write_text(str(process.pid))
             (group / file).write_text(word)
             machine.end_processes()
-            assert process.wait(5) == -9
+            assert process.wait(DEADLINE) == -9
     finally:
         group.rmdir()
         group.parent.rmdir()

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from pyswarm.transport.local_socket import LocalSocket
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -18,7 +19,7 @@ GROUP = "nogroup"
 NOBODY = 65534
 ASK = (
     "import socket, sys\n"
-    "s = socket.socket(socket.AF_UNIX); s.settimeout(5); s.connect(sys.argv[1]); s.sendall(b'hello\\n')\n"
+    "s = socket.socket(socket.AF_UNIX); s.connect(sys.argv[1]); s.sendall(b'hello\\n')\n"
     "print(s.recv(100).decode().strip())"
 )
 
@@ -28,7 +29,7 @@ async def ask(path: Path, gid: int, groups: str = "") -> subprocess.CompletedPro
     more = f"--groups={groups}" if groups else "--clear-groups"
     command = ["setpriv", f"--reuid={NOBODY}", f"--regid={gid}", more, sys.executable, "-c", ASK, str(path)]
     return await asyncio.to_thread(
-        subprocess.run, command, capture_output=True, text=True, check=False, timeout=20, cwd="/"
+        subprocess.run, command, capture_output=True, text=True, check=False, timeout=DEADLINE, cwd="/"
     )
 
 

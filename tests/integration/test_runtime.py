@@ -23,7 +23,6 @@ from pyswarm.host import oom_score
 from pyswarm.objects import TaskState, TaskStatus
 from pyswarm.specs import DeviceMapping, ResourceRequirements, Resources
 from tests.integration.containers import (
-    DEADLINE,
     Make,
     ended,
     printed,
@@ -31,6 +30,7 @@ from tests.integration.containers import (
     wait_for_output,
     wait_for_process_exit,
 )
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 HOOKS = ("createRuntime", "poststart", "poststop")

@@ -11,7 +11,8 @@ from node_agent.interfaces import ExecInput
 from node_agent.runtime import conmon
 from node_agent.runtime.oci import Conmon
 from pyswarm.errors import NotFound
-from tests.integration.containers import DEADLINE, Make, ended
+from tests.integration.containers import Make, ended
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -85,7 +86,7 @@ async def test_a_terminal_has_the_requested_size(runtime: Conmon, make: Make) ->
 
 
 async def _size(runtime: Conmon, task_id: str) -> str:
-    _, text = await runtime.probe(task_id, ("/bin/sh", "-c", "stty size < /proc/1/fd/0"), 10)
+    _, text = await runtime.probe(task_id, ("/bin/sh", "-c", "stty size < /proc/1/fd/0"), DEADLINE)
     return text.strip()
 
 

@@ -1,4 +1,4 @@
-"""The choice between crun and runc. `make test-runtimes` runs these tests where crun works."""
+"""The choice between crun and runc. `make test-crun` runs these tests where crun works."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from node_agent.runtime.oci import Conmon
-from tests.integration.containers import DEADLINE, Make, ended, run, runtime_of
+from tests.integration.containers import Make, ended, run, runtime_of
+from tests.unit.timing import DEADLINE
 
 
 async def test_crun_is_the_default_where_it_works(runtime: Conmon, make: Make) -> None:

@@ -15,7 +15,8 @@ from node_agent.runtime import cgroups, execs
 from node_agent.runtime.oci import Conmon
 from pyswarm.errors import Invalid, NotFound
 from tests.integration import containers
-from tests.integration.containers import DEADLINE, Make, ended, run
+from tests.integration.containers import Make, ended, run
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -282,21 +283,34 @@ async def test_detached_keeps_running(runtime: Conmon, make: Make, tty: bool) ->
 
 async def test_probe(runtime: Conmon, make: Make) -> None:
     task_id = await run(runtime, make())
-    assert await runtime.probe(task_id, ("/bin/sh", "-c", "echo fine; exit 0"), 10) == (0, "fine\n")
-    code, text = await runtime.probe(task_id, ("/bin/sh", "-c", "echo bad >&2; exit 1"), 10)
+    assert await runtime.probe(task_id, ("/bin/sh", "-c", "echo fine; exit 0"), DEADLINE) == (0, "fine\n")
+    code, text = await runtime.probe(task_id, ("/bin/sh", "-c", "echo bad >&2; exit 1"), DEADLINE)
     assert (code, text) == (1, "bad\n")
-    code, text = await runtime.probe(task_id, ("/bin/sh", "-c", "yes | head -c 100000"), 10)
+    code, text = await runtime.probe(task_id, ("/bin/sh", "-c", "yes | head -c 100000"), DEADLINE)
     assert code == 0
     assert len(text) == 4096
-    code, text = await runtime.probe(task_id, ("nosuch",), 10)
+    code, text = await runtime.probe(task_id, ("nosuch",), DEADLINE)
     assert code == 127
     assert "not found" in text
 
 
-async def test_probe_that_takes_too_long(runtime: Conmon, make: Make) -> None:
+async def test_probe_that_takes_too_long(
+    runtime: Conmon, make: Make, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Its time is up as soon as its output has arrived."""
     task_id = await run(runtime, make())
     before = inside(runtime, make, task_id)
-    code, text = await runtime.probe(task_id, ("/bin/sh", "-c", "echo begun; sleep 1000 & sleep 1000"), 0.5)
+    limit, timeout, wait = asyncio.timeout(DEADLINE), asyncio.timeout, execs.Exec._next
+
+    async def expire_after_output(running: execs.Exec) -> None:
+        await wait(running)
+        if running._queue and not limit.expired():
+            limit.reschedule(0)
+
+    monkeypatch.setattr(asyncio, "timeout", lambda seconds: limit if seconds == 0.5 else timeout(seconds))
+    monkeypatch.setattr(execs.Exec, "_next", expire_after_output)
+    script = "sleep 1000 & sleep 1000 & echo begun; wait"
+    code, text = await runtime.probe(task_id, ("/bin/sh", "-c", script), 0.5)
     assert (code, text) == (124, "Health check exceeded timeout (0.5s): begun\n")
     await only_init(runtime, make, task_id, before)
 
@@ -306,7 +320,7 @@ async def test_exec_after_adoption(runtime: Conmon, make: Make) -> None:
     runtime.close()
     after = Conmon(make.paths)
     try:
-        assert (await after.probe(task_id, ("/bin/echo", "hi"), 10)) == (0, "hi\n")
+        assert (await after.probe(task_id, ("/bin/echo", "hi"), DEADLINE)) == (0, "hi\n")
     finally:
         after.close()
 

@@ -18,7 +18,8 @@ from node_agent.interfaces import ImageConfig, Launch, Paths
 from node_agent.runtime.oci import Conmon
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, TaskSpec
-from tests.integration.containers import DEADLINE, ended
+from tests.integration.containers import ended
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 

@@ -14,7 +14,8 @@ from node_agent.logs.log_files import Limits, Logs
 from node_agent.runtime.oci import Conmon
 from pyswarm.specs import Driver, TaskSpec
 from tests.integration import containers
-from tests.integration.containers import DEADLINE, Make, ended, printed, run
+from tests.integration.containers import Make, ended, printed, run
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -65,16 +66,28 @@ async def test_rotation_loses_nothing(runtime: Conmon, make: Make) -> None:
     """The container writes 801 lines while the log is rotated continuously. One reader follows, and another reads
     afterwards."""
     os.mkfifo(make.rootfs / "tmp/go")
-    script = "read x < /tmp/go; for i in $(seq 801); do echo line $i; [ $((i % 50)) = 0 ] && sleep 0.01; done; true"
+    script = """
+        exec < /tmp/go
+        for i in $(seq 801); do
+            [ $((i % 250)) = 1 ] && read x
+            echo line $i
+            [ $((i % 50)) = 0 ] && sleep 0.01
+        done
+        true
+    """
     task_id = await run(runtime, make("/bin/sh", "-c", script))
     logs = Logs(make.paths)
     following = asyncio.ensure_future(follow(make.paths, task_id))
-    (make.rootfs / "tmp/go").write_text("\n")
     waiting = asyncio.ensure_future(ended(runtime, task_id))
-    rotations = 0
+    # The container may write 250 lines at first, and 250 more for each rotation that conmon has followed.
+    pipe = os.open(make.rootfs / "tmp/go", os.O_RDWR)
+    rotations = permits = 0
     while not waiting.done():
+        if make.paths.log(task_id).exists():
+            permits += os.write(pipe, b"\n" * (rotations + 1 - permits))
         rotations += logs.rotate(task_id, Limits(2000, 1000))
         await asyncio.wait((waiting,), timeout=0.005)
+    os.close(pipe)
     assert rotations >= 3
     expected = [f"line {n}\n".encode() for n in range(1, 802)]
     assert [line.data for line in await following] == expected

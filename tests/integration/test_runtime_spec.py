@@ -27,6 +27,7 @@ from pyswarm.specs import (
 )
 from tests.integration.containers import Make, ended, output, run
 from tests.kernel import soft_limit
+from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
@@ -102,8 +103,8 @@ async def test_init_is_the_first_process(runtime: Conmon, make: Make) -> None:
     launch = make("/bin/sleep", "1000", init=True)
     task_id = await run(runtime, launch)
     await asyncio.sleep(0)
-    async with asyncio.timeout(20):
-        while (await runtime.probe(task_id, ("/bin/sh", "-c", "ps | grep -q '[s]leep 1000$'"), 5))[0]:
+    async with asyncio.timeout(DEADLINE):
+        while (await runtime.probe(task_id, ("/bin/sh", "-c", "ps | grep -q '[s]leep 1000$'"), DEADLINE))[0]:
             pass
     await runtime.kill(task_id, "TERM")
     assert (await ended(runtime, task_id)).code == 143
@@ -127,7 +128,7 @@ async def test_open_stdin(runtime: Conmon, make: Make) -> None:
     assert await shell(runtime, make, "cat; echo end") == "end\n"
     task_id = await run(runtime, make("/bin/sh", "-c", "cat; echo end", open_stdin=True))
     assert await runtime.running(task_id)
-    code, _ = await runtime.probe(task_id, ("/bin/true",), 10)
+    code, _ = await runtime.probe(task_id, ("/bin/true",), DEADLINE)
     assert code == 0
     assert await runtime.running(task_id)
 
@@ -495,7 +496,7 @@ async def test_oom_score_cannot_always_be_lowered(runtime: Conmon, make: Make) -
 async def test_stats(runtime: Conmon, make: Make) -> None:
     resources = ResourceRequirements(limits=Resources(memory=64 << 20))
     task_id = await run(runtime, make("/bin/sh", "-c", "while :; do :; done", resources=resources))
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(DEADLINE):
         first = await runtime.stats(task_id)
         while (await runtime.stats(task_id)).cpu_nanos < first.cpu_nanos + 10_000_000:
             await asyncio.to_thread(os.sched_yield)

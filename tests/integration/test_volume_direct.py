@@ -8,19 +8,21 @@ from pathlib import Path
 
 import pytest
 
+from node_agent.volumes import peer_transfer
 from node_agent.volumes.copy import digest
 from node_agent.volumes.peer_transfer import ExpectedTransfer
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, Unavailable
 from tests.integration.transfer_pair import Pair
+from tests.unit.timing import DEADLINE, NEVER
 from tests.volume_moves import volume_moves
 
 pytestmark = pytest.mark.root
 
 
 @pytest.fixture
-def pair(tmp_path: Path) -> Pair:
-    return Pair(tmp_path)
+def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Pair:
+    return Pair(tmp_path, monkeypatch)
 
 
 async def test_passes_go_from_node_to_node(pair: Pair) -> None:
@@ -32,7 +34,8 @@ async def test_passes_go_from_node_to_node(pair: Pair) -> None:
     assert await digest(pair.there) == await digest(pair.here)
 
 
-async def test_only_the_two_expected_nodes_can_connect(pair: Pair) -> None:
+async def test_only_the_two_expected_nodes_can_connect(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(peer_transfer, "EXPECT_TIMEOUT", 0.1)
     async with pair.ends["two"].expect(ExpectedTransfer(node="one", name="data", number="1")) as arrival:
         assert await pair.reach(node="three") is None, "the receiver is not the expected node"
         stranger = await pair.reach(sender="three")
@@ -40,6 +43,7 @@ async def test_only_the_two_expected_nodes_can_connect(pair: Pair) -> None:
         with stranger:
             assert await asyncio.to_thread(stranger.recv, 1) == b"", "an unexpected sender is disconnected"
         assert not arrival.done()
+    monkeypatch.setattr(peer_transfer, "CONNECT_TIMEOUT", 0.1)  # a refused sender tries again for this long
     assert await pair.reach(sender="three", node="three") is None, (
         "the node does not listen unless it expects a transfer"
     )
@@ -70,7 +74,7 @@ async def test_a_pass_ends_when_its_receiver_is_gone(pair: Pair) -> None:
     async with run_concurrently(pair.take()) as (taking,):
         connection = await pair.reach()
         assert connection is not None
-        async with asyncio.timeout(10), pair.sender.prepare_pass("1") as made:
+        async with asyncio.timeout(DEADLINE), pair.sender.prepare_pass("1") as made:
             taking.cancel()
             with pytest.raises(Unavailable):
                 await pair.ends["one"].send(connection, pair.sender, made)
@@ -86,15 +90,26 @@ async def test_data_is_relayed_when_no_direct_connection_works(pair: Pair, tmp_p
     assert await moves.digest("data") == await digest(pair.here)
 
 
-async def test_a_sender_may_connect_before_its_transfer_is_expected(pair: Pair) -> None:
+async def test_a_sender_may_connect_before_its_transfer_is_expected(
+    pair: Pair, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The port is already open when another volume is arriving at the same time."""
+    receiver, early = pair.ends["two"], asyncio.Event()
+    wait_until_expected = receiver._wait_until_expected
+
+    async def noting(transfer: ExpectedTransfer) -> None:
+        early.set()
+        await wait_until_expected(transfer)
+
+    monkeypatch.setattr(receiver, "_wait_until_expected", noting)
+    monkeypatch.setattr(peer_transfer, "EXPECT_TIMEOUT", NEVER)
     async with (
-        asyncio.timeout(30),
-        pair.ends["two"].expect(ExpectedTransfer(node="one", name="wal", number="1")),
+        asyncio.timeout(DEADLINE),
+        receiver.expect(ExpectedTransfer(node="one", name="wal", number="1")),
     ):
         connection = await pair.reach()
         assert connection is not None
-        await asyncio.sleep(0.2)  # for the receiver to read the header line
+        await early.wait()
         async with run_concurrently(pair.take()) as (taking,), pair.sender.prepare_pass("1") as made:
             await pair.ends["one"].send(connection, pair.sender, made)
             await taking

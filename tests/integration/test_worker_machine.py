@@ -54,11 +54,11 @@ from pyswarm.specs import (
 from tests.agent_fakes import FakeProxy, never_stalled, offline_bundles, reachable_managers
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, built, open_images
+from tests.unit.timing import DEADLINE, NEVER
 
 pytestmark = pytest.mark.root
 
 S = TaskState
-DEADLINE = 30.0
 NODE = Node(id="node1", description=NodeDescription(hostname="host1"))
 NETWORK = Network(
     id="net1",
@@ -213,7 +213,7 @@ async def test_a_task_with_all_features(lab: Lab, agent: Agent) -> None:
 
 async def test_stop_signals_and_hooks(agent: Agent) -> None:
     trap = 'trap "echo got it; exit 0" USR1; echo up; while :; do sleep 0.05; done'
-    polite = task("t1", "/bin/sh", "-c", trap, stop_signal="SIGUSR1",
+    polite = task("t1", "/bin/sh", "-c", trap, stop_signal="SIGUSR1", stop_grace_period=NEVER,
                   pre_stop=(Hook(command=("/bin/sh", "-c", "echo bye > /bye")),))  # fmt: skip
     deaf = task(
         "t2", "/bin/sh", "-c", 'trap "" INT; while :; do sleep 0.05; done', stop_grace_period=0.3, number=3
@@ -230,14 +230,11 @@ async def test_stop_signals_and_hooks(agent: Agent) -> None:
 
 
 async def test_real_health_checks(agent: Agent) -> None:
-    script = "sleep 0.6; touch /tmp/up; sleep 1; rm /tmp/up; sleep 1000"
-    check = Healthcheck(
-        test=("CMD-SHELL", "test -e /tmp/up || { echo it is down; false; }"), interval=0.2, start_period=10.0
-    )
+    """Only the fourth probe succeeds. The three before it fail during the start period."""
+    probe = "echo >> /tmp/probes; [ $(wc -l < /tmp/probes) = 4 ] || { echo it is down; false; }"
+    check = Healthcheck(test=("CMD-SHELL", probe), interval=0.2, start_interval=0.2, start_period=NEVER)
     async with agent.running() as worker:
-        await worker.apply(
-            full(task("t1", "/bin/sh", "-c", script, healthcheck=check, stop_grace_period=0.1))
-        )
+        await worker.apply(full(task("t1", healthcheck=check, stop_grace_period=0.1)))
         await agent.reaches("t1", S.RUNNING)
         status = await agent.reaches("t1", S.FAILED)
         assert status.err == "task: unhealthy container (probe exited 1): it is down"

@@ -6,11 +6,15 @@ import socket
 import ssl
 from pathlib import Path
 
+import pytest
+
+from node_agent.volumes import peer_transfer
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender
 from node_agent.volumes.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.transport import pki
+from tests.unit.timing import DEADLINE
 
 CLOCK = SystemClock()
 
@@ -18,7 +22,8 @@ CLOCK = SystemClock()
 class Pair:
     """Two nodes of one cluster, and a third node that neither expects."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr(peer_transfer, "CONNECT_TIMEOUT", DEADLINE)
         root = pki.create_root(CLOCK.now())
         with socket.create_server(("127.0.0.1", 0)) as free:
             self.port = free.getsockname()[1]
