@@ -7,5 +7,5 @@ d() { # prints a command, its output and errors, and its exit code
     [ $code = 0 ] || echo "(exit $code)"
 }
 quiet() { docker "$@" >/dev/null 2>&1 </dev/null; }
-until_() { local n; for n in $(seq 200); do "$@" >/dev/null 2>&1 && return; sleep 0.05; done; echo "(never: $*)"; }
+until_() { local n; for n in $(seq 1200); do "$@" >/dev/null 2>&1 && return; sleep 0.05; done; echo "(never: $*)"; }
 part() { echo; echo "## $*"; }

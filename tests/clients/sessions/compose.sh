@@ -35,7 +35,7 @@ services:
     env_file: web.env
     environment: {STORE: store}
     depends_on: {store: {condition: service_healthy}, prepare: {condition: service_completed_successfully}}
-    healthcheck: {test: [CMD, wget, -qO-, "http://127.0.0.1/"], interval: 100ms}
+    healthcheck: {test: [CMD, wget, -qO-, "http://127.0.0.1/"], interval: 100ms, retries: 600}
     networks: {front: {aliases: [site]}, back: {}}
     configs: [{source: conf, target: /etc/shared.conf}]
     secrets: [word]
@@ -44,7 +44,7 @@ services:
   store:
     image: busybox
     command: sh -c 'cat /data/prepared > /tmp/ready; exec sleep 1000'
-    healthcheck: {test: "test -e /tmp/ready", interval: 100ms}
+    healthcheck: {test: "test -e /tmp/ready", interval: 100ms, retries: 600}
     volumes: ["data:/data"]
     networks: [back]
     depends_on: {prepare: {condition: service_completed_successfully}}

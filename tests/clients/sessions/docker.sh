@@ -121,7 +121,7 @@ d run -d --name loud busybox sh -c 'for i in 1 2 3 4 5; do echo line $i; done; s
 until_ sh -c 'docker logs loud | grep -q 5'
 d logs --tail 2 loud
 d logs --since 1h --tail 1 loud
-timeout 1 docker logs -f --tail 1 loud
+{ head -1; kill $!; } < <(exec docker logs -f --tail 1 loud)
 d rm loud
 d rm -f loud
 

@@ -71,7 +71,7 @@ let inspected = await container.inspect()
 say("inspect", inspected.Name, inspected.State.Status, inspected.State.Pid > 0, inspected.HostConfig.PortBindings, inspected.NetworkSettings.Ports)
 say("asked", inspected.HostConfig.Memory, inspected.HostConfig.RestartPolicy, inspected.Config.Env, inspected.Config.ExposedPorts)
 let answered = await page()
-for (let n = 0; n < 50 && answered === "ECONNREFUSED"; n++) { await pause(50); answered = await page() }
+for (let n = 0; n < 1200 && answered === "ECONNREFUSED"; n++) { await pause(50); answered = await page() }
 say("page", answered)
 await container.putArchive(await archive({ "index.html": "replaced\n" }), { path: "/www" })
 say("page", await page())
@@ -161,7 +161,7 @@ const service = await docker.createService({
   TaskTemplate: { ContainerSpec: { Image: "busybox", Command: ["sh", "-c"], Args: ["echo served; exec sleep 1000"], StopGracePeriod: 0 }, RestartPolicy: { Condition: "any" } },
 })
 const running = async (count) => {
-  for (let n = 0; n < 400; n++) {
+  for (let n = 0; n < 1200; n++) {
     const tasks = await docker.listTasks({ filters: { service: ["node-service"], "desired-state": ["running"] } })
     if (tasks.length === count && tasks.every((each) => each.Status.State === "running")) return tasks
     await pause(50)

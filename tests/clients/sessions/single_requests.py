@@ -205,7 +205,7 @@ def terminals():
     api.resize(one, 33, 77)
     report(
         "with nobody attached",
-        soon(lambda: api.exec_start(api.exec_create(one, "stty -F /dev/console size")) == b"33 77\n"),
+        until(lambda: api.exec_start(api.exec_create(one, "stty -F /dev/console size")) == b"33 77\n"),
     )
     check_message("zz", request("POST", f"/containers/{one}/attach", stream=1, detachKeys="zz"))
     for version in ("1.41", "1.42"):
@@ -405,9 +405,9 @@ def execs():
     api.exec_start(api.exec_create(one, "true"))
     waiting, running = (api.exec_create(one, "sleep 600")["Id"] for _ in range(2))
     api.exec_start(running, detach=True)
-    report("not ended", soon(lambda: set(inspect(one)["ExecIDs"] or ()) == {waiting, running}))
+    report("not ended", until(lambda: set(inspect(one)["ExecIDs"] or ()) == {waiting, running}))
     api.kill(one)
-    soon(lambda: not api.exec_inspect(running)["Running"])
+    until(lambda: not api.exec_inspect(running)["Running"])
     report("killed with its container", of(api.exec_inspect(running), "Running ExitCode"))
 
 

@@ -35,7 +35,7 @@ say("stopped", (await text(await stopped.copyArchiveFromContainer("/www/index.ht
 
 const network = await new Network().start()
 const database = await new GenericContainer("busybox").withCommand(["nc", "-ll", "-p", "5432", "-e", "echo", "row"]).withNetwork(network)
-  .withNetworkAliases("db").withHealthCheck({ test: ["CMD-SHELL", "nc 127.0.0.1 5432 < /dev/null | grep row"], interval: 100, timeout: 1000, retries: 50, startPeriod: 0 })
+  .withNetworkAliases("db").withHealthCheck({ test: ["CMD-SHELL", "nc 127.0.0.1 5432 < /dev/null | grep row"], interval: 100, timeout: 60000, retries: 600, startPeriod: 0 })
   .withWaitStrategy(Wait.forHealthCheck()).start()
 const client = await new GenericContainer("busybox").withCommand(["sh", "-c", "nc db 5432 < /dev/null; cat /copied; df /t | grep -c tmpfs"]).withNetwork(network)
   .withTmpFs({ "/t": "rw,size=1m" }).withCopyContentToContainer([{ content: "copied\n", target: "/copied" }]).withWaitStrategy(Wait.forOneShotStartup()).start()

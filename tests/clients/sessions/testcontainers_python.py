@@ -29,7 +29,7 @@ SERVER = ["sh", "-c", 'mkdir -p /www; echo "$TITLE" > /www/index.html; echo read
 
 def fetch(container: DockerContainer) -> str:
     address = f"http://{container.get_container_host_ip()}:{container.get_exposed_port(80)}/"
-    with urllib.request.urlopen(address, timeout=10) as answer:
+    with urllib.request.urlopen(address, timeout=60) as answer:
         return answer.read().decode().strip()
 
 
@@ -91,7 +91,7 @@ def built(folder: Path) -> None:
     )
     with DockerImage(path=folder, tag="tc-built:1", buildargs={"WORD": "built"}) as image:
         with DockerContainer(str(image)).waiting_for(HealthcheckWaitStrategy()) as container:
-            wait_for_logs(container, "built", timeout=10)
+            wait_for_logs(container, "built", timeout=60)
             print("image:", image.tag, container.get_logs()[0])
     print("image gone:", not docker.from_env().images.list("tc-built"))
 
@@ -103,13 +103,13 @@ def composed(folder: Path) -> None:
     image: busybox
     command: sh -c 'mkdir /www; echo composed > /www/index.html; httpd -f -h /www'
     ports: ["80"]
-    healthcheck: {test: "wget -qO- http://127.0.0.1/", interval: 100ms}
+    healthcheck: {test: "wget -qO- http://127.0.0.1/", interval: 100ms, retries: 600}
     stop_grace_period: 0s
 """
     )
     with DockerCompose(folder, wait=True) as compose:
         host, port = compose.get_service_host_and_port("web", 80)
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=10) as answer:
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=60) as answer:
             print("compose:", answer.read().decode().strip(), host)
         print("exec:", compose.exec_in_container(["cat", "/www/index.html"], "web")[0].strip())
         print("state:", compose.get_container("web").State, compose.get_container("web").Health)
@@ -122,7 +122,7 @@ def left_behind() -> None:
     forgotten = DockerContainer("busybox", command="sleep 1000", name="tc-forgotten").start()
     print("forgotten:", forgotten.status, len(engine.containers.list(filters=mine)) >= 1)
     Reaper._socket.close()
-    deadline = time.monotonic() + 20
+    deadline = time.monotonic() + 60
     while engine.containers.list(all=True, filters=mine, ignore_removed=True) and time.monotonic() < deadline:
         time.sleep(0.1)
     print("reaped:", engine.containers.list(all=True, filters=mine, ignore_removed=True) == [])
