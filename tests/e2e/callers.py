@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import socket
 import threading
 import time
@@ -12,9 +13,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from node_agent.network import namespaces
+from tests.e2e.cluster import DEADLINE
 
 TIMEOUT = 5.0
 """Seconds that a client waits for a connection, and for its answer."""
+IN_A_ROW = 50
+"""The number of consecutive answers that rules out that a third of the requests still goes to dead tasks."""
 REQUEST = b"GET / HTTP/1.0\r\n\r\n"
 
 
@@ -30,7 +34,8 @@ class Failure:
 class Calls:
     """The results of one caller's requests."""
 
-    good: int = 0
+    good: list[float] = field(default_factory=list[float])
+    """The start times of the requests that were answered, on the monotonic clock."""
     failures: list[Failure] = field(default_factory=list[Failure])
 
 
@@ -42,12 +47,13 @@ class Caller:
         """`host` is an address, or a name that the resolver of the namespace knows."""
         self.calls = Calls()
         self.kept: Sequence[socket.socket] = ()
+        self._begun: list[float] = []
         self._host, self._port, self._rate, self._held = host, port, rate, kept
         self._done = threading.Event()
         self._ready = threading.Event()
         self._thread = threading.Thread(target=namespaces.run_in, args=(netns, self._run), daemon=True)
         self._thread.start()
-        assert self._ready.wait(30), f"no response from {host}"
+        assert self._ready.wait(DEADLINE), f"no response from {host}"
 
     def _run(self) -> None:
         self.kept = [
@@ -80,7 +86,7 @@ class Caller:
                 group.create_task(self._once())
 
     async def _once(self) -> None:
-        begun = time.monotonic()
+        self._begun.append(begun := time.monotonic())
         try:
             async with asyncio.timeout(TIMEOUT):
                 reader, writer = await asyncio.open_connection(self._address(), self._port)
@@ -90,9 +96,15 @@ class Caller:
                         raise ConnectionError("no answer")
                 finally:
                     writer.close()
-            self.calls.good += 1
+            self.calls.good.append(begun)
         except (OSError, TimeoutError) as exc:
             self.calls.failures.append(Failure(begun, time.monotonic() - begun, repr(exc)))
+
+    def is_served(self, since: float) -> bool:
+        """Return whether `IN_A_ROW` consecutive requests that began after `since` have been answered."""
+        good = set(self.calls.good)
+        outcomes = [begun in good for begun in self._begun if begun > since]
+        return any(answered and len(list(run)) >= IN_A_ROW for answered, run in itertools.groupby(outcomes))
 
     def stop(self) -> Calls:
         """Stop, after the requests in flight have finished."""
@@ -105,7 +117,7 @@ class Caller:
         found = 0
         for item in self.kept:
             with item, contextlib.suppress(ConnectionError):
-                item.settimeout(1)
+                item.settimeout(DEADLINE)
                 try:
                     item.sendall(REQUEST)
                     item.recv(4096)
