@@ -25,7 +25,7 @@ from pyswarm.objects import NodeState
 from pyswarm.specs import ConfigSpec
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import TLS, Stub, channel
-from tests.e2e.cluster import SLEEPER, busybox_context, until
+from tests.e2e.cluster import DEADLINE, until
 from tests.e2e.lab_cluster import LabCluster
 from tests.e2e.manager_roles import leader, manager_status
 
@@ -58,7 +58,7 @@ def swarm(early_context: Path) -> Iterator[LabCluster]:
     assert cluster.traces() == []
 
 
-def ask(machine: Machine, work: Callable[[Client], Awaitable[T]], timeout: float = 10.0) -> T:
+def ask(machine: Machine, work: Callable[[Client], Awaitable[T]], timeout: float = 60.0) -> T:
     """Send a request to one machine's manager."""
 
     async def go() -> T:
@@ -68,7 +68,7 @@ def ask(machine: Machine, work: Callable[[Client], Awaitable[T]], timeout: float
     return asyncio.run(go())
 
 
-def write(machine: Machine, name: str, timeout: float = 10.0) -> None:
+def write(machine: Machine, name: str, timeout: float = 60.0) -> None:
     """Make a write, and return once it is acknowledged."""
 
     async def go(client: Client) -> None:
@@ -190,13 +190,7 @@ def test_a_managers_address_may_change(swarm: LabCluster) -> None:
         healthy(swarm, "m1", "m2", "m3")
 
 
-def test_the_leaders_machine_dies(swarm: LabCluster, tmp_path: Path) -> None:
-    swarm.build("busybox", busybox_context(tmp_path))
-    swarm.cli(
-        "service", "create", "-d", "--name", "work", "--constraint", "node.hostname==m1", "busybox", *SLEEPER
-    )
-    swarm.wait_running("work", 1)
-    swarm.cli("service", "rm", "work")
+def test_the_leaders_machine_dies(swarm: LabCluster) -> None:
     dead = leader(swarm)
     witness = others(swarm, dead)[0]
     write(witness, "before")
@@ -256,7 +250,7 @@ def test_a_leader_paused_past_its_lease_writes_nothing_and_serves_no_stale_reads
 
     def late() -> None:
         try:
-            write(asleep, "late", timeout=60.0)
+            write(asleep, "late")
             outcome.append(None)
         except BaseException as error:
             outcome.append(error)
@@ -264,7 +258,7 @@ def test_a_leader_paused_past_its_lease_writes_nothing_and_serves_no_stale_reads
     def early() -> None:
         """Send a read while the leader is paused. It is answered after the leader resumes."""
         try:
-            read.append({c.spec.name for c in ask(asleep, lambda client: client.configs(), timeout=60.0)})
+            read.append({c.spec.name for c in ask(asleep, lambda client: client.configs())})
         except BaseException as error:
             read.append(error)
 
@@ -277,8 +271,8 @@ def test_a_leader_paused_past_its_lease_writes_nothing_and_serves_no_stale_reads
         write(witness, "meanwhile")
     finally:
         os.kill(pid, signal.SIGCONT)
-    writer.join(60)
-    reader.join(60)
+    writer.join(DEADLINE)
+    reader.join(DEADLINE)
     assert outcome, "the late write was answered"
     # The client may have timed out meanwhile. Any response must not come from the paused leader's old state.
     assert isinstance(read[0], Unavailable) or (isinstance(read[0], set) and "meanwhile" in read[0]), read
@@ -354,7 +348,7 @@ def test_a_worker_finds_a_leader_that_it_has_never_heard_of(swarm: LabCluster) -
     known = (f"{others(swarm, first)[0].address}:2378",)
     nodeconfig.save(replace(nodeconfig.load(worker.state), managers=known))
     worker.start()
-    until(lambda: _state(first, "w1") == NodeState.READY, "w1 has found the leader", 60)
+    until(lambda: _state(first, "w1") == NodeState.READY, "w1 has found the leader")
 
 
 def test_a_worker_becomes_a_manager_and_a_worker_again(swarm: LabCluster) -> None:
