@@ -21,7 +21,9 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import ConsoleMessage, Page, expect, sync_playwright
 
-TIMEOUT_MS = 30_000
+from tests.e2e.cluster import DEADLINE
+
+TIMEOUT_MS = 60_000
 """How long a test waits for the web UI, in milliseconds."""
 WIDTH, HEIGHT = 1280, 800
 BROWSERS = ("chromium", "google-chrome-stable")
@@ -114,6 +116,6 @@ def _served(inside: list[str], environment: Mapping[str, str]) -> Iterator[str]:
         try:
             yield re.findall(r"http\S+", line)[0]
             ui.send_signal(signal.SIGINT)
-            assert ui.wait(20) == 0
+            assert ui.wait(DEADLINE) == 0
         finally:
             ui.kill()

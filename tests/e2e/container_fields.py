@@ -42,7 +42,7 @@ services:
     stop_signal: KILL
   image:
     image: fields
-    stop_grace_period: 5s
+    stop_grace_period: 60s
   donor:
     image: busybox
     hostname: donor

@@ -82,8 +82,13 @@ def add_libraries(root: Path, program: Path) -> None:
 class Clients:
     """Clients that write consecutive numbers, and record which ones the database has acknowledged, and when."""
 
-    def __init__(self, address: str) -> None:
-        self._psql = ["psql", "-qAtX", f"host={address} port={PORT} user=postgres connect_timeout=2"]
+    def __init__(self, address: str, connect_timeout: int = 2) -> None:
+        """The short default lets the clients get over a dead machine quickly."""
+        self._psql = [
+            "psql",
+            "-qAtX",
+            f"host={address} port={PORT} user=postgres connect_timeout={connect_timeout}",
+        ]
         self.acknowledged: dict[int, float] = {}
         """The time at which the database acknowledged each number."""
         self.longest = 0.0

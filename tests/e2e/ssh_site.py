@@ -208,8 +208,8 @@ class Site:
         """Close the laptop's SSH connections, and return their number."""
         return ssh_connections.close_all(self.home)
 
-    def get(self, url: str) -> str:
-        return self.run("curl", "--silent", "--max-time", "3", url, code=None).strip()
+    def get(self, url: str, seconds: float = 3) -> str:
+        return self.run("curl", "--silent", "--max-time", str(seconds), url, code=None).strip()
 
 
 def traces(server: SystemdMachine) -> Sequence[str]:

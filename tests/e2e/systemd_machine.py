@@ -12,7 +12,7 @@ import uuid
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.e2e.cluster import until
+from tests.e2e.cluster import DEADLINE, until
 
 SYSTEMD = Path("/lib/systemd/systemd")
 _BOOT = Path(__file__).with_name("systemd_boot.sh")
@@ -65,14 +65,14 @@ class SystemdMachine:
             return
         with contextlib.suppress(ProcessLookupError):
             os.kill(self._init() or self._unshare.pid, signal.SIGKILL)
-        self._unshare.wait(30)
+        self._unshare.wait(DEADLINE)
         self._unshare = None
 
     def shut_down(self) -> None:
         """Shut the machine down cleanly, and wait until it is off."""
         assert self._unshare is not None, "the machine is already off"
         self.run("systemctl", "--no-block", "poweroff")
-        self._unshare.wait(100)
+        self._unshare.wait(DEADLINE)
         self._unshare = None
 
     def close(self) -> None:

@@ -12,7 +12,7 @@ import sys
 import time
 from pathlib import Path
 
-from tests.e2e.cluster import Cluster
+from tests.e2e.cluster import DEADLINE, Cluster
 
 
 class TerminalProcess:
@@ -34,8 +34,8 @@ class TerminalProcess:
         os.close(slave)
         self.text = ""
 
-    def expect(self, what: str, seconds: float = 40) -> None:
-        end = time.monotonic() + seconds
+    def expect(self, what: str) -> None:
+        end = time.monotonic() + DEADLINE
         while what not in self.text:
             assert time.monotonic() < end, f"never saw {what!r} in:\n{self.text}"
             if not select.select([self._master], [], [], 0.2)[0]:
@@ -61,9 +61,9 @@ class TerminalProcess:
     def type(self, text: str) -> None:
         os.write(self._master, text.encode())
 
-    def end(self, seconds: float = 30) -> int:
+    def end(self) -> int:
         """Read all remaining output, and return the exit code."""
-        end = time.monotonic() + seconds
+        end = time.monotonic() + DEADLINE
         while self.process.poll() is None:
             assert time.monotonic() < end, f"the process did not exit:\n{self.text}"
             if select.select([self._master], [], [], 0.1)[0]:

@@ -52,7 +52,7 @@ from pyswarm.objects import (
 from pyswarm.specs import Platform, Resources
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import MAX_MESSAGE, OPTIONS, TLS, Stub, channel
-from tests.e2e.cluster import Cluster, until
+from tests.e2e.cluster import DEADLINE, Cluster, until
 from tests.e2e.file_search import files_with
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
@@ -264,7 +264,7 @@ async def test_another_nodes_secrets_and_sessions(target: Cluster) -> None:
             assigned: AsyncIterator[Assignments] = theirs.stream(
                 "Dispatcher.WatchAssignments", AssignmentsRequest(session_id=other)
             )
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(DEADLINE):
                 while not (assignments := await anext(assigned)).secrets:
                     pass
             assert assignments.secrets[0].spec.data == SECRET.encode(), "the task's own node gets the secret"
@@ -357,7 +357,7 @@ async def test_a_replayed_heartbeat_keeps_no_node_alive(target: Cluster) -> None
         second, now = await ghost.register(stub)
         assert now != old
         down = asyncio.create_task(
-            asyncio.to_thread(until, lambda: _state(target, ghost.id) == NodeState.DOWN, "it is down", 30)
+            asyncio.to_thread(until, lambda: _state(target, ghost.id) == NodeState.DOWN, "it is down")
         )
         while not down.done():
             with pytest.raises(NotFound, match="session has ended"):
@@ -481,7 +481,7 @@ async def test_messages_that_are_too_large(target: Cluster) -> None:
     ):
         call: Any = opened.unary_unary("/pyswarm.v1.Control/Create", None, None)
         with pytest.raises(grpc.aio.AioRpcError) as refused:
-            await call(large, timeout=20)
+            await call(large, timeout=DEADLINE)
         assert refused.value.code() == too_much
         await opened.close(None)
     await asyncio.to_thread(assert_healthy, target)

@@ -167,7 +167,7 @@ def test_one_command_restores_a_destroyed_cluster(
 
     assert request(new, "/") == b"welcome\n"
     assert [name for name in UPLOADS if request(new, f"/uploads/{name}") != content(name)] == []
-    readers = Clients(new.address)
+    readers = Clients(new.address, connect_timeout=60)
     # The health check passes once the port is open, which is before Postgres has replayed its log.
     until(lambda: readers.ask("SELECT 1"), "the database accepts queries")
     assert readers.ask("SELECT count(*) FROM archive WHERE md5 = md5(n::text)") == str(ARCHIVED_ROWS)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.cluster import Cluster, until
+from tests.e2e.cluster import DEADLINE, Cluster, until
 
 pytestmark = pytest.mark.e2e
 
@@ -45,6 +45,9 @@ def test_a_stack_from_deploy_to_rm(shared: Cluster, tmp_path: Path) -> None:
             ["shop_web.1", "Running"],
             ["shop_web.2", "Running"],
         ]
+        until(
+            lambda: shared.cli("service", "logs", "shop_web").count(" | up ") >= 2, "both tasks have logged"
+        )
         logs = shared.cli("service", "logs", "--no-task-ids", "shop_web").splitlines()
         assert sorted(line.partition("@")[0] for line in logs) == ["shop_web.1", "shop_web.2"]
         assert all(" | up " in line for line in logs)
@@ -87,10 +90,10 @@ def test_a_terminal_in_a_task(shared: Cluster) -> None:
         os.write(ours, b"tty; echo $((6*7)); exit 9\n")
         seen = b""
         while b"42" not in seen:
-            assert select.select([ours], [], [], 30)[0], seen
+            assert select.select([ours], [], [], DEADLINE)[0], seen
             seen += os.read(ours, 4096)
         assert b"/dev/pts/" in seen
-        assert process.wait(30) == 9
+        assert process.wait(DEADLINE) == 9
     finally:
         process.kill()
         process.wait()

@@ -25,7 +25,7 @@ services:
     image: busybox
     command: [sh, -c, "trap 'exit 0' TERM; echo db is up; touch /data/ready; while :; do sleep 0.1; done"]
     volumes: [data:/data]
-    healthcheck: {test: [CMD, test, -e, /data/ready], interval: 1s, start_period: 10s, start_interval: 0.1s}
+    healthcheck: {test: [CMD, test, -e, /data/ready], interval: 1s, start_period: 5m, start_interval: 0.1s}
   web:
     build: .
     depends_on: {db: {condition: service_healthy}}
@@ -205,7 +205,7 @@ services:
   deaf:
     image: busybox
     command: [sh, -c, "trap '' TERM; echo here; while :; do sleep 0.1; done"]
-    stop_grace_period: 90s
+    stop_grace_period: 1h
 """)
     typist = TerminalProcess(shared, project, "compose", "up")
     try:

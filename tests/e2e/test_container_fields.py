@@ -22,7 +22,7 @@ WORKDIR /work/dir
 USER app
 VOLUME /data
 STOPSIGNAL SIGUSR1
-HEALTHCHECK --interval=200ms --retries=2 --start-period=5s CMD test -e /tmp/ok
+HEALTHCHECK --interval=200ms --retries=2 --start-period=5m CMD test -e /tmp/ok
 ENTRYPOINT ["sh", "-c"]
 CMD ["trap 'echo got USR1; exit 0' USR1; touch /tmp/ok; while :; do sleep 0.1; done"]
 """

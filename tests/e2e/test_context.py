@@ -13,7 +13,7 @@ import pytest
 
 from pyswarm.clock import SystemClock
 from pyswarm.transport import pki
-from tests.e2e.cluster import Cluster, until
+from tests.e2e.cluster import DEADLINE, Cluster, until
 from tests.e2e.contexts import context_of, remote_cli
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
@@ -91,7 +91,9 @@ def test_a_users_context_and_session_are_limited_by_their_role(shared: Cluster, 
 
     def ask(method: str, path: str, body: object = None, cookie: str = "") -> SimpleNamespace:
         headers = {"Origin": f"https://127.0.0.1:{port}", "Cookie": cookie, "Connection": "close"}
-        with closing(http.client.HTTPSConnection("127.0.0.1", port, context=trust, timeout=30)) as connection:
+        with closing(
+            http.client.HTTPSConnection("127.0.0.1", port, context=trust, timeout=DEADLINE)
+        ) as connection:
             connection.request(method, path, json.dumps(body), headers)
             with connection.getresponse() as answer:
                 return SimpleNamespace(status=answer.status, headers=answer.headers, body=answer.read())
@@ -109,7 +111,7 @@ def test_a_users_context_and_session_are_limited_by_their_role(shared: Cluster, 
     assert json.loads(ask("GET", "/api/session", cookie=cookie).body)["person"]["name"] == "eve"
     assert shared.cli("user", "rm", "eve") == "eve\n"
     assert "removed" in remote_cli(home, "node", "ls").stderr
-    until(lambda: ask("GET", "/api/session", cookie=cookie).status == 401, "the session has ended", 15)
+    until(lambda: ask("GET", "/api/session", cookie=cookie).status == 401, "the session has ended")
     shared.cli("swarm", "update", "--ui-addr", "")
     until(lambda: not page(), "nobody serves the page any more")
     output = shared.cli("events", "--since", "10m", "--until", "0s", "--filter", "type=user")

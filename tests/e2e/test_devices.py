@@ -72,6 +72,9 @@ def test_services_share_devices_or_get_them_exclusively(described: Cluster, tmp_
                 for line in described.cli("service", "logs", "--raw", f"d_{service}").splitlines()
             )
 
+        until(
+            lambda: all(map(seen, ("all", "one", "named"))) and len(seen("own")) > 1, "all tasks have logged"
+        )
         assert seen("all") == ["gpu0 gpu1"]
         assert seen("one") == ["gpu0"]
         assert seen("named") == ["gpu1"]

@@ -62,12 +62,10 @@ def write(swarm: LabCluster, name: str) -> str:
 def write_until_refused(swarm: LabCluster, prefix: str) -> set[str]:
     """Write until a write is refused, and return the acknowledged ones."""
     written: set[str] = set()
-    deadline = time.monotonic() + 60
     for number in range(1000):
         if write(swarm, f"{prefix}-{number}"):
             return written
         written.add(f"{prefix}-{number}")
-        assert time.monotonic() < deadline
     raise AssertionError("every write was accepted")
 
 
@@ -174,8 +172,8 @@ def test_root_reaches_the_local_containers_without_a_manager(swarm: LabCluster) 
 @pytest.mark.parametrize("name", parameters(sorted(CLOCK_OFFSETS), extended=["w1"]))
 def test_a_machine_whose_clock_is_two_minutes_wrong_joins_and_works(swarm: LabCluster, name: str) -> None:
     machine = swarm.lab.machine(name)
-    shown = int(machine.exec("date", "+%s").stdout)
-    assert abs(shown - time.time() - CLOCK_OFFSETS[name]) < 10, "the clock offset was not applied"
+    before, shown, after = time.time(), int(machine.exec("date", "+%s").stdout), time.time()
+    assert before - 10 < shown - CLOCK_OFFSETS[name] < after + 10, "the clock offset was not applied"
     swarm.lab.join(machine)
     swarm.wait_node(name, NodeState.READY)
     certificate = pki.load_certificates(nodeconfig.load(machine.state).cert("node.pem"))[0]

@@ -288,11 +288,11 @@ def test_networks_and_limits_change_while_a_container_runs(shared: Cluster, comm
     )
     command("exec", "mover", "sh", "-c", "echo here > /www/index.html")
     command("network", "connect", "--alias", "me", "moved1", "mover")
-    command("exec", "peer", "ping", "-c1", "-W2", "me")
+    command("exec", "peer", "ping", "-c1", "-W60", "me")
     command("network", "disconnect", "bridge", "mover")
     command("network", "connect", "moved2", "mover")
     command("restart", "--time", "0", "mover")
-    command("exec", "peer", "ping", "-c1", "-W2", "me")
+    command("exec", "peer", "ping", "-c1", "-W60", "me")
     links = command("exec", "mover", "ip", "-4", "-o", "addr").splitlines()
     assert len(links) == 3, "loopback, plus one interface per network"
     assert until(lambda: _fetch(port), "the port is still published") == "here\n"

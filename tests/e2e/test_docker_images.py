@@ -15,7 +15,7 @@ import pytest
 from docker.errors import APIError, NotFound
 
 from tests.compose.differ import oracle
-from tests.e2e.cluster import Cluster
+from tests.e2e.cluster import DEADLINE, Cluster
 from tests.e2e.conftest import Docker
 from tests.integration.image_lab import LocalRegistry
 
@@ -36,7 +36,7 @@ def _published(name: str) -> str:
     repository, _, tag = rest.rpartition(":")
     accept = {"Accept": "application/vnd.docker.distribution.manifest.v2+json"}
     request = urllib.request.Request(f"http://{host}/v2/{repository}/manifests/{tag}", headers=accept)
-    with urllib.request.urlopen(request, timeout=10) as answer:
+    with urllib.request.urlopen(request, timeout=DEADLINE) as answer:
         return str(answer.headers["Docker-Content-Digest"])
 
 
@@ -133,7 +133,7 @@ def test_a_build_on_a_user_defined_network(shared: Cluster, command: Docker, tmp
         command("build", "--no-cache", "--network", network, "--tag", "fetched", str(tmp_path))
         assert command("run", "--rm", "fetched", "cat", "/got") == "from the helper"
     with socket.create_server(("0.0.0.0", 0)) as on_the_node:
-        connect = f"timeout 2 nc node {on_the_node.getsockname()[1]} < /dev/null || true"
+        connect = f"nc node {on_the_node.getsockname()[1]} -e true || true"
         (tmp_path / "Dockerfile").write_text(f"FROM busybox\nRUN {connect}\n")
         command("build", "--network", "building", "--add-host", "node:host-gateway", str(tmp_path))
         assert select.select([on_the_node], [], [], 0)[0], (

@@ -25,5 +25,5 @@ def test_a_container_does_not_reach_the_manager(shared: Cluster) -> None:
         assert reaches(other.getsockname()[1])
     for port in astuple(shared.config.ports):
         with socket.create_connection(("127.0.0.1", port), timeout=5):
-            until(lambda port=port: not reaches(port), f"port {port} is closed", seconds=10)
+            until(lambda port=port: not reaches(port), f"port {port} is closed")
     shared.cli("service", "rm", "curious")

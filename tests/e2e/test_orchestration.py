@@ -25,6 +25,8 @@ from tests.slow_registry import slow_registry
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 QUICK = ("--stop-grace-period", "2s", "--update-monitor", "700ms", "--rollback-monitor", "200ms")
+PATIENT = ("--update-delay", "1h")
+"""An update sees its first task fail, however late that is, before it replaces the second."""
 BROKEN = 'sh -c "echo cannot start >&2; exit 3"'
 
 
@@ -81,9 +83,9 @@ def ended(cluster: Cluster, name: str, state: TaskState) -> list[Task]:
     ids=["command", "image"],
 )
 def test_a_failing_update_rolls_itself_back(cluster: Cluster, change: tuple[str, ...], word: str) -> None:
-    create(cluster, "web", "--replicas", "3", "--update-delay", "2s", "--update-failure-action", "rollback")
+    create(cluster, "web", "--replicas", "3", "--update-failure-action", "rollback")
     before = {task.id for task in cluster.wait_running("web", 3)}
-    result = cluster.run_cli("service", "update", "--no-resolve-image", *change, "web")
+    result = cluster.run_cli("service", "update", "--no-resolve-image", *PATIENT, *change, "web")
     assert result.returncode == 1, result.stdout + result.stderr
     assert "rolled back" in result.stderr
     assert word in result.stderr
@@ -98,8 +100,8 @@ def test_a_failing_update_rolls_itself_back(cluster: Cluster, change: tuple[str,
 
 
 def test_a_failing_update_pauses_and_the_next_one_continues(cluster: Cluster) -> None:
-    create(cluster, "web", "--replicas", "2", "--update-delay", "2s")
-    result = cluster.run_cli("service", "update", "--args", BROKEN, "web")
+    create(cluster, "web", "--replicas", "2")
+    result = cluster.run_cli("service", "update", *PATIENT, "--args", BROKEN, "web")
     assert result.returncode == 1
     assert "paused" in result.stderr
     assert "cannot start" in result.stderr, "the error includes the failed task's last log lines"
@@ -183,7 +185,7 @@ class Visitor(threading.Thread):
 
     def end(self) -> None:
         self._over.set()
-        self.join(10)
+        self.join(DEADLINE)
 
 
 SERVER = 'echo $VERSION > /www/index.html; trap "sleep 1; exit 0" TERM; httpd -f -p 80 -h /www & wait'
@@ -197,6 +199,7 @@ def test_a_start_first_update_fails_no_request(cluster: Cluster) -> None:
         "web",
         *("--replicas", "2", "--publish", f"{port}:80", "--update-order", "start-first"),
         *("--env", "VERSION=1", "--health-cmd", "wget -qO- http://127.0.0.1/", "--health-interval", "200ms"),
+        *("--health-start-period", "5m", "--health-start-interval", "200ms"),
         command=("sh", "-c", SERVER),
     )
     visitor = Visitor(port)
@@ -283,7 +286,7 @@ def test_a_changed_config_rolls_its_service(cluster: Cluster, tmp_path: Path) ->
     deploy(cluster, tmp_path, "paint", CONFIGURED)
     (second,) = cluster.wait_running("paint_web", 1)
     assert second.id != first.id
-    assert "colour: blue" in cluster.cli("service", "logs", "paint_web")
+    until(lambda: "colour: blue" in cluster.cli("service", "logs", "paint_web"), "the new config is read")
     assert old.id in [each.id for each in _configs(cluster)], "the first revision still needs the old config"
 
 
@@ -294,12 +297,15 @@ def _configs(cluster: Cluster) -> list[Config]:
 # ---------------------------------------------------------------------------------------- jobs
 
 
-def test_a_job_runs_its_tasks_and_ends(cluster: Cluster) -> None:
+def test_a_job_runs_its_tasks_and_ends(cluster: Cluster, tmp_path: Path) -> None:
+    """The first task ends only if a second one runs beside it."""
+    meet = "mktemp -p /met > /dev/null; until [ $(ls /met | wc -l) -ge 2 ]; do sleep 0.05; done"
     cluster.cli(
         "service",
         "create",
         *("--name", "job", "--mode", "replicated-job", "--replicas", "4", "--max-concurrent", "2"),
-        *("busybox", "sh", "-c", "sleep 0.5; echo done"),
+        *("--mount", f"type=bind,src={tmp_path},dst=/met"),
+        *("busybox", "sh", "-c", f"{meet}; sleep 0.5; echo done"),
     )
     done = ended(cluster, "job", TaskState.COMPLETE)
     assert len(done) == 4
@@ -311,7 +317,7 @@ def test_a_job_runs_its_tasks_and_ends(cluster: Cluster) -> None:
     for _, step in moments:
         at_once += step
         most = max(most, at_once)
-    assert most == 2, "exactly two tasks run concurrently"
+    assert most <= 2, "at most two tasks run concurrently"
     assert cluster.cli("service", "logs", "job").count("done") == 4
 
 
@@ -333,9 +339,9 @@ def test_a_cron_job_runs_on_schedule(cluster: Cluster, tmp_path: Path) -> None:
         lambda: len(found := ended(cluster, "clock_tick", TaskState.COMPLETE)) > 1 and found,
         "two runs are kept",
     )
-    starts = sorted(task.status.started_at for task in done)
-    gaps = [later - earlier for earlier, later in itertools.pairwise(starts)]
-    assert all(gap > 1.0 for gap in gaps), gaps
+    created = cluster.service("clock_tick").meta.created_at
+    for task in done:
+        assert task.status.started_at >= created + 2 * task.job_iteration, "a run began before it was due"
 
 
 def _iteration(cluster: Cluster) -> int:

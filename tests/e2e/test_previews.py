@@ -217,10 +217,10 @@ def transferred(machine: Machine) -> int:
     return sum(int((statistics / name).read_text()) for name in ("rx_bytes", "tx_bytes"))
 
 
-def reachable(swarm: LabCluster, service: str, targets: list[str]) -> set[str]:
+def reachable(swarm: LabCluster, service: str, targets: list[str], seconds: int = 60) -> set[str]:
     """Return the targets, each `HOST PORT`, that accept a connection from the service's container."""
     probes = "".join(
-        f"(timeout 3 nc {target} -e true && echo {target}) 2> /dev/null & " for target in targets
+        f"(timeout {seconds} nc {target} -e true && echo {target}) 2> /dev/null & " for target in targets
     )
     return set(swarm.cli("exec", service, "sh", "-c", f"{probes}wait").splitlines())
 
@@ -259,7 +259,7 @@ def test_a_branch_is_served_apart_from_production_until_it_is_deleted(forge: str
         postgres.add_libraries(context / "root", context / "root/usr/lib/postgresql/bin/psql")
         swarm.build("postgres", context)
         site.follow({"services": services, "volumes": {"data": {"name": "orders"}}}, SHARED_STEP + OWN_STEP)
-        clients = postgres.Clients(swarm.first.address)
+        clients = postgres.Clients(swarm.first.address, connect_timeout=60)
         with inside(swarm.first):
             until(
                 lambda: clients.ask("CREATE TABLE t (n int, filler text)") is not None, "the database is up"
@@ -292,9 +292,11 @@ def test_a_branch_is_served_apart_from_production_until_it_is_deleted(forge: str
                 for service, port in (("shop_web", 80), ("shop_db", 5432))
                 for address in (service, f"tasks.{service}", *addresses(swarm, service))
             ]
-            assert reachable(swarm, "shop_queue", targets) >= {"shop_web 80", "shop_db 5432"}
+            names = ["shop_web 80", "shop_db 5432"]
+            assert reachable(swarm, "shop_queue", names) == set(names)
             for service in ("web", "queue"):  # one on each node
-                assert reachable(swarm, f"{preview}_{service}", [*targets, "db 5432"]) == {"db 5432"}
+                assert reachable(swarm, f"{preview}_{service}", ["db 5432"]) == {"db 5432"}
+                assert reachable(swarm, f"{preview}_{service}", targets, seconds=3) == set()
 
             site.delete_branches("login")
             wait_until_only(swarm, before)

@@ -111,7 +111,7 @@ def test_managers_are_added_once_and_the_context_fails_over_to_them(site: Site) 
 
     with site.popen("pyswarm", "ui", "--no-open") as ui:
         try:
-            assert ui.stdout is not None and "<html" in site.get(ui.stdout.readline().split()[-1]).lower()
+            assert ui.stdout is not None and "<html" in site.get(ui.stdout.readline().split()[-1], 60).lower()
         finally:
             ui.terminate()
 

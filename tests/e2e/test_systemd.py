@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -51,6 +50,9 @@ def machine(
     directory = tmp_path_factory.mktemp("systemd")
     machine = SystemdMachine(directory / "machine")
     try:
+        settings = machine.directory / "upper/etc/systemd/system.conf.d/patient.conf"
+        settings.parent.mkdir(parents=True)
+        settings.write_text("[Manager]\nDefaultTimeoutStopSec=1h\n")
         machine.boot()
         machine.pyswarm("init", "--advertise-addr", "127.0.0.1", "--cgroup-driver", request.param)
         context = busybox_context(directory)
@@ -132,22 +134,19 @@ def test_containers_serve_while_the_units_are_stopped(machine: SystemdMachine) -
     assert monitored(machine) == before
 
 
-@pytest.mark.parametrize(
-    ("agent", "limit"), [("running", 20), pytest.param("starting", 45, marks=pytest.mark.extended)]
-)
+@pytest.mark.parametrize("agent", ["running", pytest.param("starting", marks=pytest.mark.extended)])
 def test_a_shutdown_stops_each_container_as_its_service_specifies(
-    machine: SystemdMachine, agent: str, limit: float
+    machine: SystemdMachine, agent: str
 ) -> None:
-    """Without the agent, systemd waits 90 seconds for a container that ignores SIGTERM."""
+    """Without the agent, this machine's systemd would wait an hour for the container that ignores SIGTERM."""
+    assert machine.run("systemctl", "show", "--value", "--property", "DefaultTimeoutStopUSec") == "1h\n"
     signals = machine.directory / "state" / "disk" / "told"
     signals.unlink(missing_ok=True)
     if agent == "starting":
         machine.run("systemctl", "restart", AGENT)  # returns before the agent handles signals
     else:
         until(lambda: is_registered(machine), "the agent is registered")
-    began = time.monotonic()
     machine.shut_down()
-    assert time.monotonic() - began < limit, "the shutdown waited for a process that ignores its stop signal"
     assert signals.read_text() == "saved\n"
     machine.boot()
     until(lambda: answer(machine) == "shop_web", "the service answers after the boot")

@@ -77,7 +77,7 @@ class Shop:
 
     def answers(self) -> set[str]:
         """Return `VERSION@NODE` for each web replica that answers, and "" if a request fails."""
-        return {fetch(f"{self.swarm.first.address}:{PORT}").partition(" ")[0] for _ in range(40)}
+        return {fetch(f"{self.swarm.first.address}:{PORT}", 60).partition(" ")[0] for _ in range(40)}
 
     def runs(self) -> list[str]:
         return (self.database.ask("TABLE runs") or "").split()

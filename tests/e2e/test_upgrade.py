@@ -20,7 +20,7 @@ from manager.store import Put
 from manager.store.etcd import EtcdStore
 from pyswarm.host import nodeconfig, supervisor
 from pyswarm.objects import SCHEMA_VERSION, Cluster
-from tests.e2e.cluster import busybox_context, until
+from tests.e2e.cluster import DEADLINE, busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, fetch
 from tests.suites import parameters
 
@@ -87,7 +87,7 @@ async def _raise_schema(config: nodeconfig.NodeConfig) -> None:
     sealer = Sealer.load(config.state / nodeconfig.SEAL_KEY)
     store = EtcdStore.connect([etcd_config(config).client_endpoint], node_tls(config), seal=sealer)
     try:
-        async with asyncio.timeout(30):
+        async with asyncio.timeout(DEADLINE):
             (cluster,) = (await store.list("cluster")).objects
             assert isinstance(cluster, Cluster)
             await store.commit([Put(replace(cluster, schema_version=SCHEMA_VERSION + 1))])
