@@ -71,6 +71,8 @@ def functions() -> Mapping[str, Sequence[str] | None]:
         for name, value in vars(module).items():
             if name.startswith("_") or getattr(value, "__module__", None) != module.__name__:
                 continue
+            if not hasattr(sys.modules[path], name):  # its package does not re-export it
+                continue
             if inspect.isfunction(value) or inspect.isclass(value):
                 found[f"{path}:{name}"] = parameters(value)
             if inspect.isclass(value):
