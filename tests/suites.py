@@ -15,11 +15,17 @@ CORE = (
 LONG = (
     "sim/dns/test_dns_histories.py",
     "sim/releases/test_release_histories.py",
+    "unit/access/test_canary.py",
+    "unit/cli/machine/test_fetching.py",
     "unit/deployer/binds/test_bind_decisions.py",
     "unit/manager/auth/test_authors.py",
+    "unit/manager/auth/test_sso.py",
+    "unit/manager/git/test_branch_previews.py",
     "unit/manager/git/test_git_deploys.py",
     "unit/manager/releases/test_order_and_scope.py",
+    "unit/pyswarm/contexts/test_ssh.py",
     "unit/pyswarm/status/test_reasons.py",
+    "unit/test_parts.py",
 )
 """These get the marker `long`. They need no root, but have too many variants for `make test`."""
 

@@ -40,7 +40,7 @@ def test_last(): pass
 def checkout(tmp_path):
     (tmp_path / "Makefile").write_text(f"one:\n\t@{PYTEST} $(ARGS)\ntwo:\n\t@{PYTEST} -n 1 -k last $(ARGS)\n")
     (tmp_path / "test_it.py").write_text(TESTS)
-    (tmp_path / ".gitignore").write_text("build/\n")
+    (tmp_path / ".gitignore").write_text("build/\n__pycache__/\n")
     identity = ("-c", "user.name=test", "-c", "user.email=test@example.test", "-c", "commit.gpgsign=false")
     for command in (("init", "-q"), ("add", "."), (*identity, "commit", "-qm", "first")):
         subprocess.run(["git", *command], cwd=tmp_path, check=True)
