@@ -86,7 +86,7 @@ test-long: deps-long .venv/installed-dev
 		-m "not (fast or core or alone or extended)" $(ARGS)
 
 # Run the slow variants and long random runs that CI leaves out (as root)
-test-extended: deps-dev .venv/installed-dev
+test-extended: deps-long .venv/installed-dev
 	$(PYTEST) -q -m "alone and extended" tests/e2e $(ARGS)
 	tests/tools/with-gitea.sh $(PYTEST) -q -n $(LANES) $(BY_MODULE) -m "extended and not alone" $(ARGS)
 

@@ -156,6 +156,7 @@ def test_an_invalid_request_changes_nothing(
 # ---------------------------------------------------------------------------------- errors during a deploy
 
 
+@pytest.mark.extended
 def test_an_image_that_does_not_exist(shared: Cluster, tmp_path: Path) -> None:
     """The task is rejected with the registry's error, and the deploy prints that error when it times out."""
     file = stack(tmp_path, "services:\n  a: {image: 'localhost:1/no/such:1'}\n")
@@ -171,6 +172,7 @@ def test_an_image_that_does_not_exist(shared: Cluster, tmp_path: Path) -> None:
         shared.cli("stack", "rm", "bad")
 
 
+@pytest.mark.extended
 def test_a_port_of_another_service(shared: Cluster, tmp_path: Path, program: int) -> None:
     del program
     with socket.create_server(("127.0.0.1", 0)) as probe:
@@ -352,6 +354,7 @@ def test_damaged_records_of_the_agent(own: Cluster) -> None:
     assert all(t.status.state == TaskState.RUNNING for t in tasks)
 
 
+@pytest.mark.extended
 def test_damaged_data_of_etcd(own: Cluster) -> None:
     """Containers keep running. Commands report what is damaged and how to recover."""
     with_two(own)

@@ -128,6 +128,7 @@ def test_a_project_from_up_to_down(shared: Cluster, project: Path) -> None:
     assert "shop_default" not in shared.cli("network", "ls")
 
 
+@pytest.mark.extended
 def test_anonymous_volumes_outlive_their_container(shared: Cluster, project: Path) -> None:
     """This holds for volumes from the file and from the image, so a database without `volumes:` keeps its data."""
 
@@ -242,6 +243,7 @@ services:
     assert "Container shop-third-1  Stopped" in result.stderr
 
 
+@pytest.mark.extended
 def test_watch_syncs_and_rebuilds(shared: Cluster, project: Path) -> None:
     shared.cli("compose", "up", "-d", cwd=project)
     (project / "conf" / "first").write_text("from the start\n")

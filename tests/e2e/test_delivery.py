@@ -204,6 +204,7 @@ def test_a_crash_runs_a_post_once_and_a_get_at_most_twice(site: Site) -> None:
     site.check_log(responses)
 
 
+@pytest.mark.extended
 def test_a_deploy_loses_and_repeats_nothing(site: Site) -> None:
     check_replacement(site, lambda: site.deploy("new", "--detach"))
 

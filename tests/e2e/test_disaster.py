@@ -99,11 +99,12 @@ def reserved(swarm: LabCluster) -> int:
     return ReserveFiles(swarm.first.state / "agent/reserve").size()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "fill",
     [
         pytest.param("cat /dev/zero >> /data/junk", id="bytes"),
-        pytest.param("cd /data; seq 200000 | xargs touch", id="inodes", marks=pytest.mark.extended),
+        pytest.param("cd /data; seq 200000 | xargs touch", id="inodes"),
     ],
 )
 def test_commands_clear_a_disk_that_a_container_keeps_filling(swarm: LabCluster, fill: str) -> None:
@@ -140,6 +141,7 @@ def test_a_disk_that_became_read_only(swarm: LabCluster) -> None:
     swarm.wait_running("work", 1)
 
 
+@pytest.mark.extended
 def test_root_reaches_the_local_containers_without_a_manager(swarm: LabCluster) -> None:
     machine = swarm.first
     machine.pyswarm(

@@ -18,7 +18,6 @@ import pytest
 from tests.e2e.cluster import Cluster, until
 from tests.e2e.example_stacks import STACKS, base_context, free_port
 from tests.e2e.machine import Traces
-from tests.suites import parameters
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(700)]
 
@@ -41,7 +40,8 @@ def names(cluster: Cluster) -> dict[str, list[str]]:
     return {kind: sorted(cluster.cli(kind, "ls", "-q").split()) for kind in KINDS}
 
 
-@pytest.mark.parametrize("name", parameters(EXAMPLES, extended=set(EXAMPLES) - {"static"}))
+@pytest.mark.extended
+@pytest.mark.parametrize("name", EXAMPLES)
 def test_example(stage: Cluster, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     compose = STACKS / name / "compose.yml"
     ports = dict.fromkeys(PORT.findall(compose.read_text()))

@@ -84,6 +84,7 @@ def test_later_distributions_build_images_with_netavark(tmp_path: Path, codename
     assert ("netavark" in listed.split()) == needed
 
 
+@pytest.mark.extended
 def test_a_wheel_built_from_a_git_repository_runs_a_service(tmp_path: Path) -> None:
     run(sys.executable, "-m", "pip", "wheel", "-q", "--no-deps", "-w", tmp_path, f"git+file://{ROOT}")
     run(sys.executable, "-m", "venv", "--without-pip", tmp_path / "env")

@@ -70,7 +70,7 @@ def assert_exactly_desired(cluster: Cluster, service: str, replicas: int) -> Non
 
 
 @pytest.mark.parametrize(
-    "part", parameters(["agent", "manager", "etcd", "supervisor"], extended=["etcd", "supervisor"])
+    "part", parameters(["agent", "manager", "etcd", "supervisor"], extended=["manager", "etcd", "supervisor"])
 )
 def test_containers_do_not_notice_the_death_of_a_daemon(own: Cluster, part: str) -> None:
     own.ask(lambda client: client.create(sleeper("web")))
@@ -130,6 +130,7 @@ def _scaled(cluster: Cluster, name: str, replicas: int) -> bool:
     return True
 
 
+@pytest.mark.extended
 def test_exit_codes_of_containers_that_end_while_the_agent_is_away(own: Cluster) -> None:
     """The supervisor is stopped, so that the agent stays away while its containers end."""
     script = "trap 'exit 7' TERM; while :; do sleep 1000 & wait $!; done"

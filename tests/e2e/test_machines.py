@@ -128,6 +128,7 @@ def test_joining_where_no_manager_listens_says_so(swarm: LabCluster) -> None:
     assert not stranger.state.exists()
 
 
+@pytest.mark.extended
 def test_a_worker_joins_leaves_and_is_removed(swarm: LabCluster) -> None:
     worker = swarm.lab.machine("w3")
     links = worker.exec("ip", "-o", "link").stdout
@@ -490,6 +491,7 @@ CLIENT = (
 `wget -T`, which is broken in Debian's static busybox."""
 
 
+@pytest.mark.extended
 def test_a_node_is_drained_and_no_request_fails(swarm: LabCluster) -> None:
     """The service has thirty tasks, all on one node, and allows old and new tasks to overlap."""
     swarm.cli("network", "create", "-d", "overlay", "front")
@@ -642,6 +644,7 @@ def _seen_by_agent(swarm: LabCluster, name: str) -> tuple[str, list[str]]:
     return info["Name"], [each["Id"] for each in listed if each["Names"][0].startswith("/sock_agent")]
 
 
+@pytest.mark.extended
 def test_dockers_socket_on_a_worker_that_is_trusted(swarm: LabCluster, tmp_path: Path) -> None:
     (tmp_path / "compose.yml").write_text(SOCKET)
     try:

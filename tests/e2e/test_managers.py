@@ -328,6 +328,7 @@ def _refused(machine: Machine, tls: TLS) -> bool:
     return asyncio.run(go())
 
 
+@pytest.mark.extended
 def test_the_leader_itself_is_demoted(swarm: LabCluster) -> None:
     machine = leader(swarm)
     rest = sorted(m.name for m in others(swarm, machine))
@@ -458,6 +459,7 @@ def test_the_survivor_of_a_lost_quorum_starts_a_new_cluster(swarm: LabCluster) -
         )
 
 
+@pytest.mark.extended
 def test_a_step_that_would_lose_the_quorum_is_refused(swarm: LabCluster) -> None:
     first = leader(swarm)
     second, third = others(swarm, first)

@@ -123,6 +123,7 @@ def test_a_service_is_rolled_back_manually(cluster: Cluster) -> None:
     assert update_state(cluster, "web") == "rollback_completed"
 
 
+@pytest.mark.extended
 def test_a_task_with_a_host_port_runs_until_its_successor_can_start(cluster: Cluster) -> None:
     port = f"mode=host,target=80,published={cluster.config.ports.join + 7}"
     create(cluster, "web", "--publish", port)
@@ -275,6 +276,7 @@ configs:
 """
 
 
+@pytest.mark.extended
 def test_a_changed_config_rolls_its_service(cluster: Cluster, tmp_path: Path) -> None:
     (tmp_path / "settings.txt").write_text("colour: red\n")
     deploy(cluster, tmp_path, "paint", CONFIGURED)
@@ -410,6 +412,7 @@ services:
 """
 
 
+@pytest.mark.extended
 def test_a_compose_style_service_listens_on_its_name_and_connects_from_it(
     cluster: Cluster, tmp_path: Path
 ) -> None:
@@ -437,6 +440,7 @@ def test_a_compose_style_service_listens_on_its_name_and_connects_from_it(
 # ---------------------------------------------------------------------------------------- nodes
 
 
+@pytest.mark.extended
 def test_a_global_service_leaves_a_drained_node_and_returns(cluster: Cluster) -> None:
     create(cluster, "every", "--mode", "global")
     create(cluster, "some", "--replicas", "2")

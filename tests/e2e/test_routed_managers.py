@@ -37,6 +37,7 @@ def wait_for(cluster: RoutedCluster, *, ready: int, followers: int, at: int = 0)
     until(settled, f"{ready} nodes are ready, and {followers} managers follow", 90)
 
 
+@pytest.mark.extended
 def test_managers_in_three_clouds_outlive_the_first() -> None:
     with routed(Uplink.CLOUD, Uplink.CLOUD, Uplink.CLOUD, Uplink.HOME, managers=2) as cluster:
         cluster.init()

@@ -47,6 +47,7 @@ def damage_log(state: Path) -> None:
         file.write(b"\xff" * 512)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("swarm", [(1, 2)], indirect=True)
 def test_the_only_manager_is_restored_in_place_and_from_a_destination(
     swarm: LabCluster, tmp_path: Path

@@ -13,7 +13,7 @@ from tests.e2e.browser import open_web_ui
 from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import LabCluster, web_context
 
-pytestmark = [pytest.mark.e2e, pytest.mark.root]
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended]
 
 SHOP = """
 services:

@@ -30,7 +30,7 @@ ROOT = Path(__file__).parents[2]
 RECORDED = sorted((ROOT / "tests/fixtures").glob("state-*.backup"))
 
 
-@pytest.fixture(params=parameters(RECORDED, extended=RECORDED[1:-1]), ids=lambda path: path.stem)
+@pytest.fixture(params=parameters(RECORDED, extended=RECORDED[1:]), ids=lambda path: path.stem)
 def swarm(request: pytest.FixtureRequest) -> Iterator[LabCluster]:
     """One machine that starts from the recorded state. The image is built there, as it was when the state was
     recorded."""

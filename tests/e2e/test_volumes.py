@@ -112,6 +112,7 @@ def _copies(swarm: LabCluster) -> list[str]:
     return [line.split()[2] for line in swarm.cli("volume", "ls").splitlines() if "shop_data" in line]
 
 
+@pytest.mark.extended
 def test_a_drained_database_waits_for_its_data(swarm: LabCluster, tmp_path: Path) -> None:
     (tmp_path / "compose.yml").write_text(SHOP)
     deploy = ("stack", "deploy", "-d", "-c", str(tmp_path / "compose.yml"), "shop")
@@ -158,6 +159,7 @@ def store_context(directory: Path) -> Path:
     return context
 
 
+@pytest.mark.extended
 def test_the_examples_shop_keeps_its_products(swarm: LabCluster, tmp_path: Path) -> None:
     """The node that runs the example's store is drained."""
     swarm.build("shop-store", store_context(tmp_path))

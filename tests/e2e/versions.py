@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 import sys
 import sysconfig
@@ -70,8 +71,10 @@ def _wheel(
 
 def install(machines: Iterable[Machine], wheel: Path, python: str = sys.executable) -> None:
     """Give each machine an environment with the wheel. Its dependencies are those of the tests."""
-    for machine in machines:
-        create_environment(machine.directory / "env", wheel, python)
+    first, *others = (machine.directory / "env" for machine in machines)
+    create_environment(first, wheel, python)
+    for environment in others:  # much quicker than compiling the modules again
+        shutil.copytree(first, environment, symlinks=True)
 
 
 def create_environment(environment: Path, wheel: Path, python: str = sys.executable) -> None:

@@ -31,11 +31,9 @@ pytestmark = pytest.mark.root
 IN_CI = {
     "expansion",
     "stages",
-    "users",
     "dockerignore",
     "mounts",
     "heredocs",
-    "commands",
     "process-isolation",
 }
 

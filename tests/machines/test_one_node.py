@@ -1,4 +1,4 @@
-"""The short round, which CI runs: one Debian 13 guest from `init` to purge. The tests run in this order."""
+"""The short round: one Debian 13 guest from `init` to purge. The tests run in this order."""
 
 from __future__ import annotations
 
@@ -42,13 +42,16 @@ def test_an_oom_kill_is_reported(cluster: Cluster) -> None:
     checks.check_oom_kill_is_reported(cluster)
 
 
+@pytest.mark.extended
 def test_published_ports_survive_an_nftables_restart(cluster: Cluster) -> None:
     checks.check_nftables_restart(cluster, cluster.manager)
 
 
+@pytest.mark.extended
 def test_the_stack_returns_after_a_reboot(cluster: Cluster) -> None:
     checks.check_reboot(cluster)
 
 
+@pytest.mark.extended
 def test_purge_leaves_only_the_volumes(cluster: Cluster) -> None:
     checks.check_purge(cluster.manager)

@@ -89,7 +89,7 @@ def pool() -> Iterator[Pool]:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("first", parameters(BATCHES, extended=BATCHES[2:]))
+@pytest.mark.parametrize("first", parameters(BATCHES, extended=BATCHES[1:]))
 def test_many_histories(pool: Pool, first: int) -> None:
     for outcome in pool.play(range(first, first + 50)):
         assert outcome.error is None, outcome.failure_report()

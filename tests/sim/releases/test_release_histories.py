@@ -40,7 +40,7 @@ def test_a_seed_determines_its_history() -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("first", parameters(range(0, 200, 50), extended=(100, 150)))
+@pytest.mark.parametrize("first", parameters(range(0, 200, 50), extended=(50, 100, 150)))
 def test_many_histories(first: int) -> None:
     for seed in range(first, first + 50):
         outcome = play(seed)

@@ -118,7 +118,7 @@ def test_each_changing_method_is_called_or_has_a_reason() -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("first", parameters(BATCHES, extended=BATCHES[2:]))
+@pytest.mark.parametrize("first", parameters(BATCHES, extended=BATCHES[1:]))
 def test_many_histories(first: int) -> None:
     for seed in range(first, first + BATCHES.step):
         passed(History.generate(seed))
