@@ -194,9 +194,9 @@ class Storage:
                 self._release_volumes(owner, self.uses.names_of(owner), True)
             return
         used = self.uses.names_of(task_id)
-        self._layers.remove(task_id)
         (self._paths.task_state(task_id) / "volumes").unlink(missing_ok=True)
         self._release_volumes(task_id, used, False)
+        self._layers.remove(task_id)  # last, because it can take longer than a restore waits for the volumes
 
     def _release_volumes(self, task_id: str, used: Sequence[str], keep_layer: bool) -> None:
         """Release the volumes that a task has `used`. Its anonymous volumes are removed, unless `keep_layer` is set. A

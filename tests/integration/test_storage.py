@@ -24,6 +24,7 @@ from node_agent.task import written_volumes
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.records import Records
 from node_agent.task_storage import task_mounts as module
+from node_agent.task_storage.layers import Layers
 from node_agent.task_storage.storage import Storage
 from node_agent.volumes import LocalVolume, VolumeStore, copy_tree
 from pyswarm.clock import SystemClock
@@ -232,6 +233,21 @@ async def test_many_tasks_fill_a_volume_once(storage: Storage, lower: Path) -> N
     assert (Path(storage.uses.inspect("db").mountpoint) / "sub" / "suid").exists()
     for each in wanted:
         await storage.forget(each.id)
+
+
+async def test_a_volume_is_free_before_the_slow_removal_of_its_tasks_layer(
+    storage: Storage, lower: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await prepare(storage, lower, task(mounts=(Mount(source="db", target="/data"),)))
+    users, remove = [], Layers.remove
+
+    def removing(layers: Layers, owner: str) -> None:
+        users.append(storage.uses.users_of("db"))
+        remove(layers, owner)
+
+    monkeypatch.setattr(Layers, "remove", removing)
+    await storage.release("t1", keep_layer=False)
+    assert users == [()]
 
 
 async def test_nocopy_links_and_missing_targets(storage: Storage, lower: Path) -> None:
