@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import signal
 from dataclasses import replace
 from pathlib import Path
 
@@ -92,6 +93,15 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
     check_requirements(item)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_timeout_set_timer():
+    """Repeat the timeout's signal until the test ends, because an asyncio task can swallow the first failure."""
+    result = yield
+    if seconds := signal.getitimer(signal.ITIMER_REAL)[0]:
+        signal.setitimer(signal.ITIMER_REAL, seconds, min(seconds, 20))
+    return result
 
 
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> None:

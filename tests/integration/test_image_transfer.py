@@ -58,6 +58,7 @@ async def test_a_built_image_keeps_its_digest(lab: Lab, images: Images) -> None:
             )
 
 
+@pytest.mark.extended
 async def test_an_image_of_a_registry_is_found_by_the_registrys_digest(
     lab: Lab, images: Images, registry: LocalRegistry
 ) -> None:
@@ -252,7 +253,7 @@ async def test_concurrent_transfers_bring_a_shared_layer_once(
     link, direct = link_to(images, lab.paths, DirectImages(pair.ends["one"])), DirectImages(pair.ends["two"])
     web_started, worker_withdrew, received = asyncio.Event(), asyncio.Event(), Counter()
 
-    async def relay(reference: str, have: Sequence[str], token: str) -> AsyncGenerator[Piece]:
+    def relay(reference: str, have: Sequence[str], token: str) -> AsyncGenerator[Piece]:
         assert token, "a withdrawn transfer does not count as a broken connection"
         at = f"127.0.0.1:{pair.port}"
         asked = SendImage(reference=reference, have=tuple(have), to="two", at=at, token=token)

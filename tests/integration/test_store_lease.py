@@ -53,6 +53,7 @@ async def hold_lease(directory: Path, monkeypatch: pytest.MonkeyPatch) -> list[R
 
     clock = SimpleNamespace(monotonic=lambda: began + sum(each.pause for each in rounds))
     monkeypatch.setattr(etcd_lease, "time", clock)
+    monkeypatch.setattr(etcd_lease, "in_step", lambda period: period)  # it reads the real clock
     monkeypatch.setattr(etcd_lease, "threading", SimpleNamespace(Event=Closed, Thread=threading.Thread))
     monkeypatch.setattr(etcd_lease._Stream, "renew", recording)
     group = Group(directory, new_root())
