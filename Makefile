@@ -27,7 +27,7 @@ deps-test deps-dev deps-migrate deps-machines:
 deps-dev: deps-s3
 
 # The guest is an amd64 machine, whose disk image is built in a chroot.
-deps-long: deps-dev $(if $(filter x86_64,$(shell uname -m)),deps-machines)
+deps-extended: deps-dev $(if $(filter x86_64,$(shell uname -m)),deps-machines)
 
 deps-s3:
 	@scripts/install-seaweedfs.sh
@@ -76,17 +76,17 @@ BY_MODULE := --dist loadfile --no-loadscope-reorder
 test: deps-test .venv/installed-test ## Run the fast tests and, as root, real containers on one node and on three
 	$(PYTEST) -q -n $(WORKERS) $(BY_MODULE) -m "fast or core" $(ARGS)
 
-test-all: deps-long .venv/installed-dev ## Run every suite in parts of 30 minutes; it continues where it stopped (as root)
+test-all: deps-extended .venv/installed-dev ## Run every suite in parts of 30 minutes; it continues where it stopped (as root)
 	$(BIN)/python -m tests.parts $(ARGS)
 
-# Run the other cluster and browser tests, one guest, the simulation and the comparisons with Docker (as root)
-test-long: deps-long .venv/installed-dev
+# Run the other cluster and browser tests, the simulation and the comparisons with Docker (as root)
+test-long: deps-dev .venv/installed-dev
 	$(PYTEST) -q -m "alone and not extended" tests/e2e $(ARGS)
 	PYSWARM_TEST_RUNTIME=runc $(PYTEST) -q -n $(LANES) $(BY_MODULE) --durations=30 \
 		-m "not (fast or core or alone or extended)" $(ARGS)
 
-# Run the slow variants and long random runs that CI leaves out (as root)
-test-extended: deps-long .venv/installed-dev
+# Run the slow variants, the long random runs and the guest that CI leaves out (as root)
+test-extended: deps-extended .venv/installed-dev
 	$(PYTEST) -q -m "alone and extended" tests/e2e $(ARGS)
 	tests/tools/with-gitea.sh $(PYTEST) -q -n $(LANES) $(BY_MODULE) -m "extended and not alone" $(ARGS)
 

@@ -30,7 +30,7 @@ LONG = (
 """These get the marker `long`. They need no root, but have too many variants for `make test`."""
 
 GUEST = "machines/test_one_node.py"
-"""The only module with a virtual machine that `make test-long` runs."""
+"""The only module with a virtual machine that `make test-extended` runs."""
 
 
 def parameters(values, *, extended):

@@ -54,6 +54,7 @@ def _theirs(oracle: str, case: Case, *flags: str) -> str | None:
     return done.stdout if done.returncode == 0 else None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("flag", FLAGS)
 def test_loader_passes_can_be_skipped(oracle: str, flag: str) -> None:
     problems: list[str] = []
@@ -85,6 +86,7 @@ def test_loader_passes_can_be_skipped(oracle: str, flag: str) -> None:
     assert not problems, "\n".join(problems)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("flag", LISTS)
 def test_lists(
     oracle: str, flag: str, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch

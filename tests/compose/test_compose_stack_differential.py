@@ -68,6 +68,7 @@ def _stack_config(docker: str, case: Case, environment: dict[str, str]) -> str |
     return None if result.returncode else result.stdout
 
 
+@pytest.mark.extended
 def test_docker_accepts_enough_of_the_corpus(docker: str) -> None:
     """Otherwise the comparison would prove little."""
     environment = {**differ.ENVIRONMENT, "HOME": os.environ.get("HOME", "/root")}

@@ -61,6 +61,7 @@ def test_nodes_do_not_expose_requests_that_they_forward(
     assert captured == readable
 
 
+@pytest.mark.extended
 def test_a_volume_moves_between_the_homes_and_logs_and_exec_follow(stack: EchoStack) -> None:
     swarm = stack.swarm
     service = {
@@ -84,6 +85,7 @@ def test_a_volume_moves_between_the_homes_and_logs_and_exec_follow(stack: EchoSt
     assert readable == 0
 
 
+@pytest.mark.extended
 def test_blocked_wireguard_falls_back_to_reachable_tasks_and_not_to_plain_text(stack: EchoStack) -> None:
     internet = stack.swarm.internet
     with internet.capture() as packets, internet.blocking(WIREGUARD_PACKETS):
@@ -100,6 +102,7 @@ def test_blocked_wireguard_falls_back_to_reachable_tasks_and_not_to_plain_text(s
     until(lambda: stack.call_service("w1") == "m1", "the VIP uses other nodes again")
 
 
+@pytest.mark.extended
 def test_traffic_returns_after_a_home_gets_a_new_address(stack: EchoStack) -> None:
     stack.swarm.internet.change_address("w2", "198.51.100.3")
     stack.wait_for_tasks()

@@ -43,6 +43,7 @@ def _accepted_connections(machine: Machine) -> int:
     return int(values[names.index("PassiveOpens")])
 
 
+@pytest.mark.extended
 def test_a_changed_line_reaches_every_node(swarm: LabCluster, tmp_path: Path) -> None:
     context, current = busybox_context(tmp_path), swarm.lab.machine("w1")
     (context / "large").write_bytes(os.urandom(MIN_DIRECT_SIZE))

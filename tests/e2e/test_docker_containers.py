@@ -132,6 +132,7 @@ def test_inspecting_a_container_and_pausing_it(shared: Cluster, command: Docker)
     command("rm", "looked")
 
 
+@pytest.mark.extended
 def test_a_paused_container_of_a_service(shared: Cluster) -> None:
     shared.cli("service", "create", "--name", "frozen", "busybox", *SLEEPER)
     shared.cli("pause", "frozen")
@@ -169,6 +170,7 @@ def test_disk_use(shared: Cluster, command: Docker) -> None:
     command("rm", "--force", "sized")
 
 
+@pytest.mark.extended
 def test_a_container_is_committed_to_an_image(shared: Cluster, command: Docker) -> None:
     script = "echo new > /new; rm /bin/wc; rm -r /www; mkdir /www; touch /www/in; exec sleep 999"
     asked = ("--env", 'PRICE=5$ "net"', "--label", "a=b", "--workdir", "/tmp")
@@ -194,6 +196,7 @@ def test_a_container_is_committed_to_an_image(shared: Cluster, command: Docker) 
     command("rmi", "ofmade:1")
 
 
+@pytest.mark.extended
 def test_the_files_of_a_container_that_does_not_run(command: Docker, tmp_path: Path) -> None:
     """They exist from the container's creation until its removal, across all its runs."""
     (tmp_path / "in" / "empty").mkdir(parents=True)

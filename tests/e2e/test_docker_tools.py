@@ -52,6 +52,7 @@ def test_a_reverse_proxy_finds_the_tasks(api: Any) -> None:
         assert api.inspect_node(task["NodeID"])["Status"]["Addr"]
 
 
+@pytest.mark.extended
 def test_a_web_interface_lists_the_clusters_objects(api: Any) -> None:
     """Sends the requests of Portainer's dashboard and of its network view."""
     info = api.info()
@@ -75,6 +76,7 @@ def test_a_web_interface_lists_the_clusters_objects(api: Any) -> None:
     assert (api.secrets(), api.configs()) == ([], [])
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("api")
 def test_an_image_counts_all_its_containers(shared: Cluster) -> None:
     listed = shared.cli("image", "ls", "--format", "{{.Repository}} {{.Containers}}")

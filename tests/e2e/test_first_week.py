@@ -62,6 +62,7 @@ def own():
         cluster.leave()
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(600)
 def test_the_web_ui_is_enough(own, tmp_path):
     with open_web_ui(own.environment, tmp_path, strict=True) as page:

@@ -253,6 +253,7 @@ def test_a_bad_canary_is_rolled_back_and_a_good_one_is_promoted(swarm: LabCluste
     )
 
 
+@pytest.mark.extended
 def test_a_dns_provider_gets_private_records_and_challenges_and_loses_a_drained_node(
     swarm: LabCluster,
 ) -> None:

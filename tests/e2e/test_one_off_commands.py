@@ -67,6 +67,7 @@ def wait_for_exits(cluster: Cluster) -> None:
     )
 
 
+@pytest.mark.extended
 def test_a_paused_reader_gets_all_output_after_the_job_is_gone(cluster):
     script = "head -c 900000 /dev/zero; exit 3"
     with started(cluster, *RUN, "sh", "-c", script) as process:

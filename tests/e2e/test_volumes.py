@@ -77,6 +77,7 @@ def test_data_moves_with_its_service(swarm: LabCluster, tmp_path: Path) -> None:
         swarm.cli("node", "update", "--availability", "active", other)
 
 
+@pytest.mark.extended
 @pytest.mark.skipif(shutil.which("restic") is None, reason="the package restic is needed")
 def test_two_volumes_are_replicated_backed_up_and_restored_together(
     swarm: LabCluster, tmp_path: Path

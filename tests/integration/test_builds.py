@@ -93,6 +93,7 @@ async def test_an_unchanged_build_gives_the_same_image_after_a_restart(
     ]
 
 
+@pytest.mark.extended
 async def test_a_mount_keeps_what_the_image_had_at_its_target(
     lab: Lab, images: Images, base_archive: Path
 ) -> None:

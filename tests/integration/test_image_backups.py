@@ -169,6 +169,7 @@ async def test_a_repository_that_vanishes_before_an_upload_is_named(lab, images,
     assert "`pyswarm backup --new-repository`" in failed.reason.text
 
 
+@pytest.mark.extended
 async def test_a_requested_backup_uploads_lost_layers_again(lab, images, tmp_path):
     (lab.context / "busybox").write_bytes(os.urandom(300_000))
     web = service("web", await build(lab, images, "app:1", "1"))
@@ -181,6 +182,7 @@ async def test_a_requested_backup_uploads_lost_layers_again(lab, images, tmp_pat
         await read_snapshot(repository, leader.controller.state.view.cluster.image_backups[0].snapshot)
 
 
+@pytest.mark.extended
 async def test_an_image_is_kept_while_a_state_backup_needs_it(lab, images, tmp_path, monkeypatch):
     monkeypatch.setattr(backups, "DELAY", 0.0)
     first, second = [await build(lab, images, "app:1", version) for version in "12"]

@@ -129,6 +129,7 @@ async def test_a_failed_build_names_its_step(lab: Lab, images: Images) -> None:
         )
 
 
+@pytest.mark.extended
 async def test_build_options(lab: Lab, images: Images) -> None:
     other = lab.directory / "other"
     other.mkdir()
@@ -190,6 +191,7 @@ async def test_a_build_with_its_own_network_and_shm(lab: Lab, images: Images) ->
     assert await images.builds.builder.build(request, lambda line: None)
 
 
+@pytest.mark.extended
 async def test_push_and_pull(lab: Lab, images: Images, registry: LocalRegistry) -> None:
     await built(lab, images)
     name = f"{registry.address}/team/demo:1"
@@ -238,6 +240,7 @@ async def test_a_failed_pull_shows_the_registrys_message(images: Images, registr
         await images.for_tasks.ensure("Not Valid", "", "")
 
 
+@pytest.mark.extended
 async def test_logins(lab: Lab, images: Images, locked_registry: LocalRegistry) -> None:
     await built(lab, images)
     name = f"{locked_registry.address}/demo:1"
@@ -368,6 +371,7 @@ def silent(line: str) -> None:
     del line
 
 
+@pytest.mark.extended
 async def test_a_full_disk_evicts_images_that_can_be_pulled_again(
     lab: Lab, images: Images, registry: LocalRegistry
 ) -> None:
@@ -428,6 +432,7 @@ def _is_running(command: str) -> bool:
     return False
 
 
+@pytest.mark.extended
 async def test_a_base_image_is_pulled_when_it_is_missing(
     lab: Lab, images: Images, registry: LocalRegistry
 ) -> None:
@@ -445,6 +450,7 @@ async def test_a_base_image_is_pulled_when_it_is_missing(
         )
 
 
+@pytest.mark.extended
 async def test_one_name_means_one_image(lab: Lab, images: Images) -> None:
     """This holds for every spelling: Docker's clients send `docker.io/library/app` where users type `app`."""
     first, second = await built(lab, images, "app:1"), await _other(images, "app:2")
@@ -482,6 +488,7 @@ async def _other(images: Images, tag: str) -> str:
     return await images.builds.builder.build(request, lambda line: None)
 
 
+@pytest.mark.extended
 async def test_modern_dockerfile_syntax(lab: Lab, images: Images) -> None:
     """Dockerfiles written for BuildKit work on the oldest supported buildah."""
     (lab.context / "left out").write_text("")

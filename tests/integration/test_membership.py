@@ -103,6 +103,7 @@ async def test_writes_continue_after_the_leader_is_killed(group: Group) -> None:
         assert [e.id for b in seen for e in b.events] == [*(f"a{n}" for n in range(20)), "after"]
 
 
+@pytest.mark.extended
 async def test_a_member_is_found_at_its_machines_new_address(group: Group) -> None:
     """Its etcd was restarted at another address. The others find it there, even when the quorum depends on it."""
     _, second, third = await three_members(group)
@@ -121,6 +122,7 @@ async def test_a_member_is_found_at_its_machines_new_address(group: Group) -> No
     assert await within(store_contract.eventually(store, task("after")))
 
 
+@pytest.mark.extended
 async def test_campaign_moves_when_a_manager_dies_with_its_etcd(group: Group) -> None:
     members = await three_members(group)
     leader = await group.leader()

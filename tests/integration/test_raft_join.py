@@ -296,6 +296,7 @@ async def test_a_removed_manager_that_is_promoted_again_starts_with_an_empty_sto
     assert (member.config.directory / "former" / "member").exists(), "the old etcd data is moved aside"
 
 
+@pytest.mark.extended
 async def test_a_manager_whose_data_are_lost_gets_a_new_member(cluster: Cluster) -> None:
     for _ in range(2):
         await cluster.join(await cluster.new())
@@ -338,6 +339,7 @@ async def test_a_sole_manager_does_not_ask_others_whether_it_is_a_member(tmp_pat
     assert asked == [21]
 
 
+@pytest.mark.extended
 async def test_a_manager_detects_its_removal_without_being_notified(cluster: Cluster) -> None:
     """Its certificate is revoked when it is removed, so the other etcd members refuse to talk to it."""
     for _ in range(2):

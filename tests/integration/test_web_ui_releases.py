@@ -100,6 +100,7 @@ def test_a_dropped_folder_is_deployed_and_edited_beside_other_releases(swarm, pa
     check_on_phone(page, "cancelled")
 
 
+@pytest.mark.extended
 def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page, repository):
     def tokens() -> list[bytes]:
         return swarm.objects(lambda view: [secret.spec.data for secret in view.secrets()])

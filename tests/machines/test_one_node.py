@@ -12,6 +12,7 @@ from tests.machines.debian import DEBIAN_13
 
 pytestmark = [
     pytest.mark.e2e,
+    pytest.mark.extended,
     pytest.mark.timeout(1500),
     pytest.mark.skipif(platform.machine() != "x86_64", reason="the guest's disk is built in an amd64 chroot"),
 ]
@@ -42,16 +43,13 @@ def test_an_oom_kill_is_reported(cluster: Cluster) -> None:
     checks.check_oom_kill_is_reported(cluster)
 
 
-@pytest.mark.extended
 def test_published_ports_survive_an_nftables_restart(cluster: Cluster) -> None:
     checks.check_nftables_restart(cluster, cluster.manager)
 
 
-@pytest.mark.extended
 def test_the_stack_returns_after_a_reboot(cluster: Cluster) -> None:
     checks.check_reboot(cluster)
 
 
-@pytest.mark.extended
 def test_purge_leaves_only_the_volumes(cluster: Cluster) -> None:
     checks.check_purge(cluster.manager)
