@@ -112,7 +112,7 @@ table ip {FABRIC_TABLE} {{
     {from_proxy} oifname . ip daddr . ip daddr != @own snat to {node.proxy_source}
     ct mark != 0 oifname . ip saddr @subnets masquerade
     oifname . ip daddr . ip daddr @own snat to oifname . ip saddr map @sources
-    oifname "{TRANSIT}" udp sport @udp_ports ip saddr != @udp_backends masquerade random
+    oifname "{TRANSIT}" udp sport @udp_ports ip saddr != @udp_backends masquerade to :1024-65535 random
     oifname "{TRANSIT}" ip saddr != {node.fabric_address} masquerade
   }}
 }}
@@ -165,7 +165,7 @@ table ip6 {FABRIC_TABLE} {{
     type nat hook postrouting priority 100; policy accept;
     ct status dnat oifname . ip6 saddr . ip6 daddr @own masquerade
     oifname . ip6 daddr . ip6 daddr @own snat to oifname . ip6 saddr map @sources
-    oifname "{TRANSIT}" udp sport @udp_ports ip6 saddr != @udp_backends masquerade random
+    oifname "{TRANSIT}" udp sport @udp_ports ip6 saddr != @udp_backends masquerade to :1024-65535 random
     oifname "{TRANSIT}" masquerade
   }}
 }}

@@ -287,7 +287,8 @@ async def test_a_removed_backend_cannot_keep_a_udp_client_by_sending_to_it(
         until(lambda: _ask(other, published) == f"web2 {OUTSIDE}")  # the stale entries have been deleted
         if when == "after":
             web1.udp.sendto(b"late", client.getsockname())
-            assert client.recv(100) == b"late"
+            data, (_, source_port) = client.recvfrom(100)
+            assert data == b"late" and source_port >= 1024
         until(lambda: _ask(client, published) == f"web2 {OUTSIDE}")
 
 
