@@ -13,7 +13,7 @@ from pyswarm.specs import NodeSpec
 from tests.e2e.cluster import SLEEPER, busybox_context, until
 from tests.e2e.lab_cluster import LabCluster
 
-pytestmark = [pytest.mark.e2e, pytest.mark.root]
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended]
 
 STORE = """
 services:

@@ -9,7 +9,7 @@ import pytest
 from tests.e2e import backup_servers
 from tests.e2e.cluster import Cluster, busybox_context
 
-pytestmark = [pytest.mark.e2e, pytest.mark.root]
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended]
 
 STACK = """
 services:
@@ -28,7 +28,6 @@ def test_backups_at_an_sftp_server(shared: Cluster, tmp_path: Path) -> None:
         back_up_and_restore(shared, tmp_path, "sftp", to, "")
 
 
-@pytest.mark.extended
 @pytest.mark.needs("weed")
 def test_backups_at_an_s3_server(shared: Cluster, tmp_path: Path) -> None:
     with backup_servers.s3(tmp_path / "server") as (to, secret):

@@ -26,6 +26,7 @@ from tests.e2e.delivery.ledger import Ledger, serve_ledger
 from tests.e2e.lab_cluster import LabCluster, containers_of
 
 pytestmark = [
+    pytest.mark.extended,
     pytest.mark.e2e,
     pytest.mark.root,
     pytest.mark.needs("node", "curl"),
@@ -181,7 +182,6 @@ def site(lab: Site) -> Site:
     return lab
 
 
-@pytest.mark.extended
 def test_a_page_that_drops_connections_runs_a_post_once_and_a_get_at_most_twice(site: Site) -> None:
     requests = new_batch()
     site.ledger.dropped.update(request.path for request in requests)
@@ -204,12 +204,10 @@ def test_a_crash_runs_a_post_once_and_a_get_at_most_twice(site: Site) -> None:
     site.check_log(responses)
 
 
-@pytest.mark.extended
 def test_a_deploy_loses_and_repeats_nothing(site: Site) -> None:
     check_replacement(site, lambda: site.deploy("new", "--detach"))
 
 
-@pytest.mark.extended
 def test_a_drain_loses_and_repeats_nothing(site: Site) -> None:
     site.set_availability("m1", "active")
     check_replacement(site, lambda: site.set_availability("w1", "drain"))

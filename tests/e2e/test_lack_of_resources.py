@@ -14,9 +14,8 @@ import pytest
 
 from pyswarm.objects import NodeState, TaskState
 from tests.e2e.cluster import SLEEPER, Cluster, until
-from tests.suites import parameters
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.extended]
 SHORTAGE_SECONDS = 4.0
 """The duration of the shortage in seconds, during which eight health checks are due."""
 
@@ -86,7 +85,7 @@ def no_writing(cluster: Cluster) -> Iterator[None]:
 
 @pytest.mark.parametrize(
     "lack",
-    parameters([no_descriptors, no_processes, no_memory, no_writing], extended=[no_processes, no_writing]),
+    [no_descriptors, no_processes, no_memory, no_writing],
 )
 def test_containers_keep_running(shared: Cluster, lack: Callable[[Cluster], Iterator[None]]) -> None:
     check = ("--health-cmd", "true", "--health-interval", "500ms", "--health-retries", "2")

@@ -10,7 +10,7 @@ import pytest
 from tests.e2e.cluster import DEADLINE, Cluster, until
 from tests.e2e.contexts import context_of, remote_cli
 
-pytestmark = [pytest.mark.e2e, pytest.mark.root]
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended]
 
 
 def test_streams_flags_and_the_exit_code(shared: Cluster, tmp_path) -> None:

@@ -34,7 +34,7 @@ from tests.etcd_rig import CLUSTER, Group, Member, free_port, manager_tls, new_r
 from tests.store_contract import task, within
 from tests.unit.timing import DEADLINE
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.extended]
 ADDRESSES = ("10.0.0.9:2377", "10.0.0.9:2378")
 
 
@@ -296,7 +296,6 @@ async def test_a_removed_manager_that_is_promoted_again_starts_with_an_empty_sto
     assert (member.config.directory / "former" / "member").exists(), "the old etcd data is moved aside"
 
 
-@pytest.mark.extended
 async def test_a_manager_whose_data_are_lost_gets_a_new_member(cluster: Cluster) -> None:
     for _ in range(2):
         await cluster.join(await cluster.new())
@@ -339,7 +338,6 @@ async def test_a_sole_manager_does_not_ask_others_whether_it_is_a_member(tmp_pat
     assert asked == [21]
 
 
-@pytest.mark.extended
 async def test_a_manager_detects_its_removal_without_being_notified(cluster: Cluster) -> None:
     """Its certificate is revoked when it is removed, so the other etcd members refuse to talk to it."""
     for _ in range(2):

@@ -13,7 +13,6 @@ import pytest
 from tests.sim.history import play
 from tests.sim.mutants import KNOWN_SEEDS, MUTANTS, find_failure
 from tests.sim.pool import Pool
-from tests.suites import parameters
 
 BATCHES = range(100, 500, 50)
 """The first seeds of batches of 50 histories, in addition to the few in the fast tests. `make sim` runs more."""
@@ -89,7 +88,8 @@ def pool() -> Iterator[Pool]:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("first", parameters(BATCHES, extended=BATCHES[1:]))
+@pytest.mark.extended
+@pytest.mark.parametrize("first", BATCHES)
 def test_many_histories(pool: Pool, first: int) -> None:
     for outcome in pool.play(range(first, first + 50)):
         assert outcome.error is None, outcome.failure_report()
