@@ -11,7 +11,7 @@ ROOT = Path(__file__).parents[2]
 WORKERS = 3
 """On two cores."""
 MINUTES = {"test": 3.5, "test-long": 36}
-"""What the recorded modules may take. CI's 45 minutes leave about 31 for `test-long`, so never raise this."""
+"""What the recorded modules may take. To meet CI's 45 minutes, `test-long` has to come down to about 31."""
 
 
 @pytest.mark.parametrize("suite", MINUTES)
