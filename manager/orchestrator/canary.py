@@ -4,25 +4,26 @@ have measured.
 `manager.orchestrator.update` begins the canary phase of an update by starting a few tasks of the new version next to
 the old ones. This module ends the phase.
 
-The only stored state is `Service.in_canary`. That is enough for a new leader to reach the same decision: the phase is
-timed from when the first new task reached RUNNING, and the proxies keep the request counters.
+The phase is timed from when the first new task reached RUNNING, and the proxies keep the request counters. Counts with
+errors are also stored in the update's status, because a proxy's counters are lost with its node or agent.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from manager.orchestrator.update import rolled_back
-from manager.routing.proxy_nodes import proxy_nodes, runs_proxy
+from manager.routing.proxy_nodes import runs_proxy
+from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import ProxyReport, Reason, Service, Task
+from pyswarm.objects import ProxyReport, Reason, Service, Task, UpdateStatus
 from pyswarm.rules import canary
-from pyswarm.rules.tasks import SELF_ENDED, ended_at, running_since
+from pyswarm.rules.tasks import SELF_ENDED, ended_at, is_global, lost, running_since
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason, task_error
+from pyswarm.status.reasons import reason, stop_first, task_error
 
 CHECK_PERIOD = 2.0
 """Seconds between checks of the counters, which is how often agents report them."""
@@ -56,6 +57,8 @@ def clearly_above(errors: int, requests: int, limit: float) -> bool:
 class CanaryReconciler:
     reports: Mapping[str, ProxyReport]
     """The latest report of each node's proxy, which the caller keeps current."""
+    _leading_since: float = field(default=math.inf, init=False)
+    """When this leader first looked at a canary. The proxies get `REPORT_WAIT` from then, too."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -67,39 +70,45 @@ class CanaryReconciler:
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan = Plan()
+        self._leading_since = min(self._leading_since, now)
         for key in keys:
             service = view.get(Service, key[1])
             if service is None or not service.in_canary or service.pending_delete:
                 continue
             if decided := self._verdict(view, service, now):
                 plan.put(decided)
-            else:
+            if decided is None or decided.in_canary:
                 plan.wake_at(key, now + CHECK_PERIOD)
         return plan
 
     def _verdict(self, view: View, service: Service, now: float) -> Service | None:
         """Decide the outcome of the service's canary phase. Returns the service's new record, in which the update
-        either continues or is rolled back. Returns None if it is too early to decide."""
+        continues, is rolled back, or has new counts. Returns None if nothing changes."""
         settings, tasks = canary.current(service), view.tasks_of_service(service.id)
         if settings is None:
             return promoted(service, now)
         if crash := _crash(service, tasks):
             return rolled_back(service, crash, now)
         new, old = canary.versions(service, tasks)
-        if not old:
-            withdrawn = service.previous_spec is not None and service.previous_spec.task == service.spec.task
-            return promoted(service, now, None if withdrawn else reason(Code.CANARY_NO_OLD_TASKS))
+        previous, status = service.previous_spec, service.update_status
+        if previous is None or status is None:
+            return None
+        if not old and (previous.task, previous.domains) == (service.spec.task, service.spec.domains):
+            return promoted(service, now)  # the new version was withdrawn
+        if not old and _leaves_no_old_task(view, service, settings.weight, status):
+            return promoted(service, now, reason(Code.CANARY_NO_OLD_TASKS))
         if not new:
             return None
         requests, errors = self._counts(view, {task.id for task in new})
-        end = min(map(running_since, new)) + settings.duration
-        expired = now >= (end if self._all_reported(view) else end + REPORT_WAIT)
+        requests, errors = max(requests, status.canary_requests), max(errors, status.canary_errors)
+        expired = now >= self._end_time(view, min(map(running_since, new)) + settings.duration)
         limit = settings.max_error_rate
         if clearly_above(errors, requests, limit) or (expired and errors > requests * limit):
             cause = reason(Code.CANARY_FAILED, errors=errors, requests=requests, limit=canary.percent(limit))
             return rolled_back(service, cause, now)
         if not expired:
-            return None
+            counted = replace(status, canary_requests=requests, canary_errors=errors)
+            return replace(service, update_status=counted) if errors and counted != status else None
         return promoted(service, now, None if requests else reason(Code.CANARY_NO_REQUESTS))
 
     def _counts(self, view: View, task_ids: Collection[str]) -> tuple[int, int]:
@@ -107,8 +116,22 @@ class CanaryReconciler:
         found = [each for report in reports for each in report.tasks if each.task_id in task_ids]
         return sum(each.requests for each in found), sum(each.errors for each in found)
 
-    def _all_reported(self, view: View) -> bool:
-        return all(node.id in self.reports for node in proxy_nodes(view))
+    def _end_time(self, view: View, planned: float) -> float:
+        """Return when the phase ends, which is later than `planned` while counters are missing."""
+        proxies = [node for node in view.nodes() if runs_proxy(view, node)]
+        if proxies and all(map(lost, proxies)):
+            return math.inf  # no request can reach the canary
+        if all(node.id in self.reports or lost(node) for node in proxies):
+            return planned
+        return max(planned, self._leading_since) + REPORT_WAIT
+
+
+def _leaves_no_old_task(view: View, service: Service, weight: float, status: UpdateStatus) -> bool:
+    """Return whether the service's own settings leave no old task. If a fault took them, the canary is still judged."""
+    if service.spec.stopped or not (is_global(service) or service.replicas):
+        return True
+    takes_every_slot = math.ceil(round(weight * status.total, 6)) >= status.total > 0
+    return takes_every_slot and bool(stop_first(status) or exclusive_volume(view, service))
 
 
 def _crash(service: Service, tasks: Sequence[Task]) -> Reason | None:

@@ -62,6 +62,9 @@ class UpdateStatus(Message):
     """Why the rollback began. It is kept after the rollback has completed."""
     canary_untested: Reason | None = None
     """Why the canary phase ended without having tested the new version. It is kept after the update has completed."""
+    canary_requests: int = 0
+    canary_errors: int = 0
+    """The highest counts that the proxies have reported for the canary. Both are 0 until its first error."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -136,3 +136,31 @@ def test_a_node_without_a_proxy_cannot_fail_a_canary() -> None:
     stage.proxies["no-proxy"] = ProxyReport(tasks=tuple(counts))
     stage.do("tick 10s")
     assert next(stage.view.services()).in_canary
+
+
+def beside_one_old_task() -> Stage:
+    stage = Stage()
+    for line in ("node n1", "ingress", "create web image=a:1 canary=0.5", "tick 9s", "node n2"):
+        stage.do(line)
+    stage.do("update web image=a:2")
+    return stage
+
+
+@pytest.mark.parametrize(("errors", "image"), [(3, "a:1"), (0, "a:2")])
+@pytest.mark.parametrize("fault", ["down n1", "availability n1 drain", "new-leader", "down n2"])
+def test_a_fault_that_loses_the_counters_does_not_change_the_verdict(fault, errors, image) -> None:
+    stage = beside_one_old_task()
+    for line in (f"traffic web.1 requests=3 errors={errors}", "tick 3s", fault):
+        stage.do(line)
+    stage.proxies.clear()
+    assert proxy_service(stage.view, next(stage.view.services()), "ingress").targets
+    stage.do("tick 120s")
+    service = next(stage.view.services())
+    assert (service.spec.task.container.image, service.in_canary) == (image, False)
+
+
+def test_a_leader_that_takes_over_after_the_canarys_time_waits_for_the_counters() -> None:
+    stage = beside_one_old_task()
+    for line in ("outage 5m", "traffic web.1 requests=3 errors=3", "tick 9s"):
+        stage.do(line)
+    assert next(stage.view.services()).spec.task.container.image == "a:1"
