@@ -256,7 +256,10 @@ def _named_successor(view: View, source: Volume, use: VolumeUse, now: float) -> 
         for other in user.spec.task.container.mounts
         if volume.owner and (other.source, clean_path(other.target)) == (mount.source, volume.owner.path)
     ]
-    target = homes.settled(task, name, mount)
+    earlier = view.by_name(Volume, name)
+    # A copy that was abandoned, as in a rollback, has given the volume a home but no data.
+    abandoned = earlier is not None and earlier.trouble and earlier.node_id == source.node_id
+    target = earlier if abandoned else homes.settled(task, name, mount)
     if rivals != [source] or target is None or target.uses or target.scattered:
         return None
     same_stack = target.spec.labels.get(STACK_LABEL) == use.stack

@@ -57,6 +57,7 @@ from pyswarm.rules.stopping import drain_allowance
 from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
     SELF_ENDED,
+    awaits_data,
     ended_at,
     fits_nowhere,
     held_up,
@@ -129,6 +130,7 @@ def advance(context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequen
         status = _write(
             context, replace(status, total=len(todo), started_at=status.started_at or context.now)
         )
+    status = _extend_deadline_for_data(context, status)
     in_flight_tasks = [
         task for slot in (*slots, *paused_slots) if (task := _in_flight(context, slot, status)) is not None
     ]
@@ -358,6 +360,21 @@ def _stuck(
         context.wake_at(context.service_key, last + seconds)
         return []
     return late
+
+
+def _extend_deadline_for_data(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
+    """Record progress while the service, or one that it depends on, waits for a move, copy or restore of a volume."""
+    view, services, step = context.view, [context.service], _deadline(context) / 10
+    if not step or not any(volume.move for volume in view.volumes()):
+        return status
+    context.wake_at(context.service_key, context.now + step)
+    for service in services:
+        needed = (view.service_named(dependency.service) for dependency in service.spec.depends_on)
+        services.extend(other for other in needed if other and other not in services)
+    tasks = (task for service in services for task in view.tasks_of_service(service.id))
+    if context.now >= status.progressed_at + step and any(map(awaits_data, tasks)):
+        return _write(context, replace(status, progressed_at=context.now))
+    return status
 
 
 def _drained_at(context: ServiceContext, slots: Sequence[Slot], late: Sequence[Task]) -> float:

@@ -114,7 +114,7 @@ def _rollout_outcome(
     inherited = RevisionScope.of(revision).inherited
     unsettled = [state for state in unsettled if state.name in inherited] or unsettled
     lagging = [state for state in unsettled if state.verdict == "going"]
-    limit = _exceeded_limit(revision, services, now)
+    limit = _exceeded_limit(revision, services, now, deadline)
     gives_up = stalled and not revision.timeout and now >= revision.started_at + revision.min_wait
     if failed := next((state for state in unsettled if state.verdict == "failed"), None):
         # The rollback has to wait for the other services' tasks that are starting with data.
@@ -129,11 +129,13 @@ def _rollout_outcome(
     return _failure(worst, reason(Code.NOT_CONVERGED, cause, seconds=f"{limit:g}" if limit else ""))
 
 
-def _exceeded_limit(revision: StackRevision, services: Sequence[Service], now: float) -> float:
+def _exceeded_limit(
+    revision: StackRevision, services: Sequence[Service], now: float, deadline: ProgressDeadline
+) -> float:
     """Return the time limit in seconds that the revision has exceeded, or 0."""
     began, limit = revision.started_at, revision.timeout
     if not limit:
-        began = revision.applied_at or revision.started_at
+        began = max(revision.applied_at or revision.started_at, deadline.awaited_data_at)
         planned = sum(map(_planned_time, services)) if revision.applied_at else 0.0
         limit = max(PHASE_LIMIT + planned, revision.min_wait)
     return limit if now >= began + limit else 0.0

@@ -149,7 +149,10 @@ def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -
     being moved and `node_id` is ""."""
     record, alias = view.by_name(Volume, volume), replica_volumes.alias(view, volume)
     if not node_id:
-        restored = record is not None and record.move is not None and record.move.snapshot
+        move = record.move if record is not None else None
+        if move and move.source:
+            return reason(Code.WAITING_FOR_VOLUME_COPY, volume=volume, volume_alias=alias)
+        restored = move and move.snapshot
         return reason(
             Code.WAITING_FOR_VOLUME_RESTORE if restored else Code.WAITING_FOR_VOLUME_MOVE,
             volume=volume,

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, alive
 from pyswarm.specs import JOB_KINDS
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import update_state
+from pyswarm.status.reasons import task_error, update_state
 
 GLOBAL_KINDS = ("global", "global-job")
 ACTIVE_UPDATE = ("updating", "rollback_started")
@@ -88,10 +88,25 @@ def holds_resources(task: Task) -> bool:
     return bool(task.node_id) and TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
 
 
+_VOLUME_WAITS = (Code.WAITING_FOR_VOLUME_MOVE, Code.WAITING_FOR_VOLUME_RESTORE, Code.WAITING_FOR_VOLUME_COPY)
+
+
+def awaits_data(task: Task) -> bool:
+    """Return whether the task waits for a move, copy or restore of its volume. That is progress, however long it takes:
+    the operation fails by itself if it cannot go on."""
+    error = task_error(task.status) if task.status.state <= TaskState.PENDING and live(task) else None
+    return error is not None and error.code in _VOLUME_WAITS
+
+
 def fits_nowhere(task: Task) -> bool:
     """Return whether the task is stuck because the managers found no node or no free IP address for it. They keep
     trying, and `status.err` has the reason."""
-    return live(task) and task.status.state <= TaskState.PENDING and bool(task.status.err)
+    return (
+        live(task)
+        and task.status.state <= TaskState.PENDING
+        and bool(task.status.err)
+        and not awaits_data(task)
+    )
 
 
 _LASTING_REFUSALS = (

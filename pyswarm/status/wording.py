@@ -155,6 +155,7 @@ TEXT: dict[str, Template] = {
     ),
     Code.WAITING_FOR_PATH_NODE: "waiting for node {node}, which has {source}: {cause}",
     Code.WAITING_FOR_VOLUME_MOVE: "waiting for the volume {volume}, which is moving to another node",
+    Code.WAITING_FOR_VOLUME_COPY: "waiting for the volume {volume}, into which data is being copied",
     Code.WAITING_FOR_VOLUME_RESTORE: "waiting for the volume {volume}, which is being restored from its backup",
     Code.WAITING_FOR_DEPENDENCIES: "waiting for {causes}",  # 0.2.0
     Code.DEPENDENCY_UNMET: "{service} ({condition})",

@@ -28,6 +28,7 @@ from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
     SELF_ENDED,
     age_order,
+    awaits_data,
     by_slot,
     fits_nowhere,
     holds_resources,
@@ -129,6 +130,8 @@ class Progress:
     """The failures that a wait has found so far, oldest first. `assess` leaves this empty."""
     excused: int = 0
     """The number of desired slots that are not awaited, and not `lagging` (see `excused_slots`)."""
+    awaits_data: bool = False
+    """Whether a task waits for a move, copy or restore of its volume."""
 
     @property
     def works(self) -> bool:
@@ -314,6 +317,7 @@ def _progress(snapshot: _Snapshot, every_replica: bool) -> Progress:
         verb=Verb.COMPLETED if is_job(snapshot.service) or completed else Verb.RUNNING,
         notes=(*_notes(snapshot), *autoscaling_notes(snapshot.service, len(excused))),
         excused=len(excused),
+        awaits_data=any(map(awaits_data, snapshot.tasks)),
         outdated=sum(map(snapshot.runs_outdated, rest)),
         phase=_phase(snapshot.service),
         restart_loop=reason(Code.KEEPS_COMPLETING) if loops else None,
@@ -424,7 +428,7 @@ def _is_overdue(snapshot: _Snapshot, slot: Sequence[Task], task: Task) -> bool:
 def _has_error(task: Task, now: float) -> bool:
     status = task.status
     opening_ports = status.state == TaskState.STARTING and now - status.started_at < _SLOW_START
-    return bool(status.err) and not in_preflight(task) and not opening_ports
+    return bool(status.err) and not (in_preflight(task) or awaits_data(task) or opening_ports)
 
 
 def _is_retrying(task: Task, previous: Task | None, now: float) -> bool:

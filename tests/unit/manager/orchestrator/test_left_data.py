@@ -15,10 +15,12 @@ from manager.changes.nodes import volumes_held_by
 from manager.changes.volume_copy import copy_volume
 from manager.dispatcher.records import report
 from manager.notifications import problems
+from manager.releases.outcome import Outcome, decide
 from pyswarm.api import DeployRequest
 from pyswarm.clock import SystemClock
+from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.errors import Conflict
-from pyswarm.objects import TaskStatusUpdate, VolumeMove, volume_name
+from pyswarm.objects import StackRevision, TaskStatusUpdate, VolumeMove, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.risks import left_data
 from pyswarm.risks.data_loss import removal_warnings
@@ -193,3 +195,28 @@ async def test_leaving_with_left_data_warns():
     status = StatusLine(io.StringIO(), SystemClock())
     warnings = await check_volumes(ask, status, manager=False, force=False, abandon=False, purge=False)
     assert "only copy of volume old, with data that a service has left behind" in warnings[0]
+
+
+def test_a_release_waits_for_its_own_copy_however_long_that_takes():
+    shop = Shop(service(ANONYMOUS))
+    shop.do("freeze")
+    shop.deploy(service(NEW, update=UpdateConfig(failure_action="rollback")))
+    revision = StackRevision(id="r", stack="shop", state="deploying", services=("db",), started_at=shop.now)
+    deadline = ProgressDeadline(shop.now)
+    for _ in range(9):
+        shop.tick(700)
+        assert decide(shop.view, revision, shop.now, deadline) is None
+    assert "into which data is being copied" in shop.ends()
+    shop.do("thaw")
+    shop.tick(10)
+    assert (decide(shop.view, revision, shop.now, deadline), shop.mounted) == (Outcome(), ["new"])
+
+
+def test_a_copy_that_a_rollback_has_ended_is_made_by_the_next_deploy():
+    shop = Shop(service(ANONYMOUS))
+    shop.do("freeze")
+    shop.deploy(service(NEW))
+    shop.deploy(service(ANONYMOUS))
+    shop.do("thaw")
+    assert shop.deploy(service(NEW)) == shop.notices == []
+    assert shop.mounted == ["new"] and query.find(shop.view, "volume", "db:/db").uses[0].settled
