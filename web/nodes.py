@@ -16,6 +16,7 @@ from pyswarm.operations.draining import drain_node
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.risks.data_loss import removal_warnings
+from pyswarm.rules.jobs import overlap_warnings
 from pyswarm.status.wording import advice
 from web.request import Call, Route, json_response
 
@@ -62,6 +63,7 @@ async def removal(call: Call) -> web.StreamResponse:
     """Preview the removal of a node: return the warnings about the volumes that it would affect."""
     client, node = call.client, await call.get_object(Node)
     warnings = removal_warnings(node, await client.nodes(), await client.volumes(), await client.services())
+    warnings += overlap_warnings(await client.tasks([("node", node.id)]), [node])
     return json_response({"warnings": warnings})
 
 

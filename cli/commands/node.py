@@ -39,6 +39,7 @@ from pyswarm.objects import Node, NodeState
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.risks import data_loss
 from pyswarm.risks.held_volumes import check_removal, held_volumes
+from pyswarm.rules.jobs import overlap_warnings
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -271,7 +272,8 @@ async def remove(client: Client, nodes: tuple[str, ...], force: bool) -> None:
         if force or found.status.state != NodeState.READY:  # otherwise the manager refuses
             if not force:  # the manager checks this too, but only after the question
                 check_removal(held_volumes(found, known, volumes, services, await client.tasks()))
-            confirm_loss(data_loss.removal_warnings(found, known, volumes, services), force=force)
+            overlaps = overlap_warnings(await client.tasks([("node", found.id)]), known)
+            confirm_loss(data_loss.removal_warnings(found, known, volumes, services) + overlaps, force=force)
         await client.remove("node", found.id, force=force)
 
     await inspection.remove_each(nodes, remove_one)

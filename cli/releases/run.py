@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import connected, current_app, warn
+from cli.app import connected, current_app, show_warning, warn
 from cli.compose.run import Foreground, has_input, terminals
 from cli.compose.state import exit_code
 from cli.lazy import GoCommand
@@ -30,6 +30,7 @@ from pyswarm.one_off import one_off, without_logging
 from pyswarm.operations.restarting import run_job
 from pyswarm.remote.resuming import log_lines
 from pyswarm.remote.wait import NotConverged, reason_of
+from pyswarm.rules.jobs import overlap_warnings
 from pyswarm.rules.tasks import of_service
 from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
@@ -73,6 +74,9 @@ async def run(client: Client, name: str, service: str, command: tuple[str, ...],
     runs immediately.
     """
     (found,) = await find_services(client, name, [service])
+    tasks = await client.tasks([("label", f"{STACK_LABEL}={name}")])
+    for warning in overlap_warnings(tasks, await client.nodes(), [found.spec.name]):
+        show_warning(warning)
     if found.spec.cron is not None and not command and not any(options.values()):
         code = await _run_job(client, found)
     else:
@@ -125,9 +129,9 @@ class _Watcher:
         now, nodes = current_app().now(), {node.id: node for node in await self._client.nodes()}
         found = assess(self._job, tasks, now, Known(nodes))
         reasons = "".join(f"\n  {reason_of(lag)}" for lag in found.lagging)
-        if not self._warned and any(lag.needs == "place" for lag in found.lagging):
+        if not self._warned and (found.awaits_data or any(lag.needs == "place" for lag in found.lagging)):
             self._warned = True
-            warn(f"Waiting for a node:{reasons}")
+            warn(f"Waiting for a {'volume' if found.awaits_data else 'node'}:{reasons}")
         if self._deadline.over([found], [self._job], now):
             raise NotConverged(f"{found.name} did not complete:{reasons}")
         return found, tasks

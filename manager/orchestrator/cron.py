@@ -26,6 +26,7 @@ from pyswarm.rules.tasks import (
     last_made,
     live,
     lost,
+    may_be_cut_off,
     of_service,
 )
 from pyswarm.specs import CronSchedule
@@ -138,7 +139,8 @@ def _awaited_nodes(view: View, service: Service, now: float) -> list[Node]:
     return [
         node
         for node in filter(None, map(view.node, node_ids))
-        if not lost(node) or (not is_global(service) and now < node.status.since + LOST_RUN_WAIT)
+        if not lost(node)
+        or (may_be_cut_off(node) and not is_global(service) and now < node.status.since + LOST_RUN_WAIT)
     ]
 
 

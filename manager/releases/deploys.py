@@ -24,6 +24,7 @@ from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Config, Network, Secret, StackRevision, Volume
 from pyswarm.printable import plain
 from pyswarm.rules import outside_changes
+from pyswarm.rules.jobs import overlap_warnings
 from pyswarm.rules.revisions import (
     current,
     in_progress,
@@ -31,6 +32,7 @@ from pyswarm.rules.revisions import (
     recorded_stack,
     warnings,
 )
+from pyswarm.rules.tasks import may_be_cut_off
 from pyswarm.specs import STACK_LABEL, SecretSpec
 
 MAX_MESSAGE = 200
@@ -112,6 +114,10 @@ def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, befo
     content, response = _deployed(tx.view, factory, request, response)
     commands = pre_deploy.due(tx.changes[mark:], content.services)
     response = _with_warnings(response, _check_leftovers(request, before, commands))
+    unreachable = list(filter(may_be_cut_off, tx.view.nodes()))
+    tasks = (task for node in unreachable for task in tx.view.tasks_of_node(node.id))
+    own = (task for task in tasks if task.service_labels.get(STACK_LABEL) == request.stack)
+    response = _with_warnings(response, overlap_warnings(own, unreachable))
     records = tuple(dns_status.planned(tx.view, request.stack, request.services))
     return _Staged(mark, replace(response, dns_records=records), content, commands)
 

@@ -12,7 +12,7 @@ from manager.planner import Transaction
 from manager.releases.views import RevisionProgress, updated
 from manager.state import Changed
 from pyswarm.objects import Service, StackRevision
-from pyswarm.one_off import one_off
+from pyswarm.one_off import ONE_OFF_LABEL, one_off
 from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import Dependency, ServiceSpec
 
@@ -74,7 +74,13 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     job = one_off(service, f"pre-deploy-{revision.number}-{len(progress.commands)}", service.pre_deploy)
     job = replace(job, depends_on=tuple(replace(each, restart=False) for each in awaited))
     absent = [name for name in by_name if name != service.name and tx.view.service_named(name) is None]
-    return updated(revision, progress.command_started(new_service(tx, job).id, started, absent))
+    # The command of a cancelled or failed deploy may still be stopping, and must not work beside this one.
+    removed = (old for old in tx.view.services() if old.pending_delete)
+    earlier = sorted(old.id for old in removed if old.spec.labels.get(ONE_OFF_LABEL) == service.name)
+    created = new_service(tx, job)
+    if earlier:
+        tx.put(replace(created, replaces=tuple(earlier)))
+    return updated(revision, progress.command_started(created.id, started, absent))
 
 
 def remove(tx: Transaction, ids: Iterable[str]) -> None:

@@ -72,7 +72,7 @@ def of_service(service: Service, tasks: Sequence[Task], progress: Progress, know
         task = interrupted[0]
         failure = reason(Code.LAST_RUN_FAILED, jobs.interruption(task, known.node(task.node_id)))
         return Health("unhealthy", (jobs.current_failure(failure, known),), task.meta.updated_at)
-    notice = _automatic_rollback(service)
+    notice = _automatic_rollback(service) or jobs.possible_overlap(service, tasks, known)
     if progress.verdict == "stable":
         if errors := tuple(filter(None, (task_error(task.status) for task in filter(runs_unhealthy, tasks)))):
             return Health("unhealthy", errors[:1], errors[0].since, notice)

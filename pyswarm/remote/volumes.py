@@ -128,18 +128,14 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
 
 @dataclass(frozen=True, slots=True)
 class ReplacedData:
-    """Where a volume's previous content is: in the volume `kept_in`, or else unused on the node named `left_on`."""
+    """Where a volume's previous content is: in the volume `kept_in`, or else on the node named `left_on`."""
 
     volume: Volume
     kept_in: str = ""
     left_on: str = ""
 
     def __str__(self) -> str:
-        place = (
-            f"is kept in volume {self.kept_in}"
-            if self.kept_in
-            else f"stays on {self.left_on}, where it is not in use"
-        )
+        place = f"is kept in volume {self.kept_in}" if self.kept_in else f"stays on {self.left_on}"
         return f"the previous content of {display_name(self.volume)} {place}"
 
 

@@ -22,10 +22,10 @@ from pyswarm.objects.anonymous_volumes import (
 )
 from pyswarm.risks.held_volumes import title
 from pyswarm.rules.node_paths import SHARED_LABEL, bound_device, is_system_path, recorded_nodes
-from pyswarm.rules.tasks import wanted
+from pyswarm.rules.tasks import may_be_cut_off, wanted
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import node_status, reason
+from pyswarm.status.reasons import reason
 from pyswarm.validation.constraints import meets_placement
 from pyswarm.workloads import STAYS_WITH_NODE_PATHS, keeps_anonymous_volumes
 
@@ -189,9 +189,7 @@ def second_writer_warning(volume: Volume, nodes: Iterable[Node]) -> str:
     """
     home = next((node for node in nodes if node.id == volume.node_id), None)
     if home is not None:
-        why = node_status(home.status)
-        stopped = why is not None and why.code in (Code.SHUT_DOWN, Code.LEFT_CLUSTER)
-        host = "" if stopped or home.status.state == NodeState.READY else home.description.hostname
+        host = home.description.hostname if may_be_cut_off(home) else ""
     else:
         removed = volume.removed_home
         host = removed.hostname if removed is not None and removed.id == volume.node_id else ""

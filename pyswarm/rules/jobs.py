@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 
 from pyswarm.objects import JobStatus, Node, Reason, Service, Task, TaskState, alive
+from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.rules.pending_reasons import end_reason
 from pyswarm.rules.restarts import followed
 from pyswarm.rules.tasks import (
@@ -18,6 +19,7 @@ from pyswarm.rules.tasks import (
     is_job,
     live,
     lost,
+    may_be_cut_off,
     of_service,
     running_since,
     slot_key,
@@ -140,24 +142,41 @@ def may_still_work(task: Task) -> bool:
     return not wanted(task) and holds_resources(task)
 
 
+def cut_off_runs(tasks: Iterable[Task], node_of: NodeLookup) -> list[tuple[Task, Node]]:
+    """Return the tasks of jobs and one-off commands that may still be working on an unreachable node, with the node."""
+    runs = (task for task in tasks if task.job_iteration is not None and may_still_work(task))
+    return [(task, node) for task in runs if (node := node_of(task.node_id)) and may_be_cut_off(node)]
+
+
+def overlap_warnings(
+    tasks: Iterable[Task], nodes: Iterable[Node], names: Collection[str] | None = None
+) -> list[str]:
+    """Return a warning for each of the `cut_off_runs`, or for those that ran with the named services' settings."""
+    return sorted(
+        f"{task.service_name} may still be working on {node.hostname_or_id}, which is unreachable, so a new run may "
+        "overlap with it. Make sure that the machine is off"
+        for task, node in cut_off_runs(tasks, {node.id: node for node in nodes}.get)
+        if names is None or task.service_labels.get(ONE_OFF_LABEL, task.service_name) in names
+    )
+
+
 def current_failure(failure: Reason, known: Known) -> Reason:
     """Return a run's failure as it stands now: a lost run may still be working for as long as its node is down."""
     loss = failure.find(Code.RUN_LOST)
-    down = (node.hostname_or_id for node in known.nodes.values() if lost(node))
+    down = (node.hostname_or_id for node in known.nodes.values() if may_be_cut_off(node))
     if loss is None or loss.argument("node") not in down:
         return failure
     cause = reason(Code.RUN_UNREACHABLE, node=loss.argument("node"))
-    return replace(reason(Code.LAST_RUN_FAILED, cause), since=failure.since)
+    return cause if loss is failure else replace(reason(Code.LAST_RUN_FAILED, cause), since=failure.since)
 
 
 def possible_overlap(service: Service, tasks: Sequence[Task], known: Known) -> Reason | None:
     """Return a notice if a job that must not overlap has gone on without a task whose node is down."""
-    if service.spec.cron is None or service.spec.cron.concurrency == "allow" or is_global(service):
+    if (service.spec.cron and service.spec.cron.concurrency == "allow") or is_global(service):
         return None
-    for task in filter(may_still_work, tasks):
-        node = known.node(task.node_id)
+    for task, node in cut_off_runs(tasks, known.node):
         later = (other for other in tasks if other.meta.created_at > task.meta.created_at)
-        if node and lost(node) and any(other.slot == task.slot and other.node_id for other in later):
+        if lost(node) and any(other.slot == task.slot and other.node_id for other in later):
             return reason(Code.RUN_MAY_OVERLAP, node=node.hostname_or_id)
     return None
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, alive
 from pyswarm.specs import JOB_KINDS
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import task_error, update_state
+from pyswarm.status.reasons import node_status, task_error, update_state
 
 GLOBAL_KINDS = ("global", "global-job")
 ACTIVE_UPDATE = ("updating", "rollback_started")
@@ -140,6 +140,13 @@ def lost(node: Node | None) -> bool:
     """Return whether the node is down or removed, so that it cannot be expected to confirm that its tasks have
     stopped."""
     return node is None or node.status.state == NodeState.DOWN
+
+
+def may_be_cut_off(node: Node) -> bool:
+    """Return whether the node's containers may be running unseen: it is unreachable, and has not said it stopped."""
+    why = node_status(node.status)
+    stopped = why is not None and why.code in (Code.SHUT_DOWN, Code.LEFT_CLUSTER)
+    return node.status.state != NodeState.READY and not stopped
 
 
 def age_order(task: Task) -> tuple[float, bool, str]:

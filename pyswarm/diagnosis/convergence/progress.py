@@ -176,6 +176,7 @@ def assess(
     awaits_nothing = progress.verdict == "going" and not progress.lagging and is_job(service)
     if awaits_nothing and (interrupted := jobs.interrupted_tasks(service, tasks)):
         failure = jobs.interruption(interrupted[0], known.node(interrupted[0].node_id))
+        failure = jobs.current_failure(failure, known)
         return replace(progress, verdict="failed", why=failure.text, failure=failure)
     return progress
 
@@ -202,7 +203,7 @@ class _Snapshot:
 
     def _unconfirmed(self, task: Task) -> bool:
         """Return whether the task was told to stop, but its node is down and cannot confirm it."""
-        return not wanted(task) and holds_resources(task) and lost(self.known.node(task.node_id))
+        return jobs.may_still_work(task) and lost(self.known.node(task.node_id))
 
     def desired(self) -> int:
         """Return the desired number of slots."""

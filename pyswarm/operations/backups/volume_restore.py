@@ -24,6 +24,7 @@ from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.events import ignore
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import ReplacedData, arrived, replaced_data
+from pyswarm.risks.data_loss import second_writer_warning
 from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
@@ -91,6 +92,8 @@ async def restore_volume(
     group = [v for v in volumes if v.id != started.id and v.move is not None and v.move.group == started.id]
     for other in group:
         on_event(events.AlsoRestoring(other))
+    if risk := second_writer_warning(volume, await client.nodes()):
+        on_event(events.Notice(risk))
     if chosen := await _chosen_backup(client, started, group, volumes):
         on_event(chosen)
     replaced: Sequence[ReplacedData] = ()

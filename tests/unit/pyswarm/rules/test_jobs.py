@@ -182,3 +182,10 @@ def test_a_blocked_run_stays_due_since_its_first_time():
     job = Job(HOURLY, "tick 61m", "tick 1h")
     due = job.summary.schedule.next_run_at
     assert job.after("tick 2h").summary.schedule.next_run_at == due
+
+
+def test_a_job_without_a_schedule_may_still_work_on_a_down_node():
+    assert "may still be working" in Job(ONCE, "down n1").stage.ends()
+    retried = Job(f"{ONCE} restart.condition=on-failure", "node n2", "tick 1s", "down n1", "tick 1m")
+    assert "may overlap" in retried.why
+    assert "may overlap" not in retried.after("up n1").why

@@ -1,0 +1,42 @@
+"""Commands tell the truth about work that was cut off, stopped, or left running."""
+
+from dataclasses import replace
+
+import pytest
+
+from pyswarm.objects import NodeState, NodeStatus, Task, TaskState, TaskStatus, Volume
+from pyswarm.one_off import ONE_OFF_LABEL
+from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_node_reason
+from tests.unit import stack_releases
+from tests.unit.stack_releases import NODES, running, service, write
+
+RUNNING = TaskStatus(state=TaskState.RUNNING, started_at=1.0)
+
+
+@pytest.fixture
+def swarm(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with running(tmp_path / "run") as manager:
+        write(tmp_path, {"web": service(**{"x-pyswarm": {"pre_deploy": "migrate"}})})
+        manager("stack", "deploy", "shop")
+        yield manager
+
+
+@pytest.mark.parametrize("why", [None, reason(Code.SHUT_DOWN)], ids=["cut off", "shut down"])
+def test_commands_that_start_a_successor_warn_of_a_cut_off_node(swarm, monkeypatch, why):
+    play = stack_releases._next_status
+    monkeypatch.setattr(stack_releases, "_next_status", lambda t, now: None if t.id == "t" else play(t, now))
+    down = replace(NODES[1], id="down", status=with_node_reason(NodeStatus(state=NodeState.DOWN), why))
+    labels = {STACK_LABEL: "shop", ONE_OFF_LABEL: "shop_web"}
+    task = Task(
+        id="t", service_id="gone", node_id="down", service_labels=labels, job_iteration=0, status=RUNNING
+    )
+    volume = Volume(
+        id="v", node_id="down", spec=VolumeSpec(name="rows", backup=BackupSpec(to="/b", secret="key"))
+    )
+    swarm._call(lambda tx: [tx.put(obj) for obj in (down, task, volume)])
+    restore = f"volume restore -d --node {NODES[0].id} rows"
+    for command in ("stack deploy shop", "stack run shop web", restore, "node rm -f down"):
+        assert ("may still be" in swarm(*command.split()).stderr) == (why is None), command
