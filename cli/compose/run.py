@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import os
 import signal
+import time
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -17,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import click
 
+from cli.app import warn
 from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.images import prepare
@@ -39,6 +41,8 @@ from pyswarm.generated_values import refuse_placeholders
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.one_off import without_logging
 from pyswarm.remote import node_client
+from pyswarm.rules.stopping import LINGER
+from pyswarm.rules.tasks import SELF_ENDED, wanted
 from pyswarm.specs import Mount, ServiceSpec
 from pyswarm.validation import capabilities
 
@@ -354,6 +358,7 @@ class Foreground:
         self._tty = tty
         self._stdin = stdin
         self._task: Task | None = None
+        self._seen_at = time.monotonic()
         self._interrupts = 0
         self._sending = Background()
 
@@ -431,19 +436,41 @@ class Foreground:
             if task is not None and task.status.state >= TaskState.STARTING:
                 break
             await self._watcher.wait_for_change()
-        if not alive(task.status.state):
-            return exit_code(task)
-        self._task = task
-        async with run_concurrently(self._attach(task), self._raise_on_failure()) as (streams, failure):
-            await until_first(streams, failure)
-            return (streams if streams.done() else failure).result()
+        self._task, self._seen_at, code = task, time.monotonic(), exit_code(task)
+        if alive(task.status.state):
+            async with run_concurrently(self._attach(task), self._raise_on_failure()) as (streams, failure):
+                await until_first(streams, failure)
+                code = (streams if streams.done() else failure).result()
+        if not await self._was_stopped():
+            return code
+        warn(
+            f"Error: {self._service.spec.name} was stopped before it had finished: see `pyswarm events --since 5m`"
+        )
+        return code or 1  # many programs exit with 0 on SIGTERM
+
+    async def _refresh_task(self) -> None:
+        with contextlib.suppress(Unavailable):
+            if self._task is not None and alive(self._task.status.state):
+                self._task, self._seen_at = await self._client.get(Task, self._task.id), time.monotonic()
+
+    async def _was_stopped(self) -> bool:
+        """Return whether the cluster has ended the command, as for a move, a restore, a drain or a removal."""
+        try:
+            await self._refresh_task()
+        except NotFound:
+            if time.monotonic() - self._seen_at < LINGER:
+                return True  # the record of a command that ends by itself is kept for longer
+        return self._task is not None and not wanted(self._task) and self._task.status.state not in SELF_ENDED
 
     async def _raise_on_failure(self) -> int:
-        """Watch the container's startup, and raise NotStarted if it fails. If it succeeds, wait until cancelled."""
+        """Watch the container's startup, and raise NotStarted if it fails. Then follow its task until cancelled."""
         # The job may have ended and been removed while its output is still on the way.
         with contextlib.suppress(NotFound, Unavailable):
             while (task := await self._current_task()) is None or task.status.state < TaskState.RUNNING:
                 await self._watcher.wait_for_change()
+            while True:
+                await self._refresh_task()
+                await asyncio.sleep(LINGER / 5)
         return await asyncio.Future[int]()
 
     async def _attach(self, task: Task) -> int:

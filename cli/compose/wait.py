@@ -73,11 +73,7 @@ def startup_status(
     for service in services:
         current = [c for c in service_containers(service, tasks) if up_to_date(service, c.task)]
         for container in current:
-            completed = (
-                service.spec.name in completing
-                and stage(container.task) == "exited"
-                and not exit_code(container.task)
-            )
+            completed = service.spec.name in completing and container.task.status.state == TaskState.COMPLETE
             problem = "" if completed else _problem(container, healthy)
             if problem:
                 failed.append(problem)
@@ -137,13 +133,16 @@ def blocked(services: Sequence[Service], tasks: Sequence[Task]) -> list[str]:
                 if not container.has_finished or not up_to_date(target, container.task):
                     continue
                 completed = dependency.condition == "service_completed_successfully"
-                if completed and exit_code(container.task) == 0:
+                if completed and container.task.status.state == TaskState.COMPLETE:
                     continue
                 if dependency.condition == "service_started" and stage(container.task) == "exited":
                     continue
                 outcome = f"exited ({exit_code(container.task)})"
                 if completed:
                     outcome = f"didn't complete successfully: exit {exit_code(container.task)}"
+                    outcome += (
+                        ", after it was stopped" if container.task.status.state == TaskState.SHUTDOWN else ""
+                    )
                 elif container.task.status.health == "unhealthy":
                     outcome = "is unhealthy"
                 found.append(f"dependency failed to start: container {container.name} {outcome}")

@@ -20,11 +20,9 @@ from manager.orchestrator import stop_order
 from manager.orchestrator.tasks import node_lost
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
+from pyswarm.rules.stopping import LINGER
 from pyswarm.rules.tasks import age_order, ended_at, lost, slot_key, wanted
 from pyswarm.workloads import KEEPS_WRITABLE_LAYER, ONE_OFF, workload_of
-
-LINGER = 10.0
-"""Seconds for which a `--rm` container is kept after it exits, so that waiting clients can read its exit code."""
 
 
 class TaskReaper:

@@ -6,6 +6,8 @@ from pyswarm.specs import ServiceSpec, TaskSpec
 
 DEFAULT_GRACE = 10.0
 """Seconds between the stop signal and SIGKILL (Docker's default)."""
+LINGER = 10.0
+"""Seconds for which a `--rm` container is kept after it exits, so that waiting clients can read its exit code."""
 
 
 def grace_period(spec: TaskSpec) -> float:

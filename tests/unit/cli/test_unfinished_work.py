@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from cli.compose import run
 from pyswarm.objects import NodeState, NodeStatus, Task, TaskState, TaskStatus, Volume
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
@@ -40,3 +41,27 @@ def test_commands_that_start_a_successor_warn_of_a_cut_off_node(swarm, monkeypat
     restore = f"volume restore -d --node {NODES[0].id} rows"
     for command in ("stack deploy shop", "stack run shop web", restore, "node rm -f down"):
         assert ("may still be" in swarm(*command.split()).stderr) == (why is None), command
+
+
+@pytest.mark.parametrize(
+    ("end", "code"),
+    [
+        (lambda tx, task: tx.put(replace(task, desired_state=TaskState.SHUTDOWN)), 1),
+        (lambda tx, task: tx.delete(task), 1),
+        (lambda tx, task: tx.put(replace(task, status=TaskStatus(state=TaskState.COMPLETE))), 0),
+        (lambda tx, task: None, 0),
+    ],
+    ids=["stopped", "removed", "completed", "not reported yet"],
+)
+def test_exit_code_0_counts_only_if_the_command_ended_by_itself(swarm, monkeypatch, end, code):
+    async def attach(client, start, keys):
+        swarm._call(lambda tx: end(tx, tx.view.get(Task, start.task)))
+        return 0
+
+    monkeypatch.setattr(run, "attach", attach)
+    monkeypatch.setattr(
+        stack_releases,
+        "_next_status",
+        lambda task, now: RUNNING if task.status.state == TaskState.ASSIGNED else None,
+    )
+    assert ("was stopped" in swarm("stack", "run", "shop", "web", code=code).stderr) == bool(code)
