@@ -96,6 +96,7 @@ class _Display:
                 self._show_converged(services)
             case events.Interrupted(text):
                 self.close()
+                current_app().started_work.forget()
                 warn(f"\nInterrupted. {text}")
             case events.RollingBack(stack, failed, restores):
                 self.close()

@@ -58,6 +58,7 @@ from pyswarm.errors import (
     Untrusted,
 )
 from pyswarm.transport import error_metadata, request_budget, wire
+from pyswarm.transport.call_observer import CALL_OBSERVER
 from pyswarm.transport.error_metadata import CLASS_KEY
 
 T = TypeVar("T")
@@ -523,10 +524,14 @@ class Stub:
         """Make a unary call. `timeout` is in seconds, `wait` waits for the connection to come up, and `origin` is the
         caller on whose behalf it is forwarded."""
         metadata = self._call_metadata(origin)
+        observe, method = CALL_OBSERVER.get(), resolve(name).name
+        observe(method, request, None)
         with _translate_errors():
-            return await self._call(name)(
+            response = await self._call(name)(
                 request, timeout=timeout or self._timeout, wait_for_ready=wait, metadata=metadata
             )
+        observe(method, request, response)
+        return response
 
     async def close(self, grace: float | None = None) -> None:
         """Close the channel. Its calls end immediately, or after `grace` seconds."""

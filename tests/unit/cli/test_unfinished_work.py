@@ -1,15 +1,21 @@
 """Commands tell the truth about work that was cut off, stopped, or left running."""
 
+import asyncio
+import signal
 from dataclasses import replace
 
 import pytest
 
 from cli.compose import run
+from cli.interrupts import LASTING_WORK
+from manager.leader_proxy import READS
+from pyswarm.api import methods
 from pyswarm.objects import NodeState, NodeStatus, Task, TaskState, TaskStatus, Volume
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_node_reason
+from pyswarm.transport.rpc import Stub
 from tests.unit import stack_releases
 from tests.unit.stack_releases import NODES, running, service, write
 
@@ -65,3 +71,47 @@ def test_exit_code_0_counts_only_if_the_command_ended_by_itself(swarm, monkeypat
         lambda task, now: RUNNING if task.status.state == TaskState.ASSIGNED else None,
     )
     assert ("was stopped" in swarm("stack", "run", "shop", "web", code=code).stderr) == bool(code)
+
+
+@pytest.mark.parametrize(
+    ("command", "after", "note"),
+    [
+        ("volume restore rows", methods.UPDATE, "The restore of rows continues"),
+        ("volume restore rows", methods.GET, None),
+        ("volume backup rows", methods.UPDATE, "The backup continues"),
+        ("service scale shop_web=2", methods.UPDATE, "The update of shop_web continues"),
+        ("service update --env-add A=1 shop_web", methods.UPDATE, "service rollback shop_web"),
+        (f"node update --availability drain {NODES[0].id}", methods.UPDATE, "--availability active"),
+        ("stack rm shop", methods.REMOVE_STACK, "The removal continues"),
+        ("stack deploy shop", methods.DEPLOY, "deploy"),
+    ],
+)
+def test_ctrl_c_says_once_which_work_continues(swarm, monkeypatch, command, after, note):
+    spec = VolumeSpec(name="rows", backup=BackupSpec(to="/b", secret="key"))
+    swarm._call(lambda tx: tx.put(Volume(id="v", node_id=NODES[0].id, spec=spec)))
+    unary = Stub.unary
+
+    async def interrupt(self, method, request, **options):
+        response = await unary(self, method, request, **options)
+        if method is after and not getattr(request, "dry_run", False):
+            signal.raise_signal(signal.SIGINT)
+            await asyncio.Future()
+        return response
+
+    monkeypatch.setattr(Stub, "unary", interrupt)
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # background jobs ignore the signal
+    try:
+        said = swarm(*command.split(), code=130).stderr
+    finally:
+        signal.signal(signal.SIGINT, handler)
+    assert said.count("Interrupted.") == bool(note) and (note or "") in said
+
+
+def test_every_changing_method_has_a_note_or_is_finished_when_it_answers():
+    finished = """JoinTokens UnlockKey IssueClient AbandonDeploy PlanGit GitWebhookKey GitWebhook GenerateVariables
+        ChangeVariables OpenPreview AllowInPreviews StackKey AddChannel RemoveChannel TestChannel DomainCA SaveUser
+        RemoveUser SetPassword SignIn SignOut RenewSession SetUpSso FinishSso"""
+    changing = {
+        method.name for method in set(methods.of_service("Control")) - READS if not method.server_stream
+    }
+    assert changing - set(finished.split()) == LASTING_WORK.keys() - {"Install"}
