@@ -316,10 +316,15 @@ def read_device(node: Node, text: str, path: str, report: Report) -> Node:
         return wrong_value(str(error), node, path, report)
 
 
+def _substitutes_command(text: str) -> bool:
+    """Return whether the text has `$(` outside single quotes, and starts no shell of its own to read that."""
+    return "$(" in re.sub(r"\\.|'[^']*'", "_", text) and not re.search(r"\b(a|ba|da|z)?sh\s+-", text)
+
+
 def read_script(node: Node, path: str, report: Report) -> Node:
     """Read a command of `x-pyswarm`. A string with a shell operator runs whole, in a shell that stops at an error."""
     with suppress(ShortSyntaxError):  # `read_command` reports it
-        if isinstance(node.value, str) and shell_words(node.value)[1]:
+        if isinstance(node.value, str) and (_substitutes_command(node.value) or shell_words(node.value)[1]):
             return lift(["/bin/sh", "-ec", node.value], node)
     return read_command(node, path, report)
 

@@ -46,7 +46,7 @@ from pyswarm.operations.backups.volume_restore import ListedBackup, list_backups
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
 from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of, replaced_data
-from pyswarm.risks.data_loss import second_writer_warning
+from pyswarm.risks.data_loss import second_writer_warning, stopped_run_warnings
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
 from pyswarm.volume_owners import answers_to, display_name
@@ -281,7 +281,9 @@ async def move(client: Client, ref: str, node: str, detach: bool) -> None:
 
     The data is copied while the services that mount the volume keep running. They stop only for the final sync, then
     start on the new node. Other volumes of the same services are moved too."""
-    await _wait_for_arrival(client, await client.move(await client.get(Volume, ref), node), detach=detach)
+    moved = await client.get(Volume, ref)
+    pruning.confirm_loss(stopped_run_warnings(moved, await client.tasks()), force=False)
+    await _wait_for_arrival(client, await client.move(moved, node), detach=detach)
 
 
 @volume.command("copy")

@@ -60,7 +60,9 @@ class Hooks:
         except (PyswarmError, OSError) as error:
             return f"{where}: {error}"
         excerpt = " ".join(output.decode(errors="replace").split())[:200]
-        return f"{where} exited with code {code}: {excerpt}" if code else ""
+        if code and not excerpt and lifecycle.stopping(self._assigned.task.desired_state):
+            excerpt = "its container was being stopped"
+        return f"{where} exited with code {code}: {excerpt}".removesuffix(": ") if code else ""
 
 
 async def _no_input() -> AsyncIterator[ExecInput]:

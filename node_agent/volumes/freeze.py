@@ -101,7 +101,12 @@ class VolumeFreezer:
             for task in sorted(tasks):
                 await stack.enter_async_context(self._locks.setdefault(task, asyncio.Lock()))
             for hooked, before, after in hooks:
-                await self._run(hooked, before, "before")
+                try:
+                    await self._run(hooked, before, "before")
+                except BaseException:
+                    with suppress(Invalid):  # `before` may have taken a lock. Its error is the one to report
+                        await self._run(hooked, after, "after")
+                    raise
                 stack.push_async_callback(self._run, hooked, after, "after")
             started_at, limit = time.monotonic(), asyncio.timeout(MAX_PAUSE)
             try:

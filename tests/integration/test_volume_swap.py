@@ -157,7 +157,7 @@ async def test_every_container_that_uses_the_volume_is_frozen(tmp_path: Path) ->
     with pytest.raises(Invalid, match="before exited 1"):
         async with freezer.hold({"data": FreezeHooks(before=["false"], after=["unlock"])}):
             raise AssertionError("the block ran although the before hook failed")
-    assert worker.calls == ["false in a"]
+    assert worker.calls == ["false in a", "unlock in a"]
 
     (tmp_path / "still" / "data.json").write_text(copy)  # the agent died during the freeze
     worker.calls.clear()

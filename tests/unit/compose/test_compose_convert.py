@@ -784,7 +784,14 @@ def test_an_invalid_network_is_reported_at_its_line(stack: Convert, snippet: str
 
 
 @pytest.mark.parametrize(
-    ("command", "argv"), [("a && b", ("/bin/sh", "-ec", "a && b")), ("a 'x && y'", ("a", "x && y"))]
+    ("command", "argv"),
+    [
+        ("a && b", ("/bin/sh", "-ec", "a && b")),
+        ("a 'x && y'", ("a", "x && y")),
+        ("a $$(b)", ("/bin/sh", "-ec", "a $(b)")),
+        ("a '$$(b)'", ("a", "$(b)")),
+        ('sh -c "$$(b)"', ("sh", "-c", "$(b)")),
+    ],
 )
 def test_pre_deploy_runs_whole(stack: Convert, command: str, argv: tuple[str, ...]) -> None:
     specs = stack(f"services: {{a: {{image: x, x-pyswarm: {{pre_deploy: {command}}}}}}}")

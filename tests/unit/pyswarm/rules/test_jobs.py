@@ -7,6 +7,7 @@ import pytest
 from manager.notifications import problems
 from pyswarm.diagnosis import explanations, health, stacks
 from pyswarm.objects import Service
+from pyswarm.risks.data_loss import stopped_run_warnings
 from pyswarm.rules.tasks import iteration_of
 from pyswarm.rules.up_to_date import Known
 from tests.golden.stage import Stage
@@ -189,3 +190,11 @@ def test_a_job_without_a_schedule_may_still_work_on_a_down_node():
     retried = Job(f"{ONCE} restart.condition=on-failure", "node n2", "tick 1s", "down n1", "tick 1m")
     assert "may overlap" in retried.why
     assert "may overlap" not in retried.after("up n1").why
+
+
+def test_a_move_warns_only_of_the_jobs_that_it_stops():
+    view = Job(
+        f"{ONCE} volume=data", "create db image=a volume=data", "create other image=a mode=job"
+    ).stage.view
+    (warning,) = stopped_run_warnings(next(view.volumes()), view.tasks())
+    assert warning.startswith("dump is working on")
