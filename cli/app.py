@@ -14,10 +14,8 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 import click
 
-from cli.interrupts import StartedWork
 from cli.lazy import option_set
 from pyswarm.errors import NoSuchObject, PyswarmError, Unavailable, Unreachable
-from pyswarm.transport.call_observer import CALL_OBSERVER
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -69,7 +67,6 @@ class App:
     """Whether the command is connected to this machine's agent in place of a manager."""
     hints: dict[str, Callable[[str], str]] = field(default_factory=dict[str, Callable[[str], str]])
     """For each argument that may not be found, a correction of the error's suggestion (see `cli.project`)."""
-    started_work: StartedWork = field(default_factory=StartedWork)
 
     @property
     def socket(self) -> Path:
@@ -229,15 +226,7 @@ class App:
         """Connect to the manager and run the coroutine function `work` with the client, in a new event loop."""
         import asyncio
 
-        observing = CALL_OBSERVER.set(self.started_work.observe)
-        try:
-            return asyncio.run(self._with_client(work))
-        except KeyboardInterrupt:
-            if note := self.started_work.describe():
-                warn(f"\n{note}")
-            raise
-        finally:
-            CALL_OBSERVER.reset(observing)
+        return asyncio.run(self._with_client(work))
 
     def run_sync(self, work: Callable[[Client], Awaitable[T]]) -> T:
         """Like `run`, but skip the event loop if the connection has no TLS, because starting a loop takes longer than

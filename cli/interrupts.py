@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pyswarm.transport.call_observer import CALL_OBSERVER
+
 _RELEASE = "see `pyswarm stack history {request.stack}`"
 _REMOVAL = "removal", "see `pyswarm status`, and repeat the command to remove the rest"
 _BACKUP = "backup", "see `pyswarm backup --status`"
@@ -13,7 +15,7 @@ LASTING_WORK = {
     "Deploy": ("deploy", "see `pyswarm status {request.stack}`"),
     "RollbackStack": ("rollback", _RELEASE),
     "CancelRelease": ("cancellation", _RELEASE),
-    "ConnectGit": ("change", "see `pyswarm stack history`"),
+    "ConnectGit": ("change", _RELEASE),
     "ChangeGit": ("change", _RELEASE),
     "RotateCA": ("rotation", "see `pyswarm info`"),
     "SetUpBackups": _BACKUP,
@@ -32,24 +34,28 @@ class StartedWork:
 
     def __init__(self) -> None:
         self._last: tuple[str, object, object] | None = None
+        self.silent = False
 
-    def observe(self, method: str, request: object, response: object) -> None:
+    def __call__(self, method: str, request: object, response: object) -> None:
         if method in LASTING_WORK and not (
             getattr(request, "dry_run", False) or getattr(request, "dry", False)
         ):
             self._last = method, request, response
 
-    def forget(self) -> None:
-        """Leave the requests so far out of `describe`, because the user has been told more precisely."""
-        self._last = None
-
     def describe(self) -> str | None:
-        if self._last is None:
+        if self._last is None or self.silent:
             return None
         method, request, response = self._last
         work, advice = LASTING_WORK[method]
         work, advice = _describe_update(request, response) or (work, advice.format(request=request))
-        return f"Interrupted. The {work} {'may continue' if response is None else 'continues'} in the cluster: {advice}."
+        continues = "may continue" if response is None else "continues"
+        return f"Interrupted. The {work} {continues} in the cluster: {advice}."
+
+
+def omit_interrupt_note() -> None:
+    """Omit the note, because the running command has a more precise one, or because Ctrl-C is its normal end."""
+    if isinstance(work := CALL_OBSERVER.get(), StartedWork):
+        work.silent = True
 
 
 def _describe_update(request: object, response: object) -> tuple[str, str] | None:

@@ -16,9 +16,11 @@ from typing import NoReturn
 
 import click
 
+from cli.interrupts import StartedWork
 from cli.lazy import Entry, LazyGroup, pass_project_on
 from cli.output.terminal import guarded
 from pyswarm import __version__
+from pyswarm.transport.call_observer import CALL_OBSERVER
 
 _EVERYDAY, _NOUNS = "Everyday Commands", "Management Commands"
 _CLUSTER, _OTHER = "Cluster Commands", "Other Commands"
@@ -233,6 +235,7 @@ def run(args: Sequence[str], obj: object = None) -> int:
     """Run one command line and return its exit code."""
     if args[:1] == ["help"]:
         args = [*args[1:], "--help"]
+    observing = CALL_OBSERVER.set(work := StartedWork())
     try:
         result = cli.main(list(args), prog_name="pyswarm", standalone_mode=False, obj=obj)
         return result if isinstance(result, int) else 0
@@ -245,7 +248,7 @@ def run(args: Sequence[str], obj: object = None) -> int:
         error.show()
         return 1
     except (click.Abort, KeyboardInterrupt):
-        click.echo("", err=True)
+        click.echo(work.describe(), err=True)
         return 130
     except BrokenPipeError:
         # The output pipe was closed by its reader. Redirect stdout, so that Python does not print an error
@@ -254,6 +257,8 @@ def run(args: Sequence[str], obj: object = None) -> int:
         return 1
     except Exception as error:
         return _report_error(error, debug="-D" in args or "--debug" in args)
+    finally:
+        CALL_OBSERVER.reset(observing)
 
 
 _DISK_ERRORS = {

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import connected, current_app
+from cli.interrupts import omit_interrupt_note
 from cli.lazy import GoCommand
 from pyswarm.errors import Conflict
 
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
 @connected
 async def ui(client: Client, port: int, opens: bool) -> None:
     """Open the cluster's web UI. It is served only to this machine, until you press Ctrl-C."""
+    omit_interrupt_note()
     info = await client.info()  # fail early if the cluster is unreachable
     user, domain = info.user, info.cluster.spec.ui_domain if info.cluster else None
     from aiohttp import web

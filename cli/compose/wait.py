@@ -73,7 +73,11 @@ def startup_status(
     for service in services:
         current = [c for c in service_containers(service, tasks) if up_to_date(service, c.task)]
         for container in current:
-            completed = service.spec.name in completing and container.task.status.state == TaskState.COMPLETE
+            completed = (
+                service.spec.name in completing
+                and container.task.status.state == TaskState.COMPLETE
+                and not exit_code(container.task)
+            )
             problem = "" if completed else _problem(container, healthy)
             if problem:
                 failed.append(problem)

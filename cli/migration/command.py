@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from cli.app import current_app, warn
+from cli.interrupts import omit_interrupt_note
 from cli.parsing.parameters import DURATION
 from cli.ssh.remote_command import on_selected_machine
 
@@ -94,6 +95,7 @@ def migrate(
     try:
         app.run(session.apply if apply else lambda client: session.back(client, carry=not discard_changes))
     except KeyboardInterrupt:
+        omit_interrupt_note()
         for record in session.journal.records():
             warn(state_line(record))
         raise

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import current_app, warn
+from cli.interrupts import omit_interrupt_note
 from cli.output import activity, progress
 from cli.output.wrap import paragraph
 from deployer import events
@@ -96,7 +97,7 @@ class _Display:
                 self._show_converged(services)
             case events.Interrupted(text):
                 self.close()
-                current_app().started_work.forget()
+                omit_interrupt_note()
                 warn(f"\nInterrupted. {text}")
             case events.RollingBack(stack, failed, restores):
                 self.close()

@@ -14,6 +14,7 @@ import click
 
 from cli.app import current_app, warn
 from cli.compose.changed_files import MAX_DELAY, is_temporary, new_tree
+from cli.interrupts import omit_interrupt_note
 from cli.output.deploy import changes_anything
 from cli.output.status_line import StatusLine
 from cli.releases import watched_paths
@@ -208,6 +209,7 @@ class Watch:
         self._is_loaded = True
         if not self._name:
             self._name = stack.name
+            omit_interrupt_note()
             warn(
                 f"Watching for changes to stack {stack.name} on {current_app().cluster_description}. Ctrl-C ends this."
             )
