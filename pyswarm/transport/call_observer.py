@@ -4,7 +4,7 @@ from collections.abc import Callable
 from contextvars import ContextVar
 
 CALL_OBSERVER: ContextVar[Callable[[str, object, object], None]] = ContextVar(
-    "observer", default=lambda *_: None
+    "observer", default=lambda method, request, response: None
 )
 """Gets the name of a unary method or node command, the request, and None before the call. After a unary call, it is
 called again with the response."""

@@ -115,3 +115,24 @@ def test_every_changing_method_has_a_note_or_is_finished_when_it_answers():
         method.name for method in set(methods.of_service("Control")) - READS if not method.server_stream
     }
     assert changing - set(finished.split()) == LASTING_WORK.keys() - {"Install"}
+
+
+def test_a_migration_waits_until_the_cancelled_one_has_stopped(swarm, monkeypatch, tmp_path):
+    def never_stop(task, now):
+        due = task.status.state == TaskState.ASSIGNED and task.desired_state == TaskState.COMPLETE
+        return RUNNING if due else None
+
+    def command_of(revision):
+        name = f"shop_web-pre-deploy-{revision}-1"
+        tasks = swarm.wait_for(
+            lambda view: [t for t in view.tasks() if t.service_name == name and t.node_id] or None
+        )
+        return tasks[0]
+
+    monkeypatch.setattr(stack_releases, "_next_status", never_stop)
+    write(tmp_path, {"web": service(2, **{"x-pyswarm": {"pre_deploy": "migrate"}})})
+    swarm("stack", "deploy", "-d", "shop")
+    assert not command_of(2).waiting_for
+    swarm("stack", "cancel", "shop")
+    swarm("stack", "deploy", "-d", "shop")
+    assert command_of(3).waiting_for == "waiting for the previous task to stop"

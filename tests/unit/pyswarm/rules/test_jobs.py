@@ -194,7 +194,9 @@ def test_a_job_without_a_schedule_may_still_work_on_a_down_node():
 
 def test_a_move_warns_only_of_the_jobs_that_it_stops():
     view = Job(
-        f"{ONCE} volume=data", "create db image=a volume=data", "create other image=a mode=job"
+        f"{ONCE} volume=data",
+        "create db image=a volume=data",
+        "create other image=a mode=job restart.condition=none",
     ).stage.view
     (warning,) = stopped_run_warnings(next(view.volumes()), view.tasks())
     assert warning.startswith("dump is working on")
