@@ -473,7 +473,7 @@ class Pyswarm(Part, extensions=False):
     """Gives each replica its own volumes (`data.1`, `data.2`) and DNS name. Default: `false`."""
     volumes_move_after = SPAN
     """How long a replica waits for the unavailable node that holds its volumes, before it starts on another
-    node with empty volumes. Default: forever.
+    node, from their copies or else empty. Default: forever.
     """
     keep_anonymous_volumes = maybe(BOOL)
     """`false` gives each task of a Compose-style stack new anonymous volumes, which suits a cache. Default: `true`."""

@@ -13,6 +13,13 @@ from pyswarm.backups.volume_rules import backup_settings, in_data_repository
 from pyswarm.errors import Conflict
 from pyswarm.objects import Cluster, Object, Verification, Volume, VolumeBackups, VolumeMove
 
+PROVISIONAL_PERIOD = 48 * 3600.0
+"""Seconds after a volume's creation during which its scheduled backups are marked as provisional.
+
+A lost volume may be recreated empty under the same name. A restore of the `latest` backup should then find the lost
+volume's data, so it skips provisional backups if an earlier volume of that name has backups. This period gives the user
+time to run that restore."""
+
 
 def series_of(volume: Volume) -> str:
     return volume.backups.series or volume.id
@@ -50,6 +57,19 @@ def after_restore(volume: Volume, move: VolumeMove, writer: str, now: float) -> 
         series = copy_of(move.series, writer)
     destination = volume.spec.backup.to if volume.spec.backup is not None else backups.destination
     return replace(backups, series=series, provisional_until=0.0, destination=destination)
+
+
+def with_new_series(volume: Volume, series: str, now: float) -> Volume:
+    """Return the volume's record, changed so that its future backups belong to a new series with the id `series`.
+
+    A series is a sequence of backups of the same evolving data, and each backup stores the id of its series. A new
+    series is needed when the volume no longer holds the data that its previous backups were made from.
+    """
+    if volume.spec.backup is None and not volume.backups.series:
+        return volume
+    return replace(
+        volume, backups=replace(volume.backups, series=series, provisional_until=now + PROVISIONAL_PERIOD)
+    )
 
 
 def take_over_volume(volume: Volume) -> Volume:

@@ -17,6 +17,7 @@ from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer
 from manager.store import Put, Records
 from manager.store.backup import Backup
+from manager.volume_generations import from_backup
 from pyswarm.clock import Clock, IdSource
 from pyswarm.errors import Invalid
 from pyswarm.host import nodeconfig
@@ -98,8 +99,6 @@ def disconnected(obj: Object, now: float) -> Object:
         case Node() if obj.status.state != NodeState.DOWN:
             status = replace(obj.status, state=NodeState.DOWN, since=now, restarting_since=0.0)
             return replace(obj, status=with_node_reason(status, reason(Code.NOT_REJOINED)))
-        case Volume():
-            return replace(obj, move=None)
         case _:
             return obj
 
@@ -128,6 +127,7 @@ def _restored_records(backup: Backup, cluster: Cluster, node: Node, now: float) 
     """Return a backup's objects for an empty store, with `node` as the only manager. Sessions are left out, because
     they may have been ended since."""
     records: list[Object] = [node]
+    node_ids = [obj.id for obj in backup.objects if isinstance(obj, Node)]
     cluster = replace(cluster, users=tuple(replace(user, sessions=()) for user in cluster.users))
     for obj in backup.objects:
         if isinstance(obj, Node) and obj.id == node.id:
@@ -136,6 +136,8 @@ def _restored_records(backup: Backup, cluster: Cluster, node: Node, now: float) 
             cluster = trust.revoked(cluster, obj, now)
             spec = replace(obj.spec, role="worker")
             obj = replace(obj, role="worker", spec=spec, manager_status=None, **trust.NO_CERTIFICATE)
+        if isinstance(obj, Volume):
+            obj = from_backup(obj, node_ids)
         if not isinstance(obj, Cluster):
             records.append(obj)
     return [replace(o, meta=replace(o.meta, version=0)) for o in (cluster, *records)]

@@ -12,6 +12,7 @@ from itertools import accumulate, chain
 from manager import replica_volumes, shared_volumes
 from manager.state import View
 from pyswarm.api import Filter, StackSize, TaskCounts
+from pyswarm.backups.volume_state import move_outcome
 from pyswarm.docker.labels import carries
 from pyswarm.docker.names import did_you_mean, part_of
 from pyswarm.errors import Conflict, Invalid, NoSuchObject
@@ -257,14 +258,23 @@ def _network_type(obj: Object, value: str, view: View) -> bool:
 
 
 def in_use(obj: Object, view: View) -> bool:
-    """Return whether a service or task still needs the network, secret, config or volume."""
+    """Return whether a service, task or operation still needs the network, secret, config or volume."""
     if isinstance(obj, Network):
         return bool(view.services_on_network(obj.id) or view.tasks_of_network(obj.id))
     if isinstance(obj, Volume):
-        return bool(services_with_volume(view, obj))
+        return bool(services_with_volume(view, obj) or operation_on(view, obj))
     if isinstance(obj, Secret):
         return any(not s.pending_delete for s in view.services_with_secret(obj.id))
     return any(not s.pending_delete for s in view.services_with_config(obj.id))
+
+
+def operation_on(view: View, volume: Volume) -> str | None:
+    """Describe the operation in progress that reads or fills the volume."""
+    if view.is_copy_source(volume.spec.name):
+        return "it is being copied into another volume"
+    if view.is_restore_source(volume.spec.name):  # its record says where the backup is
+        return "its backup is being restored into another volume"
+    return f"it is being {move_outcome(volume.move)}" if volume.move else None
 
 
 def services_with_volume(view: View, volume: Volume) -> list[Service]:

@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Generic, Protocol, TypeVar, cast, overload
 
+from pyswarm.backups.reference import BackupReference
 from pyswarm.clock import IdSource
 from pyswarm.objects import (
     KINDS,
@@ -167,6 +168,9 @@ class Tables:
             Volume, lambda v: {use.stack for use in v.uses if use.left or use.stack_removed}
         )
         self.volumes_by_source = self._index(Volume, lambda v: (v.move.source,) if v.move else ())
+        self.volumes_by_backup_source = self._index(
+            Volume, lambda v: (BackupReference.parse(v.move.snapshot).volume,) if v.move else ()
+        )
         self.services_by_previous_file = self._index(
             Service, lambda s: _files(s.previous_spec.task) if s.previous_spec else ()
         )
@@ -373,6 +377,10 @@ class View:
     def is_copy_source(self, name: str) -> bool:
         """Return whether the volume `name` is being copied into another."""
         return self._tables.volumes_by_source.has(name)
+
+    def is_restore_source(self, name: str) -> bool:
+        """Return whether a backup of the volume `name` is being restored into another."""
+        return self._tables.volumes_by_backup_source.has(name)
 
     def services_handing_over(self) -> list[Service]:
         """Return the services that still serve a route which is moving to another service."""

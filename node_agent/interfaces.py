@@ -51,6 +51,14 @@ class PortInUse(Conflict):
         super().__init__(message)
 
 
+class VolumeDataMissing(Invalid):
+    """This node is a volume's home, but does not have its data."""
+
+    def __init__(self, volume: str) -> None:
+        self.volume = volume
+        super().__init__(f"this node does not have the data of volume {volume}")
+
+
 class BindSourceMissing(Invalid):
     """The host path of a bind mount does not exist on this node."""
 

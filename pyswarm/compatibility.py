@@ -108,7 +108,7 @@ class Feature:
     )
     DIRECT_IMAGE_TRANSFER = _agent_0_3("the leader relays the image")
     DOMAINS = _by_version("0.3.0", "the node runs no proxy; with such a manager, domains are refused")
-    KEPT_REPLICAS = _agent_0_3("a restore does not set the node's replica aside")
+    KEPT_REPLICAS = _agent_0_3("a replica of replaced data is overwritten")
     PORT_RANGES = _agent_0_3("the ingress table has one entry per port")
     PREFLIGHT: Reported[Node] = Reported(
         "0.3.0", "a task is stopped without checking its replacement", lambda node: node.description.preflight
@@ -173,3 +173,8 @@ class Feature:
     )
     LAYER_PREFETCH = _by_version("0.6.0", "the node gets an image's layers only after its build")
     REPLACED_BINDS = Refused("0.6.0", "a deploy does not warn about a replaced bind source", Invalid)
+
+    GENERATIONS = _by_version(
+        "0.7.0",
+        "the node creates a volume that it has lost, and its disk is not compared with restored state",
+    )

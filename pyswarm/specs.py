@@ -680,7 +680,7 @@ class ServiceSpec(Message):
     volumes."""
     volumes_move_after: float | None = None
     """With `volumes_per_slot`: the seconds that a slot (replica) waits for the node that has its volumes, before it
-    starts on another node with empty volumes. None waits forever."""
+    starts on another node, from their copies or else empty. None waits forever."""
     rebalance: str = ""
     """Whether running tasks are moved to even out the nodes: "off", "gentle", or "" for the cluster's default."""
     stopped: bool = False

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -32,6 +32,7 @@ from cli.output.status_line import StatusLine
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from cli.project import VOLUME, NameArgument, name_argument
+from cli.pruning import confirm_loss
 from engine_api import structs
 from pyswarm.api.node_commands import VerifyBackup
 from pyswarm.backups.reference import LATEST
@@ -40,12 +41,13 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Conflict, Invalid, NotFound
-from pyswarm.objects import NodeState, Volume
+from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.operations.backups.on_request import back_up_volume
 from pyswarm.operations.backups.volume_restore import ListedBackup, list_backups, restore_volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
 from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of, replaced_data
+from pyswarm.risks import left_data
 from pyswarm.risks.data_loss import second_writer_warning, stopped_run_warnings
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
@@ -238,8 +240,10 @@ async def update(client: Client, ref: str, node: str | None) -> None:
     before = await client.get(Volume, ref)
     # Asked first, because a waiting task creates the volume as soon as it is bound.
     existing = await copies_of(client, [before.spec.name]) if node else ()
-    found = await client.bind(before, node)
     nodes = await client.nodes()
+    if node and before.copies:
+        confirm_loss(_unused_replicas(before, await client.get(Node, node), existing), force=False)
+    found = await client.bind(before, node)
     if found.node_id != before.node_id and (risk := second_writer_warning(before, nodes)):
         warn(f"warning: {risk}")
     if found.node_id not in ("", before.node_id):
@@ -248,7 +252,20 @@ async def update(client: Client, ref: str, node: str | None) -> None:
             warn(f"{found.spec.name}: starts empty, because that node reports no data for it")
         else:
             warn(f"{found.spec.name}: {_describe_data(current_app(), found, copy)}")
+    for notice in left_data.notices(found, {member.id: member for member in nodes}):
+        warn(f"warning: {notice}")
     click.echo(found.spec.name)
+
+
+def _unused_replicas(volume: Volume, home: Node, existing: Sequence[Copy]) -> list[str]:
+    """Return a warning if the volume would start empty on `home`, although another node has a replica."""
+    replicas = {copy.node_id for copy in volume.copies}
+    hosts = [copy.node.hostname_or_id for copy in existing if copy.node.id in replicas]
+    if not hosts or home.id in (volume.node_id, *replicas, *(copy.node.id for copy in existing)):
+        return []
+    return [
+        f"{home.hostname_or_id} has no copy of {volume.spec.name}, but there is one on {', '.join(hosts)}"
+    ]
 
 
 def _describe_data(app: App, volume: Volume, copy: Copy | None) -> str:

@@ -41,6 +41,8 @@ _COMMON_FIELDS = (("name", "Name"), ("labels", "Labels"))
 def volume(obj: Volume, mountpoint: str = "", copies: Sequence[Copy] = ()) -> Struct:
     """Convert a volume to the Engine API's format. `mountpoint` is its directory on each node that has it."""
     status: dict[str, object] = {"Node": obj.node_id} if obj.node_id else {}
+    if generation := obj.generation:
+        status["Generation"] = {"ID": generation.id, "Origin": generation.origin, "Parent": generation.parent}
     if obj.started_from:
         status["StartedFromCopyOf"] = moment(obj.started_from)
     if problem := obj.copy_trouble or obj.trouble:

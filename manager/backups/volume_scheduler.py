@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from manager.backup_series import destination_of, expects_repository, with_destination
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
-from manager.orchestrator.volume_replication import backups_due, next_backup
+from manager.orchestrator.volume_replication import backups_due, is_untried, next_backup
 from manager.state import View
 from manager.volumes.copy import ask_node, backup_of, list_request
 from manager.volumes.work import ScheduledWork
@@ -35,6 +35,7 @@ from pyswarm.clock import rfc3339
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import NoSuchObject, NotFound, PermissionDenied, PyswarmError
 from pyswarm.objects import Volume, VolumeBackups
+from pyswarm.rules.generations import generation_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_backup_failure
 
@@ -77,7 +78,12 @@ class BackupScheduler(ScheduledWork):
             failure = reason(Code.PRUNE_FAILED, detail=done["prune_error"]) if done["prune_error"] else None
             for volume, snapshot, to in zip(volumes, done["snapshots"], repositories, strict=True):
                 status[volume.id] = replace(
-                    status[volume.id], at=at, snapshot=snapshot, freeze=done["freeze"], destination=to
+                    status[volume.id],
+                    at=at,
+                    snapshot=snapshot,
+                    freeze=done["freeze"],
+                    destination=to,
+                    generation=generation_of(volume).id,
                 )
         except PyswarmError as error:
             failure = reason(Code.BACKUP_FAILED, detail=await self._describe(error))
@@ -106,6 +112,8 @@ class BackupScheduler(ScheduledWork):
             plain = backup_of(view, volume, self._unseal)
             return replace(
                 plain,
+                # The user may yet want another of the backups, if a restore has brought the wrong one.
+                keep={} if any(map(is_untried, volumes)) else plain.keep,
                 series=status[volume.id].series,
                 provisional=now < status[volume.id].provisional_until,
                 expects_repository=expects_repository(view, volume, plain.to),

@@ -85,6 +85,8 @@ def _refuse_in_use(tx: Transaction, obj: Secret | Config | Volume | Network) -> 
                 f"{kind_name} '{obj.spec.name}' is in use by the following {services}: {', '.join(users)}"
             )
         raise InUse(f"{kind_name} {obj.spec.name} is in use by the following service(s): {', '.join(users)}")
+    if isinstance(obj, Volume) and (operation := query.operation_on(view, obj)):
+        raise InUse(f"volume {obj.spec.name} is in use: {operation}. Wait for that to finish")
     if isinstance(obj, Secret):
         backup = view.settings.backup
         if backup is not None and backup.to and backup.secret == obj.spec.name:

@@ -6,20 +6,19 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import cache
 
-from manager import query, replica_volumes, shared_volumes
+from manager import query
 from manager.backup_series import destination_of, take_over_volume
 from manager.changes.restore_sources import source_named, sources
-from manager.orchestrator.volume_migration import move_group, stranded_service, users, with_new_move
+from manager.orchestrator.volume_migration import with_new_move
 from manager.orchestrator.volume_replication import (
     consistency_group,
-    copy_on,
     replica_shortfall,
     restore_group,
-    started_from_copy,
-    with_new_series,
 )
+from manager.orchestrator.volume_users import move_group, stranded_service, users
 from manager.planner import Transaction
 from manager.scheduler.filters import node_reason
+from manager.scheduler.usage import volumes_of
 from manager.scheduler.volume_affinity import (
     in_final_sync,
     is_unbound,
@@ -28,6 +27,14 @@ from manager.scheduler.volume_affinity import (
     writers,
 )
 from manager.state import View
+from manager.volume_generations import (
+    copy_on,
+    has_other_data,
+    replaced_copy_on,
+    started_anew,
+    with_home,
+    without_move,
+)
 from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.series import is_copy
 from pyswarm.backups.volume_rules import OPTED_OUT, exclusion
@@ -35,8 +42,9 @@ from pyswarm.backups.volume_state import SLOW_FREEZE, lacks_reflinks
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict
-from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
+from pyswarm.objects import Node, OtherData, Service, Volume, VolumeMove
 from pyswarm.risks.left_data import left_on, with_left_on
+from pyswarm.rules.tasks import age_order, live
 from pyswarm.specs import Mount, VolumeSpec
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
@@ -54,16 +62,22 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
             f"volume {volume.spec.name} is already moving to node {tx.view.hostname(node_id)}, which does not have "
             "all of its data yet: wait for the move to finish"
         )
-    if copy_on(volume, node_id) is not None:  # a manual failover takes the whole group
+    if _has_replica(volume, node_id):  # a manual failover takes the whole group
         for other in consistency_group(tx.view, volume):
-            if other.id != volume.id and copy_on(other, node_id) is not None:
-                tx.put(started_from_copy(other, node_id))
-    moved = started_from_copy(volume, node_id) if node_id and node_id != volume.node_id else volume
+            if other.id != volume.id and _has_replica(other, node_id):
+                tx.put(with_home(other, node_id, tx.now))
+    if node_id == volume.node_id and _is_data_missing(tx.view, volume):
+        changed = started_anew(volume, node_id, tx.now)
+    else:
+        changed = with_home(without_move(volume), node_id, tx.now)
     changed = replace(
-        moved, node_id=node_id, scattered=False, anywhere=not node_id, move=None, trouble="", move_reason=None
+        changed,
+        scattered=False,
+        anywhere=not node_id,
+        trouble="",
+        move_reason=None,
+        other_data=_other_data(tx.view, volume, changed),
     )
-    if volume.node_id not in ("", node_id) and copy_on(volume, node_id) is None:
-        changed = with_new_series(changed, tx.view.new_id(), tx.now)
     if volume.move is not None and volume.move.snapshot:
         changed = reasons.with_move_failure(
             replace(changed, stranded=False), reasons.reason(Code.RESTORE_CANCELLED), tx.now
@@ -76,12 +90,37 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     return changed
 
 
+def _has_replica(volume: Volume, node_id: str) -> bool:
+    return bool(copy_on(volume, node_id) or replaced_copy_on(volume, node_id))
+
+
+def _is_data_missing(view: View, volume: Volume) -> bool:
+    """Return whether the home node has refused the last task that it tried, because it lacks the volume's data."""
+    missing = reasons.reason(Code.VOLUME_DATA_MISSING, volume=volume.spec.name)
+    tasks = (task for task in view.tasks_of_node(volume.node_id) if volume.spec.name in volumes_of(task))
+    last = max((t for t in tasks if t.status.reason or t.status.started_at), key=age_order, default=None)
+    return last is not None and reasons.same(last.status.reason, missing)
+
+
+def _other_data(view: View, before: Volume, after: Volume) -> OtherData | None:
+    """Return the data that a user has passed over, perhaps by mistake, in setting the volume's home node."""
+    is_return = has_other_data(before, after.node_id) or (
+        before.started_from and after.node_id == before.failed_over_from
+    )
+    if after.generation == before.generation or is_return:
+        return None  # the user has chosen
+    if after.started_from:
+        return after.other_data
+    newest = max((c for c in before.copies if view.is_ready(c.node_id)), key=lambda c: c.at, default=None)
+    return before.other_data or (newest and OtherData(node_id=newest.node_id))
+
+
 def _choose_for_replica(tx: Transaction, chosen: Volume, node_id: str) -> None:
     """Apply the choice between an inherited volume's earlier and new data to its replica's other volumes."""
     owner = chosen.owner
     for other in list(tx.view.inherited_volumes(owner.service, owner.replica)) if owner else ():
         if other.id != chosen.id and left_on(other) and node_id in (other.node_id, *left_on(other)):
-            tx.put(with_left_on(replace(other, node_id=node_id, move=None), ()))
+            tx.put(with_left_on(with_home(without_move(other), node_id, tx.now), ()))
 
 
 def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
@@ -109,7 +148,11 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
         raise Conflict(
             f"volume {name} cannot move while volume {restored[0]} is being restored: wait for the restore to finish"
         )
-    if reason := stranded_service(tx.view, group, to):
+    # The data of stopped services may go ahead of a change to their constraints.
+    is_running = any(
+        live(task) for member in group for task in users(tx.view, member.spec.name, member.node_id)
+    )
+    if is_running and (reason := stranded_service(tx.view, group, to)):
         raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: {reason}")
     for each in group:
         tx.put(with_new_move(each, to.id, volume.id, tx.now))
@@ -164,7 +207,7 @@ def restore_volume(
         raise Conflict(
             f"volume {moving.spec.name} is moving to another node: restore it when the move has finished"
         )
-    eligible = _eligible_nodes(tx.view, volume)
+    eligible = _eligible_nodes(tx.view, group)
     to = tx.view.get(Node, wanted) or next(iter(eligible), None)
     if to is None:
         raise Conflict(
@@ -180,13 +223,11 @@ def restore_volume(
     if reference.volume and not supports(to, Feature.RENAMED_RESTORES):
         raise Conflict(f"node {hostname} cannot restore another volume's backup: run `pyswarm upgrade`")
     # After the loss of all machines no node may fit the services, but restoring the data comes first
-    if eligible and to not in eligible:
+    if eligible and to not in eligible and not (in_use and to.id == volume.node_id):
         raise Conflict(
-            f"volume {name} cannot be restored on node {hostname}: "
-            f"the volume's services may not run there; they can run on {eligible[0].description.hostname}"
+            f"volume {name} cannot be restored on node {hostname}: {stranded_service(tx.view, group, to)}; "
+            f"the volume's services can run on {eligible[0].description.hostname}"
         )
-    if in_use and to.id != volume.node_id and (reason := stranded_service(tx.view, group, to)):
-        raise Conflict(f"volume {name} cannot be restored on node {hostname}: {reason}")
     if to.id != volume.node_id and not only:
         _refuse_split(tx.view, volume, members, hostname)
     # A group always fetches first, so that no volume is replaced unless all backups are there.
@@ -215,14 +256,8 @@ def _refuse_split(view: View, volume: Volume, restored: Sequence[Volume], hostna
         )
 
 
-def _eligible_nodes(view: View, volume: Volume) -> list[Node]:
-    """Return the nodes on which the volume's services may run."""
-    mounting = view.services_with_volume(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
-    if owner := replica_volumes.owner(view, volume):
-        mounting = [*mounting, owner[0], *shared_volumes.sharers(view, volume)]
-    services = [each for each in mounting if each.spec.mode.kind.startswith("replicated")]
-    wanted = [service.spec.task.placement for service in services]
-    return [node for node in view.nodes() if not node_reason(wanted, node)]
+def _eligible_nodes(view: View, volumes: Sequence[Volume]) -> list[Node]:
+    return [node for node in view.nodes() if not stranded_service(view, volumes, node)]
 
 
 def _no_backup(volume: Volume) -> Conflict:
@@ -238,10 +273,12 @@ def _no_backup(volume: Volume) -> Conflict:
 
 
 def forget_copies(tx: Transaction, name: str) -> None:
-    """Remove a deleted volume's name from the list of volumes in each node's record.
+    """Remove a deleted volume's name from the records of nodes and other volumes.
 
     Otherwise a new volume with the same name would appear to have data on those nodes already.
     """
+    for volume in [v for v in tx.view.volumes() if v.other_data and v.other_data.kept_in == name]:
+        tx.put(replace(volume, other_data=None))
     for node in list(tx.view.nodes()):
         description = node.description
         if name in description.volumes:
@@ -261,9 +298,7 @@ def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
         if not released:
             return replace(volume, spec=spec)
     if spec.per_node:
-        return replace(
-            volume, spec=spec, node_id="", scattered=False, move=None, trouble="", move_reason=None
-        )
+        return replace(with_home(volume, "", volume.meta.updated_at), spec=spec, scattered=False)
     return replace(volume, spec=spec, scattered=False)
 
 
@@ -358,7 +393,7 @@ def _protection_notes(view: View, volume: Volume) -> Iterable[str]:
                     f"`{protection}` on both volumes"
                 )
     home = view.get(Node, volume.node_id)
-    nodes = [home] if home is not None else _eligible_nodes(view, volume)
+    nodes = [home] if home is not None else _eligible_nodes(view, [volume])
     slow = sorted({node.description.volume_filesystem for node in nodes if lacks_reflinks(node)})
     if slow:
         names = ", ".join(

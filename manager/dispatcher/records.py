@@ -10,6 +10,7 @@ from manager.data_path import addressing, admission, claims
 from manager.dispatcher import registration
 from manager.dispatcher.clones import with_clone_finding
 from manager.orchestrator.survivors import keep_survivors
+from manager.orchestrator.volume_users import local_volumes
 from manager.planner import Transaction
 from pyswarm.api import SessionRequest
 from pyswarm.errors import PermissionDenied, Removed
@@ -151,6 +152,12 @@ def report(tx: Transaction, updates: Iterable[TaskStatusUpdate], peer: Peer) -> 
                 tx.put(volume)
             for volume in replica_volumes.changed_files(tx.view, reported):
                 tx.put(volume)
+            # From its first start on, a volume may have data that an empty directory must not stand in for.
+            for volume in (
+                local_volumes(tx.view, reported) if status.started_at and not task.status.started_at else ()
+            ):
+                if volume.stored_on != volume.node_id:
+                    tx.put(replace(volume, stored_on=volume.node_id))
 
 
 def merged(old: TaskStatus, new: TaskStatus) -> TaskStatus:

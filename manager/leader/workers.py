@@ -24,6 +24,7 @@ from manager.raft.liveness import responding_hosts
 from manager.releases.auto_update import ImageUpdater
 from manager.releases.preview_cleanup import PreviewCleanup
 from manager.volumes.copy import Locks
+from manager.volumes.disk_check import DiskCheck
 from manager.volumes.mover import VolumeMover
 from manager.volumes.replicator import VolumeReplicator
 from pyswarm.backups.rehearsal import is_rehearsal
@@ -54,6 +55,7 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
         "machine probes": MachineProber(controller, responding_hosts, peers.reaches).run,
         "encryption switch": parts.data_path.run,
         "volume moves": VolumeMover(controller, broker, clock, parts.ids, locks, factory.unseal, waiting).run,
+        "disk check": DiskCheck(controller, broker, clock, parts.ids, locks, factory.unseal).run,
         "volume replicas": VolumeReplicator(controller, broker, clock, parts.ids, locks, factory.unseal).run,
         "volume backups": BackupScheduler(
             controller, broker, clock, parts.ids, locks, factory.unseal, waiting

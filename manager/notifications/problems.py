@@ -348,14 +348,18 @@ def _cluster_backup_problems(view: View, state: StateBackup | None, now: float) 
 
 def _empty_starts(cluster: Snapshot) -> Iterator[Problem]:
     for volume in cluster.volumes:
-        if volume.owner and (notices := left_data.notices(volume, cluster.known.nodes)):
+        if notices := left_data.notices(volume, cluster.known.nodes):
             labels = volume.spec.labels
-            replica = f"{volume.owner.service}.{volume.owner.replica}"
+            title = (
+                f"Volume {display_name(volume)} started on {cluster.host(volume.node_id)} without its data"
+            )
+            if volume.owner and not volume.other_data:
+                title = f"Replica {volume.owner.service}.{volume.owner.replica} started with an empty volume"
             notice = Notice(
                 topic="service",
                 level="warning",
                 stack=labels.get(STACK_LABEL, ""),
-                title=f"Replica {replica} started with an empty volume",
+                title=title,
                 body="\n".join(reason.text for reason in notices),
             )
             yield Problem(f"volume/{volume.id}/left/{volume.node_id}", notice)

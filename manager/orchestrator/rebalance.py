@@ -18,7 +18,8 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from manager.orchestrator.slots import ServiceContext, Slot, create, group, release
-from manager.orchestrator.volume_migration import eligible_targets, volumes_moving_with, with_new_move
+from manager.orchestrator.volume_migration import with_new_move
+from manager.orchestrator.volume_users import eligible_targets, volumes_moving_with
 from manager.scheduler.filters import reason_against, request_of, same_for_placement
 from manager.scheduler.place import branches_of, removal_order
 from manager.scheduler.usage import Usage
@@ -228,9 +229,9 @@ def _fits(view: View, task: Task, node: Node) -> bool:
 
     If the task's replica has volumes of its own, they must be able to move to that node too.
     """
-    if task.slot_volumes and (home := view.get(Node, task.node_id)) is not None:
+    if task.slot_volumes and view.node(task.node_id) is not None:
         volumes = volumes_moving_with(view, task)
         free = volumes and not any(volume.move is not None or volume.trouble for volume in volumes)
-        return bool(free) and any(each.id == node.id for each in eligible_targets(view, volumes, home))
+        return bool(free) and any(each.id == node.id for each in eligible_targets(view, volumes))
     request = request_of(replace(task, node_id=""), view)
     return not reason_against(request, node, Usage.of(view.tasks_of_node(node.id)))

@@ -13,6 +13,7 @@ from manager.state import View
 from pyswarm.api.node_commands import CloneVolume
 from pyswarm.backups.reference import BackupReference
 from pyswarm.compatibility import Feature, manager_without, supports
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import SLOT_OF_LABEL, Task, Volume, VolumeMove, volume_name
 from pyswarm.objects.anonymous_volumes import clean_path, mounts_of
 from pyswarm.rules.tasks import holds_resources
@@ -107,6 +108,8 @@ def mounted_part(view: View, name: str) -> str:
 def node_command(view: View, target: Volume, move: VolumeMove) -> CloneVolume:
     """Return the command that copies what services wrote in the source to where they look in the target."""
     source = view.by_name(Volume, move.source)
+    if source is not None and not source.uses:  # a kept volume has the layout of its original
+        source = view.by_name(Volume, source.spec.labels.get(KEPT_OF, ""))
     return CloneVolume(
         name=target.spec.name,
         subpath=mounted_part(view, target.spec.labels.get(SLOT_OF_LABEL, target.spec.name)),

@@ -4,18 +4,25 @@ No data is moved. The home node is inferred from the tasks that write to the vol
 last ran. If they are on several nodes, each node keeps its own separate volume, unless the volume's spec sets
 `per_node` to false. If there are no such tasks, the home is a node that reports having a volume of that name. A volume
 that was never used gets its home from the scheduler instead. The same inference replaces a damaged record.
+
+It also records the data that a node is known to have: see `_stored_volumes` and `_kept_volumes`.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
+from manager.scheduler.usage import volumes_of
 from manager.scheduler.volume_affinity import Homes, is_unbound, writers
 from manager.state import Changed, Key, Plan, View
+from manager.volume_generations import kept_volume, with_kept_data
 from pyswarm.objects import Node, Service, Task, TaskState, Volume, volume_name
 from pyswarm.rules.tasks import age_order, ended_at, live, slot_key
 from pyswarm.specs import Mount
+
+_KEPT_NAME = re.compile(r"(?P<original>.+)\.kept-[0-9a-z-]{1,20}")
 
 
 class HomeFinder:
@@ -27,6 +34,12 @@ class HomeFinder:
             return [("volume", name) for name in _shared_volume_names(after)]
         if isinstance(after, Volume) and not after.node_id:
             return (("volume", after.spec.name),)
+        if isinstance(after, Volume) and after.generation is None and not after.stored_on:
+            return (("node", after.node_id),)
+        if isinstance(after, Node) and (
+            not isinstance(before, Node) or before.description.volumes != after.description.volumes
+        ):
+            return (("node", after.id),)
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
@@ -35,18 +48,53 @@ class HomeFinder:
         for service in view.services():
             if service.spec.volumes_per_slot and not service.pending_delete:
                 yield "service", service.id
+        for node in view.nodes():
+            yield "node", node.id
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan, homes = Plan(), Homes(view)
         for volume in _lost_slot_volumes(view, homes, [id for kind, id in keys if kind == "service"]):
+            plan.put(volume)
+        nodes = [node for kind, id in keys if kind == "node" and (node := view.node(id))]
+        records = (*_stored_volumes(view, nodes), *_kept_volumes(view, nodes))
+        for volume in {record.spec.name: record for record in records}.values():
             plan.put(volume)
         for name in (name for kind, name in keys if kind == "volume"):
             known = view.by_name(Volume, name)
             decided = known is not None and (known.node_id or known.anywhere)
             found = None if decided else _with_inferred_home(view, homes, name, known)
             if found is not None:
-                plan.put(found)
+                # The nodes report their replicas too, which must not be taken for the live data.
+                holders = tuple(node.id for node in view.nodes() if name in node.description.volumes)
+                plan.put(
+                    replace(found, unchecked_nodes=holders) if found.node_id and len(holders) > 1 else found
+                )
         return plan
+
+
+def _stored_volumes(view: View, nodes: Iterable[Node]) -> Iterable[Volume]:
+    """Yield, with `stored_on` set, the volumes that were written before they had a record, or under an older leader."""
+    for node in nodes:
+        running = (task for task in view.tasks_of_node(node.id) if task.status.started_at and live(task))
+        mounted = {name for task in running for name in volumes_of(task)}
+        for name in sorted({*mounted, *node.description.volumes}):
+            volume = view.by_name(Volume, name)
+            if volume is None or volume.node_id != node.id or volume.generation or volume.stored_on:
+                continue
+            # The node's list alone is no proof: it may name an earlier volume that has been removed since.
+            if name in mounted or volume.uses:
+                yield replace(volume, stored_on=node.id)
+
+
+def _kept_volumes(view: View, nodes: Iterable[Node]) -> Iterable[Volume]:
+    """Yield records for the kept volumes that a leader could not record, or that restored state does not know."""
+    for node in nodes:
+        for kept in filter(None, map(_KEPT_NAME.fullmatch, node.description.volumes)):
+            name, original = kept[0], view.by_name(Volume, kept["original"])
+            if original is not None and view.by_name(Volume, name) is None:
+                yield kept_volume(view.new_id(), original, name, node.id)
+                if original.other_data:
+                    yield with_kept_data(original, name, node.id)
 
 
 def _lost_slot_volumes(view: View, homes: Homes, service_ids: Sequence[str]) -> Iterable[Volume]:

@@ -11,13 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from manager.orchestrator.volume_migration import (
-    future_tasks,
-    local_volumes,
-    reason_against_all,
-    users,
-    with_new_move,
-)
+from manager.orchestrator.volume_migration import drain_target, with_new_move
+from manager.orchestrator.volume_users import future_tasks, local_volumes, move_group, users
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, Service, Task, Volume
 from pyswarm.rules.tasks import holds_resources
@@ -44,9 +39,14 @@ class IdleVolumeDrain:
                 continue
             if volume.id in seen or _busy(view, volume):
                 continue
-            group, tasks = _group(view, volume)
+            group = move_group(view, volume)
+            is_needed = any(local_volumes(view, task) for task in future_tasks(view, volume))
             seen.update(each.id for each in group)
-            if tasks and not any(_busy(view, each) for each in group) and (to := _target(view, group, tasks)):
+            if (
+                is_needed
+                and not any(_busy(view, each) for each in group)
+                and (to := drain_target(view, group))
+            ):
                 for each in group:
                     plan.put(with_new_move(each, to, volume.id, now))
         return plan
@@ -56,25 +56,3 @@ def _busy(view: View, volume: Volume) -> bool:
     """Whether the volume is moving, is in use, or has already failed to move during this drain."""
     failed = volume.trouble and volume.stranded
     return bool(volume.move is not None or failed or users(view, volume.spec.name, volume.node_id))
-
-
-def _group(view: View, volume: Volume) -> tuple[list[Volume], list[Task]]:
-    """Return the volumes that must move to another node together with `volume`, and the tasks that will mount them.
-
-    Volumes that are mounted by the same task must stay on the same node. The list includes `volume` itself.
-    """
-    volumes, tasks = [volume], dict[tuple[str, int], Task]()
-    for each in volumes:  # the list grows during the loop
-        for task in future_tasks(view, each):
-            if mounted := local_volumes(view, task):
-                tasks[task.service_id, task.slot] = task
-                volumes += [other for other in {v.id: v for v in mounted}.values() if other not in volumes]
-    return volumes, list(tasks.values())
-
-
-def _target(view: View, volumes: Collection[Volume], tasks: list[Task]) -> str:
-    """Return the node to move the volumes to, or "" if no node can run their tasks. A node that already has a replica
-    of the volumes is preferred, and then the node with the fewest tasks."""
-    replicas = {copy.node_id for volume in volumes for copy in volume.copies}
-    nodes = sorted(view.nodes(), key=lambda n: (n.id not in replicas, len(view.tasks_of_node(n.id)), n.id))
-    return next((node.id for node in nodes if not reason_against_all(view, node, tasks)), "")

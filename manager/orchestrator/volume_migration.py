@@ -24,16 +24,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
-from manager import replica_volumes, shared_volumes
-from manager.backup_series import after_restore
 from manager.orchestrator import volume_copies
-from manager.orchestrator.tasks import blank_task
-from manager.scheduler.filters import node_reason, reason_against, request_of
-from manager.scheduler.usage import Usage, volumes_of
-from manager.scheduler.volume_affinity import Homes, is_unbound
+from manager.orchestrator.volume_users import eligible_targets, local_volumes, move_group, users
+from manager.scheduler.filters import node_reason
+from manager.scheduler.volume_affinity import Homes
 from manager.state import Changed, Key, Plan, View
+from manager.volume_generations import arrived, without_move
 from pyswarm.objects import (
-    SLOT_OF_LABEL,
     MovePhase,
     Node,
     NodeState,
@@ -42,17 +39,12 @@ from pyswarm.objects import (
     Task,
     TaskState,
     Volume,
-    VolumeCopy,
     VolumeMove,
-    volume_name,
 )
-from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.tasks import holds_resources, live
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_move_failure
-from pyswarm.validation.volume_groups import connected
-from pyswarm.workloads import RUN, workload_of
 
 UNREACHABLE_TIMEOUT = 60.0
 """Seconds for which the source or target node may be unreachable before a volume move is aborted. The move is aborted
@@ -140,7 +132,7 @@ def _gather(view: View, task: Task, plan: Plan, now: float) -> None:
 
 def _aborted(view: View, volume: Volume, failure: Reason, now: float) -> Volume:
     home = view.get(Node, volume.node_id)
-    aborted = replace(volume, move=None, stranded=home is not None and home.empties)
+    aborted = replace(without_move(volume), stranded=home is not None and home.empties)
     return with_move_failure(aborted, failure if _retry_is_pointless(view, volume) else None, now)
 
 
@@ -155,52 +147,6 @@ def _clear_move_failures(view: View, node_id: str, plan: Plan) -> None:
 def with_new_move(volume: Volume, to: str, group: str, now: float) -> Volume:
     """Return the volume's record with a newly started move to the node `to`."""
     return replace(volume, move=VolumeMove(to=to, group=group, since=now), trouble="", move_reason=None)
-
-
-def move_group(view: View, volume: Volume) -> Sequence[Volume]:
-    """Return `volume` and all volumes that must move to another node together with it.
-
-    Two volumes on the same node move together if one task mounts both, or will when its service runs again. This rule
-    is applied transitively."""
-
-    def mounted_with(member: Volume) -> Iterable[Volume]:
-        for task in (*users(view, member.spec.name, volume.node_id), *future_tasks(view, member)):
-            yield from local_volumes(view, task)
-
-    return connected(volume, mounted_with)
-
-
-def future_tasks(view: View, volume: Volume) -> Iterable[Task]:
-    """For each service that mounts the volume, yield the task that the service would create when it runs again."""
-    if (owner := replica_volumes.owner(view, volume)) and owner[1] and not owner[0].pending_delete:
-        yield blank_task(view, owner[0], slot=owner[1], node_id=volume.node_id)
-    for sharer in shared_volumes.sharers(view, volume):
-        if not sharer.pending_delete:
-            yield blank_task(view, sharer, slot=1, node_id=volume.node_id)
-    base = volume.spec.labels.get(SLOT_OF_LABEL)
-    slot = volume.spec.name.rpartition(".")[2] if base else "1"
-    for service in view.services_with_volume(base or volume.spec.name):
-        spec = service.spec
-        movable = spec.mode.kind.startswith("replicated") and not (
-            service.pending_delete or workload_of(spec) is RUN
-        )
-        if movable and spec.volumes_per_slot == bool(base) and slot.isdecimal():
-            yield blank_task(view, service, slot=int(slot), node_id=volume.node_id)
-
-
-def volumes_moving_with(view: View, task: Task) -> Sequence[Volume]:
-    """Return the volumes that must move if the task goes to another node."""
-    task_volumes = local_volumes(view, task) if view.get(Node, task.node_id) is not None else ()
-    return move_group(view, task_volumes[0]) if task_volumes else ()
-
-
-def users(view: View, name: str, node_id: str) -> Sequence[Task]:
-    """Return the tasks on a node that use, or may still use, a volume. Tasks of global services are left out."""
-    return [
-        task
-        for task in view.tasks_of_node(node_id)
-        if task.slot and holds_resources(task) and name in volumes_of(task)
-    ]
 
 
 def _abandon_reason(view: View, volumes: Sequence[Volume], plan: Plan, key: Key, now: float) -> Reason | None:
@@ -280,7 +226,7 @@ def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> N
             assert volume.move is not None, "it moves"
             if source := volume_copies.settled_by_restore(view, volume, volume.move):
                 plan.put(source)
-            plan.put(_arrived(view, volume, volume.move, now))
+            plan.put(with_left_on(arrived(volume, volume.move, now), left_on(volume)))
 
 
 def _in_use(view: View, volume: Volume) -> bool:
@@ -289,22 +235,6 @@ def _in_use(view: View, volume: Volume) -> bool:
     lost = not view.is_ready(volume.node_id)
     restored = volume.move is not None and volume.move.snapshot
     return not (lost and restored) and bool(users(view, volume.spec.name, volume.node_id))
-
-
-def _arrived(view: View, volume: Volume, move: VolumeMove, now: float) -> Volume:
-    """Return the volume's record as it is after a completed move, with the volume assigned to the destination node.
-
-    If the volume is replicated, the data left on the source node becomes a replica. This does not apply when the move
-    was a restore from a backup."""
-    copied = volume.spec.copies > 1 and volume.node_id and not (move.snapshot or move.source)
-    previous = (VolumeCopy(node_id=volume.node_id, at=now),) if copied else ()
-    others = (
-        replace(copy, known="") for copy in volume.copies if copy.node_id not in (move.to, volume.node_id)
-    )
-    copies = (*previous, *others)[: max(volume.spec.copies - 1, 0)]
-    backups = after_restore(volume, move, view.new_id(), now) if move.snapshot else volume.backups
-    moved = replace(volume, node_id=move.to, move=None, copies=copies, started_from=0.0, backups=backups)
-    return with_left_on(moved, left_on(volume))
 
 
 def _enter_phase(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> None:
@@ -332,7 +262,7 @@ def move_with_tasks(plan: Plan, view: View, node: Node, tasks: Iterable[Task], n
         if not any(moving) and volumes[0].id not in move_started:
             group = move_group(view, volumes[0])
             held = any(v.move is not None or (v.trouble and v.stranded) for v in group)
-            to = "" if held else _drain_target(view, group, node)
+            to = "" if held else drain_target(view, group)
             for volume in group:
                 move_started[volume.id] = bool(to)
                 if to:
@@ -343,71 +273,14 @@ def move_with_tasks(plan: Plan, view: View, node: Node, tasks: Iterable[Task], n
     return kept_running
 
 
-def local_volumes(view: View, task: Task) -> Sequence[Volume]:
-    """Return the task's volumes whose home node (the node that has their data) is the node on which the task runs."""
-    found = ((view.by_name(Volume, volume_name(task, mount)), mount) for mount in mounts_of(task))
-    return [
-        v for v, mount in found if v is not None and v.node_id == task.node_id and not is_unbound(v, mount)
-    ]
-
-
 def _copying(volume: Volume) -> bool:
     return volume.move is not None and volume.move.phase in ("copying", "copied")
 
 
-def _drain_target(view: View, volumes: Sequence[Volume], home: Node) -> str:
-    """Choose the node to which the volumes of the drained node `home` move. Returns "" if no node can take them.
+def drain_target(view: View, volumes: Sequence[Volume]) -> str:
+    """Choose the node to which the volumes of a drained node move. Returns "" if no node can take them.
 
     A node that already has a replica of one of the volumes is preferred, because less data must be copied."""
-    eligible = [node.id for node in eligible_targets(view, volumes, home)]
+    eligible = [node.id for node in eligible_targets(view, volumes)]
     copies = {copy.node_id for volume in volumes for copy in volume.copies}
     return next((id for id in eligible if id in copies), eligible[0] if eligible else "")
-
-
-def eligible_targets(view: View, volumes: Sequence[Volume], home: Node) -> Iterable[Node]:
-    """Return the nodes that can run every task that uses one of the volumes, those with the fewest tasks first."""
-    nodes = sorted(
-        (n for n in view.nodes() if n.id != home.id), key=lambda n: (len(view.tasks_of_node(n.id)), n.id)
-    )
-    present = _live_users(view, volumes)
-    following = [_successor(view, task) for task in present]
-    # An update that fits on no node will be rolled back.
-    fits = following != present and any(not reason_against_all(view, node, following) for node in nodes)
-    return (node for node in nodes if not reason_against_all(view, node, following if fits else present))
-
-
-def stranded_service(view: View, volumes: Sequence[Volume], to: Node) -> str:
-    """Check whether the services that use these volumes could run on the node `to`. Returns "" if they all could.
-    Otherwise returns a message with the name of a service that could not, and the reason."""
-    return reason_against_all(view, to, [_successor(view, task) for task in _live_users(view, volumes)])
-
-
-def _live_users(view: View, volumes: Sequence[Volume]) -> list[Task]:
-    return list({t.id: t for v in volumes for t in users(view, v.spec.name, v.node_id) if live(t)}.values())
-
-
-def _successor(view: View, task: Task) -> Task:
-    """Return the task that would replace `task` after its volumes have moved to another node. The replacement has the
-    service's current spec, so it may need more resources than `task`."""
-    service = view.get(Service, task.service_id)
-    if service is None or task.spec_version == service.spec_version:
-        return task
-    new = blank_task(view, service, slot=task.slot, node_id="")
-    return replace(task, spec=new.spec, endpoint=new.endpoint)
-
-
-def reason_against_all(view: View, node: Node, tasks: Sequence[Task]) -> str:
-    """Return why the node cannot run all of these tasks; "" if it can."""
-    usage = Usage.of(view.tasks_of_node(node.id))
-    for number, task in enumerate(tasks):
-        unassigned = replace(task, node_id="")
-        request = request_of(unassigned, view)
-        remaining = tuple(
-            each for each in request.namespace_owners if all(each[0] != t.service_name for t in tasks)
-        )
-        request = replace(request, volumes=(), stopping=frozenset(), namespace_owners=remaining)
-        if refusal := reason_against(request, node, usage):
-            return f"service {task.service_name} could not run on that node ({refusal})"
-        placed = replace(task, node_id=node.id, status=replace(task.status, state=TaskState.ASSIGNED))
-        usage.replace(f"{task.id}/{number}", placed)
-    return ""

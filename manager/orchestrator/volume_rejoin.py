@@ -64,10 +64,19 @@ def _succeeds(view: View, node: Node, previous_id: str, volume: Volume) -> bool:
 
 
 def _renamed(volume: Volume, previous: str, current: str) -> Volume:
+    def rename(node_id: str) -> str:
+        return current if node_id == previous else node_id
+
+    volume = replace(volume, unchecked_nodes=tuple(map(rename, volume.unchecked_nodes)))
     if volume.node_id == previous:
         copies = tuple(copy for copy in volume.copies if copy.node_id != current)
-        return replace(volume, node_id=current, copies=copies, removed_home=None)
+        return replace(
+            volume, node_id=current, stored_on=rename(volume.stored_on), copies=copies, removed_home=None
+        )
     if current == volume.node_id or any(copy.node_id == current for copy in volume.copies):
         return volume
-    copies = (replace(copy, node_id=current) if copy.node_id == previous else copy for copy in volume.copies)
-    return replace(volume, copies=tuple(copies))
+    return replace(
+        volume,
+        copies=tuple(replace(copy, node_id=rename(copy.node_id)) for copy in volume.copies),
+        replaced_copies=tuple(replace(copy, node_id=rename(copy.node_id)) for copy in volume.replaced_copies),
+    )

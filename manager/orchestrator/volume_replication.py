@@ -16,11 +16,13 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from manager import replica_volumes, shared_volumes
+from manager.backup_series import PROVISIONAL_PERIOD, withholds_state
 from manager.orchestrator.config_gc import versions
-from manager.orchestrator.volume_migration import eligible_targets, users
-from manager.scheduler.filters import node_reason
+from manager.orchestrator.volume_users import eligible_targets, users
 from manager.scheduler.usage import volumes_of
+from manager.scheduler.volume_affinity import awaits_disk_check
 from manager.state import Changed, Key, Plan, View
+from manager.volume_generations import copy_on, is_swapping, replaced_copy_on, with_home, without_move
 from pyswarm.backups.volume_rules import backup_settings
 from pyswarm.objects import (
     Node,
@@ -33,6 +35,7 @@ from pyswarm.objects import (
     VolumeBackups,
     VolumeCopy,
 )
+from pyswarm.rules.generations import generation_of, has_data
 from pyswarm.rules.tasks import holds_resources, lost
 from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
 from pyswarm.status.codes import Code
@@ -50,12 +53,8 @@ STARTUP_POLL = 3.0
 """Seconds between checks of whether a service that uses the volume has started."""
 RETRY_BACKUP = 900.0
 """Maximum seconds before a failed backup is retried."""
-PROVISIONAL_PERIOD = 48 * 3600.0
-"""Seconds after a volume's creation during which its scheduled backups are marked as provisional.
-
-A lost volume may be recreated empty under the same name. A restore of the `latest` backup should then find the lost
-volume's data, so it skips provisional backups if an earlier volume of that name has backups. This period gives the user
-time to run that restore."""
+FAILOVER_POLL = 10.0
+"""Seconds between checks of whether a node with a replica can run the volume's services by now."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,7 +105,8 @@ class VolumeFailover:
         if isinstance(obj, Volume) and obj.owner:
             return self.everything(view)
         if isinstance(obj, Volume):
-            return (("failover", obj.id),) if obj.spec.failover is not None else ()
+            # With a lost home node, it may have held up the failover of its whole group.
+            return self.everything(view) if obj.node_id and lost(view.node(obj.node_id)) else ()
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
@@ -128,11 +128,14 @@ class VolumeFailover:
                 plan.wake_at(key, fenced_at)
                 continue
             group = consistency_group(view, volume)
-            if not _fenced_by(view, group, volume):
+            if not _fenced_by(view, group, volume) or any(_is_uncertain(view, member) for member in group):
                 continue
-            for each in _failed_over(view, group):
-                plan.put(each)
-                settled.add(each.id)
+            if node_id := _failover_target(view, group):
+                for member in group:
+                    plan.put(with_home(without_move(member), node_id, now))
+                    settled.add(member.id)
+            elif any(view.is_ready(copy.node_id) for copy in volume.copies):
+                plan.wake_at(key, now + FAILOVER_POLL)
         return plan
 
 
@@ -154,43 +157,25 @@ def _fenced_by(view: View, group: Sequence[Volume], volume: Volume) -> bool:
     return not any(unfenced(fenced_in_time, partial(_services_with, view)))
 
 
-def _failed_over(view: View, volumes: Sequence[Volume]) -> Sequence[Volume]:
-    """Return the volumes' records after a failover: their new home is the node that has the newest replicas. Returns no
-    records if no schedulable node has replicas of all the volumes."""
-    nodes = [
-        node
-        for node in view.nodes()
-        if not node_reason((), node) and all(copy_on(volume, node.id) for volume in volumes)
-    ]
-    if not nodes:
-        return ()
-    best = max(nodes, key=lambda node: (min(_snapshot_time(v, node.id) for v in volumes), node.id))
-    return [started_from_copy(volume, best.id) for volume in volumes]
+def _is_uncertain(view: View, volume: Volume) -> bool:
+    """Return whether a recorded replica may be gone: its disk is unchecked, or a restore is about to replace it."""
+    is_restoring = volume.move is not None and is_swapping(volume) and view.is_ready(volume.move.to)
+    return is_restoring or awaits_disk_check(view, volume)
 
 
-def copy_on(volume: Volume, node_id: str) -> VolumeCopy | None:
-    return next((copy for copy in volume.copies if copy.node_id == node_id), None)
+def _failover_target(view: View, volumes: Sequence[Volume]) -> str | None:
+    """Return the node with the newest replicas of all the volumes, among those that can run their services."""
+    holders = [n.id for n in eligible_targets(view, volumes) if all(copy_on(v, n.id) for v in volumes)]
+    return max(holders, key=lambda id: (min(_snapshot_time(v, id) for v in volumes), id), default=None)
+
+
+def _is_busy(view: View, group: Sequence[Volume]) -> bool:
+    return any(volume.move is not None or awaits_disk_check(view, volume) for volume in group)
 
 
 def _snapshot_time(volume: Volume, node_id: str) -> float:
     copy = copy_on(volume, node_id)
     return copy.at if copy is not None else 0.0
-
-
-def started_from_copy(volume: Volume, node_id: str) -> Volume:
-    """Return the volume's record after a failover that makes the replica on the node `node_id` the live volume. The
-    replicas on other nodes have diverged from that replica, so their next refresh is a full copy instead of an
-    incremental one."""
-    return replace(
-        volume,
-        node_id=node_id,
-        move=None,
-        trouble="",
-        move_reason=None,
-        started_from=_snapshot_time(volume, node_id),
-        failed_over_from=volume.node_id,
-        copies=tuple(replace(copy, known="") for copy in volume.copies if copy.node_id != node_id),
-    )
 
 
 def consistency_group(view: View, volume: Volume, *, readers: bool = True) -> Sequence[Volume]:
@@ -239,7 +224,7 @@ def due(view: View, now: float) -> ReplicationPlan:
     """
     result = ReplicationPlan()
     for group in groups(view, lambda volume: volume.spec.copies > 1):
-        if any(volume.move is not None for volume in group):
+        if _is_busy(view, group):
             continue
         nodes = _replica_nodes(view, group)
         for volume in group:
@@ -263,11 +248,21 @@ def due(view: View, now: float) -> ReplicationPlan:
 
 def _next_copy(volumes: Sequence[Volume], node_id: str) -> float:
     """Return the Unix time at which the replicas of these volumes on the node must next be refreshed. Returns 0
-    (immediately) if a replica is missing, or if the replicas come from different snapshots."""
+    (immediately) if a replica is missing or of an earlier generation, or if they come from different snapshots."""
     snapshot_times = {_snapshot_time(volume, node_id) for volume in volumes}
-    if len(snapshot_times) > 1 or not all(copy_on(volume, node_id) for volume in volumes):
+    if len(snapshot_times) > 1 or not all(_has_current_generation(volume, node_id) for volume in volumes):
         return 0.0
     return snapshot_times.pop() + min(volume.spec.every or COPY_EVERY for volume in volumes)
+
+
+def _has_current_generation(volume: Volume, node_id: str) -> bool:
+    copy = copy_on(volume, node_id)
+    return copy is not None and (copy.generation or volume.id) == generation_of(volume).id
+
+
+def is_untried(volume: Volume) -> bool:
+    """Return whether the volume has got a new generation since its last backup attempt."""
+    return (volume.backups.tried_generation or volume.id) != generation_of(volume).id
 
 
 def _still_starting(view: View, volume: Volume) -> bool:
@@ -289,7 +284,7 @@ def backups_due(view: View, now: float) -> tuple[Sequence[Sequence[Volume]], flo
     found: list[Sequence[Volume]] = []
     soonest = math.inf
     for group in groups(view, lambda volume: backup_settings(volume, view.settings) is not None):
-        if not view.is_ready(group[0].node_id) or any(volume.move is not None for volume in group):
+        if not view.is_ready(group[0].node_id) or _is_busy(view, group):
             continue
         when = min(_backup_time(view, volume, now) for volume in group)
         if when <= now:
@@ -305,8 +300,10 @@ def _backup_time(view: View, volume: Volume, now: float) -> float:
         return now
     if backup is None or not backup.every:
         return math.inf
-    if not done.tried and _still_starting(view, volume):
+    if (not done.tried or is_untried(volume)) and _still_starting(view, volume):
         return now + STARTUP_POLL
+    if is_untried(volume) and has_data(volume) and not (view.cluster and withholds_state(view.cluster)):
+        return now
     if volume.spec.backup is None and done.destination not in ("", backup.to) and not backup_failure(done):
         return now  # the cluster has a new destination
     return done.tried + (min(backup.every, RETRY_BACKUP) if backup_failure(done) else backup.every)
@@ -325,19 +322,11 @@ def next_backup(volume: Volume, now: float, *, requested: bool = False) -> Volum
         done = replace(
             done, series=volume.id, provisional_until=0.0 if done.snapshot else now + PROVISIONAL_PERIOD
         )
-    return replace(done, tried=now, provisional_until=0.0 if requested else done.provisional_until)
-
-
-def with_new_series(volume: Volume, series: str, now: float) -> Volume:
-    """Return the volume's record, changed so that its future backups belong to a new series with the id `series`.
-
-    A series is a sequence of backups of the same evolving data, and each backup stores the id of its series. A new
-    series is needed when the volume no longer holds the data that its previous backups were made from.
-    """
-    if volume.spec.backup is None and not volume.backups.series:
-        return volume
     return replace(
-        volume, backups=replace(volume.backups, series=series, provisional_until=now + PROVISIONAL_PERIOD)
+        done,
+        tried=now,
+        tried_generation=generation_of(volume).id,
+        provisional_until=0.0 if requested else done.provisional_until,
     )
 
 
@@ -348,14 +337,15 @@ def _replica_nodes(view: View, group: Sequence[Volume]) -> Sequence[str] | None:
     if possible, for the volume with the highest `copies` setting. A volume that needs fewer replicas uses the nodes at
     the start of the list. Returns None if no node holds the volumes' live data.
     """
-    home = view.get(Node, group[0].node_id)
-    if home is None:
+    if view.node(group[0].node_id) is None:
         return None
     eligible = [
         node.id
-        for node in eligible_targets(view, consistency_group(view, group[0]), home)
+        for node in eligible_targets(view, consistency_group(view, group[0]))
         if not any(_in_use(view, volume, node) for volume in group)
     ]
+    # A node with a replaced replica comes next, so that its data becomes a kept volume, which a user can remove.
+    eligible.sort(key=lambda node_id: not any(replaced_copy_on(volume, node_id) for volume in group))
     eligible.sort(key=lambda node_id: -sum(copy_on(volume, node_id) is not None for volume in group))
     return eligible[: max(volume.spec.copies for volume in group) - 1]
 
@@ -402,7 +392,13 @@ def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
     If the list is then longer than the volume's `copies` setting calls for, the oldest replicas are dropped from it.
     """
     others = sorted((c for c in volume.copies if c.node_id != copy.node_id), key=lambda c: -c.at)
-    copied = replace(volume, copies=(copy, *others)[: max(volume.spec.copies - 1, 1)])
+    copied = replace(
+        volume,
+        copies=(replace(copy, generation=generation_of(volume).id), *others)[
+            : max(volume.spec.copies - 1, 1)
+        ],
+        replaced_copies=tuple(old for old in volume.replaced_copies if old.node_id != copy.node_id),
+    )
     return copied if _is_structural(volume) else with_copy_failure(copied, None)
 
 

@@ -12,7 +12,7 @@ The reconciler has three kinds of work key (`manager.state.Key`):
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from manager.scheduler.filters import (
@@ -119,6 +119,8 @@ class Scheduler:
         for id in view.cluster.unrestored_services if view.cluster else ():
             for task in waiting.pop(id, ()):
                 self._wait(task, _UNRESTORED, ("service", id), plan, now)
+        for id, tasks in waiting.items():
+            waiting[id] = [task for task in tasks if not self._wait_for_disk_check(task, plan, now)]
         for tasks in waiting.values():
             for task in tasks:
                 if task.node_id:
@@ -133,6 +135,15 @@ class Scheduler:
         for (_, id, _), group in sorted(groups.items(), key=lambda item: item[0][0]):
             self._place_group(view, ("service", id), group, plan, now)
         return plan
+
+    def _wait_for_disk_check(self, task: Task, plan: Plan, now: float) -> bool:
+        if name := self._homes.unchecked(task):
+            why = reason(Code.WAITING_FOR_VOLUME_CHECK, volume=name)
+            self._wait(task, why, ("service", task.service_id), plan, now)
+            plan.wake_at(
+                ("service", task.service_id), now + REASON_REFRESH
+            )  # a node that goes down ends it too
+        return name is not None
 
     def _waiting_tasks(self, view: View, service_id: str) -> list[Task]:
         tasks = [view.get(Task, id) for id in self.usage.waiting_tasks(service_id)]
@@ -206,9 +217,11 @@ class Scheduler:
     ) -> None:
         first = tasks[0]
         request = request_of(first, view, self._homes)
-        if leave_volumes:
-            request = replace(request, volumes=())
         eligible, refused = self._static(view, request.static)
+        if leave_volumes:
+            volumes = [volume for name, _ in request.volumes if (volume := self._homes.record(name))]
+            request = replace(request, volumes=())
+            eligible = self._new_homes(view, request, volumes, eligible)
         groups = VolumeGroups(view, self._homes, self.usage)
         preferred = groups.preferred_nodes(request, eligible)
         placement = first.spec.placement
@@ -238,6 +251,18 @@ class Scheduler:
                 # The volume now has a home node, which restricts where the remaining tasks can go
                 self._place_group(view, key, tasks[number + 1 :], plan, now)
                 return
+
+    def _new_homes(
+        self, view: View, request: Request, volumes: Sequence[Volume], eligible: Mapping[str, None]
+    ) -> Mapping[str, None]:
+        """Return the nodes for a task that leaves its volumes' home: that of their newest replica, if the task fits."""
+        # A node with a replica of replaced data would serve that data unasked.
+        outdated = {copy.node_id for volume in volumes for copy in volume.replaced_copies}
+        nodes = {node_id: None for node_id in eligible if node_id not in outdated}
+        for copy in sorted((copy for volume in volumes for copy in volume.copies), key=lambda copy: -copy.at):
+            if copy.node_id in nodes and not self._refusal(request, view.node(copy.node_id)):
+                return {copy.node_id: None}
+        return nodes
 
     def _may_leave_volumes(
         self, view: View, key: Key, request: Request, task: Task, plan: Plan, now: float

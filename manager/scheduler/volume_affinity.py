@@ -23,9 +23,10 @@ from dataclasses import replace
 
 from manager import replica_volumes, shared_volumes
 from manager.state import View
+from manager.volume_generations import with_home
 from pyswarm.changed_files import holds_changed_file
 from pyswarm.docker.labels import ANONYMOUS
-from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Service, Task, Volume, volume_name
+from pyswarm.objects import SLOT_OF_LABEL, Node, OtherData, Reason, Service, Task, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import is_inherited, mounts_of
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.tasks import live
@@ -57,6 +58,11 @@ class Homes:
             if known is not None and known.node_id
         )
 
+    def unchecked(self, task: Task) -> str | None:
+        """Return the name of a volume of the task whose data is still being looked for."""
+        records = filter(None, (self.record(name) for name, _ in self._bound(task)))
+        return next((record.spec.name for record in records if awaits_disk_check(self._view, record)), None)
+
     def settle(self, task: Task) -> Sequence[Volume]:
         """Make the task's newly assigned node the home node (the node with the data) of its volumes that have none yet.
         Returns the updated volume records."""
@@ -81,20 +87,20 @@ class Homes:
         if known is not None and known.node_id == task.node_id:
             return None
         record = known or Volume(id=self._view.new_id(), spec=self._spec(task, name, mount))
+        moved = replace(with_home(record, task.node_id, task.status.timestamp), anywhere=False)
         if record.node_id and is_inherited(task, mount):  # one of several replicas leaves a lost node
-            moved = replace(record, node_id=task.node_id, anywhere=False)
             return with_left_on(moved, [*left_on(record), record.node_id])
-        if task.slot_volumes or record.node_id:  # its home is elsewhere: `volumes_move_after` has expired
-            return replace(record, node_id=task.node_id, anywhere=False)
-        if known is not None and is_inherited(task, mount):
-            return replace(known, node_id=task.node_id, anywhere=False)
+        if record.node_id and not moved.started_from:  # `volumes_move_after` has expired
+            return replace(moved, other_data=OtherData(node_id=record.node_id))
+        if task.slot_volumes or record.node_id or (known is not None and is_inherited(task, mount)):
+            return moved
         if not writers(self._view, name):
             return None
         if spread_out(self._view, name, record):
             return replace(record, scattered=True)
         if not _writes(task.spec, name) and not self._reader_may_set_home(task, name):
             return None
-        return replace(record, node_id=task.node_id, anywhere=False)
+        return moved
 
     def _reader_may_set_home(self, task: Task, name: str) -> bool:
         """Return whether a volume's data may be placed on the node of `task`, which mounts the volume read-only.
@@ -140,6 +146,11 @@ def is_unbound(volume: Volume | None, mount: Mount) -> bool:
 def in_final_sync(volume: Volume) -> bool:
     """Return whether the volume is in the final sync of a move, during which no task may use it."""
     return volume.move is not None and volume.move.phase in ("stopping", "finishing", "finished")
+
+
+def awaits_disk_check(view: View, volume: Volume) -> bool:
+    """Return whether the record may be wrong about a node that is up, so that nothing should act on it yet."""
+    return any(map(view.is_ready, volume.unchecked_nodes))
 
 
 def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -> Reason:

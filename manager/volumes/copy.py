@@ -19,6 +19,7 @@ from manager.data_path.addressing import transfer_address
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.orchestrator.volume_replication import backup_secret
 from manager.state import View
+from manager.volume_generations import copy_on
 from pyswarm.api import AnswerInput, Demand, NodeCommand, NodeReply
 from pyswarm.api.node_commands import (
     Answer,
@@ -26,6 +27,7 @@ from pyswarm.api.node_commands import (
     DigestVolume,
     DiscardVolume,
     EnsureImage,
+    KeepReplica,
     ListBackups,
     MakeSpace,
     MeasureVolume,
@@ -49,9 +51,9 @@ from pyswarm.backups.volume_rules import (
 )
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Invalid, Unavailable
-from pyswarm.objects import Secret, Task, Volume
+from pyswarm.objects import Generation, Node, Secret, Task, Volume
+from pyswarm.rules.generations import continues, generation_of, to_json
 from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
 
 CAUSE_WAIT = 2.0
@@ -66,17 +68,6 @@ _LOGIN = re.compile(
 
 Locks = defaultdict[str, asyncio.Lock]
 """One lock per volume, so that only one copy of it runs at a time."""
-
-
-def kept_volume(id: str, volume: Volume, name: str, node_id: str) -> Volume:
-    """Return the record for a kept volume: a new volume, called `name`, that preserves overwritten data.
-
-    When a move, failover or restore replaces the data of `volume` on the node `node_id`, that node does not delete its
-    previous data, but keeps it under the new name."""
-    stack = {key: value for key, value in volume.spec.labels.items() if key == STACK_LABEL}
-    return Volume(
-        id=id, spec=VolumeSpec(name=name, labels={**stack, KEPT_OF: volume.spec.name}), node_id=node_id
-    )
 
 
 def freeze_hooks_of(spec: VolumeSpec) -> Still:
@@ -110,6 +101,7 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
         still=freeze_hooks_of(volume.spec),
         series=series_of(volume),
         shared=shared,
+        generation=generation_of(volume).id,
         stack=volume.spec.labels.get(STACK_LABEL, "") if shared else "",
     )
 
@@ -267,19 +259,23 @@ class Copy:
         )
         return source_digest == target_digest
 
-    async def settle(self, labels: Mapping[str, str], copied: float = 0.0) -> str:
+    async def settle(self, labels: Mapping[str, str], generation: Generation, copied: float = 0.0) -> str:
         """Make the target node replace its data for the volume with the copy that it has received.
 
         If the copy is to serve as a replica, pass the time of its snapshot as `copied`. The target may keep the
         replaced data as a separate volume. Returns the name of that volume, or "" if there is none.
         """
-        request = SettleVolume(name=self.name, labels=dict(labels), copied=copied)
+        request = SettleVolume(
+            name=self.name, labels=dict(labels), copied=copied, generation=to_json(generation)
+        )
         return (await ask_node(self._broker, self._target, request)).get("kept", "")  # older agents omit it
 
-    async def keep_as_replica(self, labels: Mapping[str, str], now: float) -> None:
+    async def keep_as_replica(self, labels: Mapping[str, str], generation: Generation, now: float) -> None:
         """Keep the source's data as a replica, after the volume has moved to another node."""
         await ask_node(
-            self._broker, self.source, SettleVolume(name=self.name, labels=dict(labels), copied=now)
+            self._broker,
+            self.source,
+            SettleVolume(name=self.name, labels=dict(labels), copied=now, generation=to_json(generation)),
         )
 
     async def clear(self) -> None:
@@ -315,6 +311,16 @@ class Copy:
             ),
         )
         return restored.get("series", "")  # agents before 0.3.0 report none
+
+
+async def protect_replica(broker: LogBroker, node: Node | None, volume: Volume, incoming: Generation) -> None:
+    """Judge a replica that an older release has stored without its generation: make the node keep it, unless the
+    record shows it to be an earlier state of the incoming data."""
+    if node is None or not supports(node, Feature.KEPT_REPLICAS):
+        return
+    replica = copy_on(volume, node.id)
+    if replica is None or not continues(incoming, replica.generation or volume.id, replica.at):
+        await ask_node(broker, node.id, KeepReplica(name=volume.spec.name, unless_marked=True))
 
 
 async def ask_node(broker: LogBroker, node: str, request: NodeRequest[Answer]) -> Answer:

@@ -8,14 +8,16 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from manager.dispatcher.broker import LogBroker
-from manager.orchestrator.volume_replication import DueReplication, copy_on
+from manager.orchestrator.volume_replication import DueReplication
 from manager.state import View
+from manager.volume_generations import copy_on
 from manager.volumes.copy import (
     ask_node,
     copy_between,
     first_data,
     freeze_hooks_of,
     open_command,
+    protect_replica,
     result_of,
 )
 from pyswarm.api import AnswerInput, NodeCommand
@@ -25,6 +27,7 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import VolumeCopy
+from pyswarm.rules.generations import generation_of, to_json
 
 CLEANUP_TIMEOUT = 5.0
 """Seconds to wait for the target to remove the partial data of a failed copy."""
@@ -114,6 +117,15 @@ class GroupCopy:
 
     async def _settle(self, at: float) -> Mapping[str, str]:
         labels = {name: dict(volume.spec.labels) for name, volume in self._volumes.items()}
+        generations = {name: generation_of(volume) for name, volume in self._volumes.items()}
+        for name, volume in self._volumes.items():
+            await protect_replica(self._broker, self._target_node, volume, generations[name])
         if supports(self._target_node, Feature.VOLUME_GROUPS):
-            return await ask_node(self._broker, self._target, SettleVolumes(labels=labels, copied=at))
-        return {name: await copy.settle(labels[name], copied=at) for name, copy in self._copies.items()}
+            marks = {name: to_json(generation) for name, generation in generations.items()}
+            return await ask_node(
+                self._broker, self._target, SettleVolumes(labels=labels, copied=at, generations=marks)
+            )
+        return {
+            name: await copy.settle(labels[name], generations[name], at)
+            for name, copy in self._copies.items()
+        }

@@ -17,19 +17,21 @@ from dataclasses import dataclass, field, replace
 from manager.backup_series import destination_of, series_of
 from manager.changes.restore_sources import source_of
 from manager.orchestrator import volume_copies
-from manager.orchestrator.volume_migration import users
-from manager.orchestrator.volume_replication import copy_on
+from manager.orchestrator.volume_users import users
 from manager.planner import Transaction
+from manager.scheduler.volume_affinity import awaits_disk_check
 from manager.state import Changed, View
-from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, kept_volume, list_request
-from manager.volumes.work import VolumeWork
-from pyswarm.api.node_commands import KeepReplica, ListBackups
+from manager.volume_generations import arriving_generation, copy_on
+from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, list_request, protect_replica
+from manager.volumes.work import VolumeWork, record_kept
+from pyswarm.api.node_commands import ListBackups
 from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.volume_rules import choose_group
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background, within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.objects import Volume, VolumeMove
+from pyswarm.objects import Node, Volume, VolumeMove
+from pyswarm.rules.generations import generation_of
 
 log = logging.getLogger(__name__)
 
@@ -78,7 +80,7 @@ class VolumeMover(VolumeWork):
         del revision
         for change in changes:
             before, after = change.of(Volume)
-            if isinstance(change.obj, Volume):
+            if isinstance(change.obj, Volume | Node):
                 self._wakeup.set()
             target = after.move.to if after is not None and after.move is not None else ""
             if before is not None and before.move is not None and before.move.to != target:
@@ -102,7 +104,9 @@ class VolumeMover(VolumeWork):
         copy, now = Copy(self._broker, volume.spec.name, volume.node_id, to), self._clock.now()
         async with self._locks[volume.id]:
             if arrived and volume.spec.copies > 1:
-                await within(CLEANUP_WAIT, copy.keep_as_replica(volume.spec.labels, now))
+                await within(
+                    CLEANUP_WAIT, copy.keep_as_replica(volume.spec.labels, generation_of(volume), now)
+                )
             else:
                 await within(CLEANUP_WAIT, copy.clear() if arrived else copy.discard())
 
@@ -190,17 +194,19 @@ class VolumeMover(VolumeWork):
         if move.snapshot:
             move = replace(move, backup=move.backup or await self._choose_backup(volume, move))
             move = replace(move, series=await self._fetch(copy, volume, move))
-            if holder := await self._controller.read(lambda view: last_replica(view, volume)):
-                await ask_node(self._broker, holder, KeepReplica(name=copy.name))
         elif move.source:
             clone = await self._controller.read(lambda view: volume_copies.node_command(view, volume, move))
             await ask_node(self._broker, move.to, clone)
         else:
             known = await self._last(copy, volume, move)
-        if kept := await copy.settle(volume.spec.labels):
-            await self._controller.submit(
-                lambda tx: tx.put(kept_volume(tx.view.new_id(), volume, kept, move.to))
-            )
+        generation = arriving_generation(volume, move)
+        target = await self._controller.read(lambda view: view.node(move.to))
+        await protect_replica(self._broker, target, volume, generation)
+        current = await self._controller.read(lambda view: view.get(Volume, volume.id))
+        if current is None or current.move != volume.move:
+            raise Unavailable("it was aborted or superseded")  # so it must not replace the data after all
+        if kept := await copy.settle(volume.spec.labels, generation):
+            await self._controller.submit(lambda tx: record_kept(tx, volume, kept, move.to))
         return replace(move, phase="finished", known=known)
 
     async def _fetch(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
@@ -253,21 +259,8 @@ class VolumeMover(VolumeWork):
 
 
 def to_copy(view: View) -> list[Volume]:
-    return [v for v in view.volumes() if v.move is not None and v.move.phase in ("copying", "finishing")]
-
-
-def last_replica(view: View, volume: Volume) -> str:
-    """Return the id of the reachable node with the volume's newest replica, if the node with the live data is lost.
-    Otherwise return "".
-
-    That replica may be the only copy of the data written since the last backup, so restoring the backup must not
-    overwrite it."""
-    if view.is_ready(volume.node_id):
-        return ""
-    ready = (copy for copy in volume.copies if view.is_ready(copy.node_id))
-    usable = (copy for copy in ready if supports(view.node(copy.node_id), Feature.KEPT_REPLICAS))
-    newest = max(usable, key=lambda copy: copy.at, default=None)
-    return newest.node_id if newest is not None else ""
+    moving = (v for v in view.volumes() if v.move is not None and v.move.phase in ("copying", "finishing"))
+    return [volume for volume in moving if not awaits_disk_check(view, volume)]
 
 
 def record_move(tx: Transaction, volume: Volume, move: VolumeMove) -> None:
@@ -289,7 +282,7 @@ def _arrived(before: Volume, after: Volume) -> bool:
     backup does not count."""
     return (
         before.move is not None
-        and not before.move.snapshot  # a restore does not come from the previous home
-        and before.move.phase in ("finishing", "finished")  # not `volume update --node` during the copy
+        # After a restore or `volume update --node`, the previous home has data that the new one lacks.
+        and generation_of(after).id == generation_of(before).id
         and after.node_id == before.move.to != before.node_id
     )

@@ -12,7 +12,8 @@ from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.planner import Transaction
 from manager.state import Changed, View
-from manager.volumes.copy import Locks, kept_volume
+from manager.volume_generations import kept_volume, with_kept_data
+from manager.volumes.copy import Locks
 from pyswarm.clock import Clock, IdSource
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
@@ -116,7 +117,7 @@ class ScheduledWork(VolumeWork, ABC):
             if isinstance(change.obj, Volume):
                 self._wakeup.set()
                 before, after = change.of(Volume)
-                leaves = after is None or after.move is not None or (before or after).node_id != after.node_id
+                leaves = after is None or after.move is not None or not _same_data(before or after, after)
                 if leaves and (work := self._working.get(change.obj.id)) is not None:
                     work.cancel()
 
@@ -128,7 +129,7 @@ class ScheduledWork(VolumeWork, ABC):
         kept: Mapping[str, str] | None = None,
     ) -> None:
         """Apply `change` to the store record of each volume, in one transaction. A volume is skipped if it has moved to
-        another node since `volumes` was read.
+        another node or got other data since `volumes` was read.
 
         `node_id` and `kept` are used after replication. If the receiving node `node_id` already had other data under a
         volume's name, it has saved that data as a new volume. `kept` maps each volume's name to the name of that new
@@ -138,10 +139,10 @@ class ScheduledWork(VolumeWork, ABC):
         def write(tx: Transaction) -> None:
             for volume in volumes:
                 now = tx.view.get(Volume, volume.id)
-                if now is not None and now.node_id == volume.node_id and change(now) != now:
+                if now is not None and _same_data(now, volume) and change(now) != now:
                     tx.put(change(now))
                 if kept and (name := kept[volume.spec.name]):
-                    tx.put(kept_volume(tx.view.new_id(), volume, name, node_id))
+                    record_kept(tx, volume, name, node_id)
 
         with suppress(Conflict, Unavailable):  # the next leader does the work again
             await self._controller.submit(write)
@@ -156,6 +157,18 @@ class ScheduledWork(VolumeWork, ABC):
             return text
 
         return await self._controller.read(describe)
+
+
+def record_kept(tx: Transaction, volume: Volume, name: str, node_id: str) -> None:
+    """Record that the node has kept replaced data of `volume` as the volume `name`."""
+    if tx.view.by_name(Volume, name) is None:
+        tx.put(kept_volume(tx.view.new_id(), volume, name, node_id))
+    if (current := tx.view.get(Volume, volume.id)) and current.other_data:
+        tx.put(with_kept_data(current, name, node_id))
+
+
+def _same_data(first: Volume, second: Volume) -> bool:
+    return (first.node_id, first.generation) == (second.node_id, second.generation)
 
 
 def _ready(node: object) -> bool:

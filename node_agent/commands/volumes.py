@@ -25,6 +25,7 @@ from pyswarm.clock import SystemClock, rfc3339
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Task
+from pyswarm.rules.generations import from_json
 from pyswarm.rules.tasks import running
 
 
@@ -149,7 +150,8 @@ class VolumeCommands:
         return {}
 
     async def _settle_group(self, request: ask.SettleVolumes, exchange: Exchange) -> Mapping[str, str]:
-        return await self._moves.settle_group(request.labels, request.copied)
+        generations = {name: from_json(fields) for name, fields in request.generations.items()}
+        return await self._moves.settle_group(request.labels, request.copied, generations)
 
     async def _send(self, request: ask.SendVolume, exchange: Exchange) -> ask.Nothing:
         freeze = None if request.still is None else _freeze_hooks(request.still)
@@ -187,10 +189,11 @@ class VolumeCommands:
         return {"digest": digest}
 
     async def _settle(self, request: ask.SettleVolume, exchange: Exchange) -> ask.Settled:
-        return {"kept": await self._moves.settle(request.name, request.labels, request.copied)}
+        generation = from_json(request.generation)
+        return {"kept": await self._moves.settle(request.name, request.labels, request.copied, generation)}
 
     async def _keep_replica(self, request: ask.KeepReplica, exchange: Exchange) -> ask.Nothing:
-        await asyncio.to_thread(self._moves.keep_replica, request.name)
+        await asyncio.to_thread(self._moves.keep_replica, request.name, unless_marked=request.unless_marked)
         return {}
 
     async def _discard(self, request: ask.DiscardVolume, exchange: Exchange) -> ask.Nothing:
@@ -215,6 +218,7 @@ class VolumeCommands:
     async def _load(self, request: ask.LoadVolume, exchange: Exchange) -> ask.Settled:
         pieces = ((TAR, data) async for data in exchange.received())
         await self._moves.receive(request.name, "loaded", "", pieces)
+        await asyncio.to_thread(self._moves.keep_replica, request.name)  # an archive continues nothing
         return {"kept": await self._moves.settle(request.name, request.labels)}
 
     async def _back_up(self, request: ask.BackUpVolume, exchange: Exchange) -> ask.BackedUp:
@@ -239,6 +243,7 @@ class VolumeCommands:
                 provisional=volume.provisional,
                 expects_repository=volume.expects_repository,
                 shared=volume.shared,
+                generation=volume.generation,
             )
             for volume in volumes
         ]

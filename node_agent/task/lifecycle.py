@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Literal
 
-from node_agent.interfaces import BindSourceMissing, Exit, ProjectFileConflict
+from node_agent.interfaces import BindSourceMissing, Exit, ProjectFileConflict, VolumeDataMissing
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import HealthState, Reason, Task, TaskState, TaskStatus, terminal
 from pyswarm.printable import one_line
@@ -307,6 +307,8 @@ def start_error(error: PyswarmError) -> Reason:
     """Return the reason for an error that occurred while preparing or starting a container."""
     if isinstance(error, ProjectFileConflict):
         return reason(Code.PROJECT_FILE_CONFLICT, path=error.path, target=error.target, source=error.source)
+    if isinstance(error, VolumeDataMissing):
+        return reason(Code.VOLUME_DATA_MISSING, volume=error.volume)
     if isinstance(error, BindSourceMissing):
         return reason(Code.BIND_SOURCE_MISSING, detail=error, source=error.source)
     return reason(external.start_error(str(error)), detail=error)

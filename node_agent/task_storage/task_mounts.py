@@ -198,8 +198,7 @@ class TaskMounts:
 
     def _volume(self, work: _MountPlan, mount: Mount, target: str) -> BindMount:
         if mount.source:
-            wanted, counts = self._volume_to_create(work, mount)
-            volume = self._volumes.create(wanted, change=counts)
+            volume = self._open_named_volume(work, mount)
         else:
             volume = self._volumes.create(self._anonymous(work, mount, target))
             task = work.task
@@ -214,6 +213,17 @@ class TaskMounts:
             work.fill.append((volume.name, target))
         options = ("rbind", "rprivate", "rro") if mount.read_only else ("rbind", "rprivate")
         return BindMount(source=str(data), target=target, options=options)
+
+    def _open_named_volume(self, work: _MountPlan, mount: Mount) -> LocalVolume:
+        """Return the mount's volume, which is created unless the cluster's record says that it has data here."""
+        wanted, replaces_options = self._volume_to_create(work, mount)
+        record = work.volumes.get(wanted.name)
+        if record is None or record.node_id != work.task.node_id:
+            return self._volumes.create(wanted, change=replaces_options)
+        self._copies.require_data(record)
+        volume = self._volumes.create(wanted, change=replaces_options)
+        self._copies.record_home(record)
+        return volume
 
     def _volume_to_create(self, work: _MountPlan, mount: Mount) -> tuple[LocalVolume, bool]:
         """Return (volume, overwrite) for a mount. `volume` is the volume to create. `overwrite` says whether to replace

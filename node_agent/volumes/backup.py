@@ -44,6 +44,8 @@ _CHECKSUM = "pyswarm:checksum="
 """Prefix of the tag that holds the checksum of the content passed to restic."""
 _STACK = "pyswarm:stack="
 """Prefix of the tag that holds the volume's stack, in a repository that all stacks share."""
+_GENERATION = "pyswarm:generation="
+"""Prefix of the tag that holds the id of the data's generation."""
 _PROVISIONAL = "pyswarm:provisional"
 """The restic tag that makes a restore of the `latest` backup skip the tagged backup.
 
@@ -76,6 +78,7 @@ class BackupJob:
     """Whether a missing repository is an error. Otherwise it is created."""
     shared: bool = False
     """Whether the repository is the cluster's data repository, which only an administrator can create again."""
+    generation: str = ""
 
 
 class VolumeBackups:
@@ -140,6 +143,8 @@ class VolumeBackups:
         tags = ["--tag", _CHECKSUM + await _checksum(directory / MIRROR)]
         if repository.stack:
             tags += ["--tag", _STACK + repository.stack]
+        if job.generation:
+            tags += ["--tag", _GENERATION + job.generation]
         if job.provisional and _has_predecessor(await self.list(repository), repository.series):
             tags += ["--tag", _PROVISIONAL]
         # --force reads every file: a write through mmap can leave both size and mtime unchanged.

@@ -1,4 +1,4 @@
-"""Metadata of this node's copies of named volumes: their sizes and the task that last wrote to each."""
+"""Metadata of this node's copies of named volumes: their sizes, generations and last writers."""
 
 from __future__ import annotations
 
@@ -10,18 +10,21 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from node_agent.interfaces import VolumeDataMissing
 from node_agent.threads import in_thread
 from pyswarm.clock import Clock, rfc3339
 from pyswarm.concurrency import Background
 from pyswarm.host import durable, json_records
 from pyswarm.host.subprocesses import spawn
-from pyswarm.objects import Task
+from pyswarm.objects import Generation, Task, Volume
+from pyswarm.rules.generations import StoredData, from_json, generation_of, may_serve, to_json
 
 SIZE_TIME = 1.0
 """Seconds that a request waits for size measurements. Slower ones appear in a later response."""
 SIZE_AGE = 10.0
 """Seconds for which a measured size is cached."""
 WRITER = "writer.json"
+GENERATION = "generation.json"
 RECEIVED, COPIED = "received", "copied"
 """The names of two files next to a volume's data directory (see `node_agent.volumes.moves`).
 
@@ -41,6 +44,24 @@ class Writer:
     """The time when the task mounted the volume or, once the task has stopped, when it released the volume."""
 
 
+def stored_data(directory: Path) -> StoredData | None:
+    """Describe the data in a volume's directory, or return None if there is none."""
+    if not (directory / "_data").exists():
+        return None
+    generation = from_json(json_records.read(directory / GENERATION, dict[str, Any]))
+    if generation is None and (directory / GENERATION).exists():
+        return StoredData()  # with a damaged mark, nothing shows that it may be overwritten
+    return StoredData(generation=generation, replica_time=json_records.read(directory / COPIED, float))
+
+
+def mark_generation(directory: Path, generation: Generation | None) -> None:
+    """Store the generation of the data in a volume's directory."""
+    if generation is None:
+        durable.remove(directory / GENERATION)
+    elif json_records.read(directory / GENERATION, dict[str, Any]) != to_json(generation):
+        durable.write(directory / GENERATION, json.dumps(to_json(generation)).encode())
+
+
 class VolumeCopies:
     """Tracks the size, last writer and replica time of each volume on this node."""
 
@@ -56,6 +77,20 @@ class VolumeCopies:
     async def close(self) -> None:
         """Cancel the running size measurements."""
         await self._background.end()
+
+    def require_data(self, volume: Volume) -> None:
+        """Raise VolumeDataMissing if this node, the volume's home, lacks the data that the record says it has."""
+        if not may_serve(volume, stored_data(self._root / volume.spec.name)):
+            raise VolumeDataMissing(volume.spec.name)
+
+    def record_home(self, volume: Volume) -> None:
+        """Record that this node's data is the volume's current generation, and no longer a replica."""
+        directory, generation = self._root / volume.spec.name, generation_of(volume)
+        # An unchecked record may be older than the mark, which is the evidence for correcting it.
+        is_checked = volume.node_id not in volume.unchecked_nodes
+        if is_checked and stored_data(directory) != StoredData(generation=generation):
+            durable.remove(directory / COPIED)
+            mark_generation(directory, generation)
 
     def record_acquired(self, names: Collection[str], task: Task) -> None:
         """Record that `task` has mounted these volumes for writing.
@@ -91,23 +126,16 @@ class VolumeCopies:
     def _row(self, name: str, writer: Writer) -> Mapping[str, Any]:
         _, size = self._sizes.get(name, (0.0, None))
         written_at = rfc3339(writer.at) if writer.at else ""
-        copied = self._replica_time(name)
-        copied_at = rfc3339(copied) if copied else ""
+        stored = stored_data(self._root / name) or StoredData()
         return {
             "Name": name,
             "Size": size,
             "Writer": writer.name,
             "WriterId": writer.task_id,
             "WrittenAt": written_at,
-            "CopiedAt": copied_at,
+            "CopiedAt": rfc3339(stored.replica_time) if stored.replica_time else "",
+            "Generation": stored.generation and to_json(stored.generation),
         }
-
-    def _replica_time(self, name: str) -> float:
-        """Return the time of the snapshot that this node's replica holds, or 0 if the volume is not a replica."""
-        try:
-            return float((self._root / name / COPIED).read_text())
-        except (OSError, ValueError):
-            return 0.0
 
     async def _measure(self, names: Sequence[str]) -> None:
         now = self._clock.monotonic()

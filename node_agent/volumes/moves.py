@@ -8,9 +8,8 @@ Besides `_data`, a volume's directory may contain:
     copied     the snapshot time of `_data`; exists only while `_data` is a replica that no task here has written to
     replaced   the previous `_data` after a swap, until it is deleted or turned into a separate volume
 
-Replaced data is deleted only if it is an unmodified replica (or empty). Any other data is kept as a separate volume,
-because it may be newer than the incoming copy, for example on a node that was partitioned while its services started
-elsewhere.
+Replaced data is deleted only if it is empty, or an earlier state of the incoming data, which the generation in
+`generation.json` shows. Any other data is kept as a separate volume.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ from node_agent.storage import mounts
 from node_agent.threads import in_thread
 from node_agent.volumes import disk
 from node_agent.volumes.backup import VolumeBackups
-from node_agent.volumes.copies import COPIED, RECEIVED, WRITER
+from node_agent.volumes.copies import COPIED, RECEIVED, WRITER, mark_generation, stored_data
 from node_agent.volumes.copy import (
     Freeze,
     Pass,
@@ -54,6 +53,8 @@ from pyswarm.concurrency import run_concurrently, unbroken, until_first
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.host import durable
+from pyswarm.objects import Generation
+from pyswarm.rules.generations import may_overwrite
 
 log = logging.getLogger(__name__)
 
@@ -93,8 +94,8 @@ class VolumeMoves:
     async def recover(self) -> None:
         """Clean up after an agent restart.
 
-        If the previous agent process was interrupted while replacing the data of several volumes together
-        (`settle_group`), finish that operation. Also remove the files left over from unfinished transfers."""
+        If the previous agent process was interrupted while replacing volumes' data (`_replace_data`), finish that
+        operation. Also remove the files left over from unfinished transfers."""
         await asyncio.to_thread(self._recover)
 
     def _recover(self) -> None:
@@ -305,56 +306,69 @@ class VolumeMoves:
             links=links,
         )
 
-    async def settle(self, name: str, labels: Mapping[str, str], copied: float = 0.0) -> str:
+    async def settle(
+        self, name: str, labels: Mapping[str, str], copied: float = 0.0, generation: Generation | None = None
+    ) -> str:
         """Replace the volume's data on this node with the copy that was received from another node or a backup.
 
         If the copy is a replica of a volume that stays on another node, `copied` is the time of its snapshot. The
         previous data may be saved as a separate volume; the result is that volume's name, or "". Raises Conflict while
         a task on this node uses the volume."""
-        if users := await in_thread(self._users, name):
-            raise Conflict(
-                f"volume {name} is in use on this node by {', '.join(users)}, so its data cannot be replaced"
-            )
-        kept = await asyncio.to_thread(self._settle, name, labels, copied)
-        await flush(self._root)  # the source node may be about to delete its copy
-        return kept
+        async with self._receive_locks[name]:
+            replacing = asyncio.to_thread(self._replace_data, {name: labels}, copied, {name: generation})
+            return (await unbroken(replacing))[name]
 
-    async def settle_group(self, labels: Mapping[str, Mapping[str, str]], copied: float) -> Mapping[str, str]:
-        """Replace this node's data of several volumes with the replicas received from another node, either for all of
-        the volumes or for none.
+    async def settle_group(
+        self,
+        labels: Mapping[str, Mapping[str, str]],
+        copied: float,
+        generations: Mapping[str, Generation | None],
+    ) -> Mapping[str, str]:
+        """Like `settle`, for the replicas of several volumes. The arguments and the result are by volume name.
 
-        `labels` maps each volume's name to its labels, and `copied` is the time of the replicas' snapshot. The result
-        maps volume names to what the method `settle` returns for a single volume. If the agent crashes midway, it
-        completes the swap from a journal file when it restarts. Raises Conflict unless all replicas have arrived and
-        the volumes are unused.
-        """
+        Raises Conflict unless all replicas have arrived."""
         async with AsyncExitStack() as stack:
-            entries: dict[str, object] = {}
             for name in sorted(labels):
                 await stack.enter_async_context(self._receive_locks[name])
-            for name in labels:
-                home = self._root / check_name(name)
-                if users := await in_thread(self._users, name):
-                    raise Conflict(
-                        f"volume {name} is in use on this node by {', '.join(users)}, so its data cannot "
-                        "be replaced"
-                    )
-                if not await in_thread((home / RECEIVED).exists) or not await in_thread(
-                    (home / "arriving").exists
-                ):
+                if not await in_thread(self._has_arrived, name):
                     raise Conflict(f"volume {name}: the new replica has not arrived on this node")
-                entries[name] = {
-                    "labels": labels[name],
-                    "inode": (await in_thread((home / "arriving").stat)).st_ino,
-                }
-            journal = self._root / f".settling-{RandomIds().new_id()}"
-            plan = json.dumps({"copied": copied, "volumes": entries}).encode()
+            return await unbroken(asyncio.to_thread(self._replace_data, labels, copied, generations))
 
-            def settle() -> Mapping[str, str]:
-                durable.write(journal, plan)
-                return self._settle_journal(journal)
+    def _has_arrived(self, name: str) -> bool:
+        return all((self._root / check_name(name) / part).exists() for part in (RECEIVED, "arriving"))
 
-            return await unbroken(asyncio.to_thread(settle))
+    def _replace_data(
+        self,
+        labels: Mapping[str, Mapping[str, str]],
+        copied: float,
+        generations: Mapping[str, Generation | None],
+    ) -> Mapping[str, str]:
+        """Swap the received data of all these volumes into place, or of none. Nothing else replaces a volume's data.
+
+        If the agent crashes midway, it completes the swap from a journal file when it restarts."""
+        for name in labels:
+            if users := self._users(name):
+                raise Conflict(
+                    f"volume {name} is in use on this node by {', '.join(users)}, so its data cannot be replaced"
+                )
+        entries: dict[str, object] = {}
+        for name in labels:
+            home, inode = self._root / check_name(name), 0
+            stored = stored_data(home)
+            if self._has_arrived(name):
+                inode = (home / "arriving").stat().st_ino
+                if stored is not None and not may_overwrite(stored, generations.get(name)):
+                    self.keep_replica(name)
+            elif stored is None:
+                raise Conflict(f"volume {name}: its data has not arrived on this node")
+            else:  # the request is repeated, or turns the data that a move has left here into a replica
+                remove_tree(home / "arriving")
+            # Marked first: new data under the old generation would be replicated over the old data's replicas.
+            mark_generation(home, generations.get(name))
+            entries[name] = {"labels": labels[name], "inode": inode}
+        journal = self._root / f".settling-{RandomIds().new_id()}"
+        durable.write(journal, json.dumps({"copied": copied, "volumes": entries}).encode())
+        return self._settle_journal(journal)
 
     def _settle_journal(self, journal: Path) -> Mapping[str, str]:
         try:
@@ -364,7 +378,7 @@ class VolumeMoves:
             kept = {
                 name: self._settle(name, volume["labels"], plan["copied"]) for name, volume in volumes.items()
             }
-            mounts.sync_filesystem(self._root)
+            mounts.sync_filesystem(self._root)  # the source node may be about to delete its copy
             return {name: kept[name] or earlier[name] for name in volumes}
         finally:
             durable.remove(journal)
@@ -390,18 +404,7 @@ class VolumeMoves:
 
     def _settle(self, name: str, labels: Mapping[str, str], copied: float) -> str:
         home = self._root / name
-        data, arriving = home / "_data", home / "arriving"
-        # Left by a transfer that was interrupted before the volume was used on this node.
-        if not (home / RECEIVED).exists():
-            remove_tree(arriving)
-        kept = self._clear_replaced(name)  # left by an interrupted attempt
-        if arriving.exists() and data.exists():
-            mounts.exchange(arriving, data)
-            # Rename immediately, or a retry would mistake the old data for the incoming copy.
-            durable.rename(arriving, home / "replaced")
-            kept = self._clear_replaced(name) or kept
-        elif arriving.exists():
-            durable.rename(arriving, data)
+        kept = self._clear_replaced(name)
         if copied:
             durable.write(home / COPIED, str(copied).encode())
         else:
@@ -409,16 +412,18 @@ class VolumeMoves:
         self._store.create(LocalVolume(name=name, labels=labels, created=self._clock.now()))
         return kept
 
-    def keep_replica(self, name: str) -> None:
+    def keep_replica(self, name: str, *, unless_marked: bool = False) -> None:
         """Protect this node's replica of the volume from deletion. A replica is normally deleted when a newly received
         copy replaces it (`settle`); after this call, it is saved as a separate volume instead.
         """
-        durable.remove(self._root / check_name(name) / COPIED)
+        stored = stored_data(self._root / check_name(name))
+        if stored is not None and not (unless_marked and stored.generation):
+            durable.remove(self._root / name / COPIED)
 
     def _clear_replaced(self, name: str) -> str:
         """Delete or preserve a volume's old data, after a copy from elsewhere has replaced it.
 
-        The old data is deleted if it is empty, or if it is a replica that no task on this node wrote to. Otherwise it
+        The old data is deleted if it is empty, or if `_replace_data` has left it marked as a replica. Otherwise it
         is kept as a separate volume. Returns the name of that volume, or ""."""
         replaced = self._root / name / "replaced"
         if not replaced.exists():
@@ -431,7 +436,8 @@ class VolumeMoves:
     def _keep_as_volume(self, name: str, data: Path) -> str:
         """Save a volume's old `data` as a new volume, `NAME.kept-TIMESTAMP`, and return that name."""
         now = datetime.fromtimestamp(self._clock.now(), UTC)
-        kept = f"{name[:200]}.kept-{now:%Y%m%d-%H%M%S}"
+        # The name must be unique in the cluster, and several nodes may keep data in the same second.
+        kept = f"{name[:200]}.kept-{now:%Y%m%d-%H%M%S}-{RandomIds().new_id()[:4]}"
         (self._root / kept).mkdir()
         durable.rename(data, self._root / kept / "_data")
         with suppress(FileNotFoundError):  # no task on this node has written to the volume

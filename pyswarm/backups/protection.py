@@ -17,6 +17,7 @@ from pyswarm.backups.volume_state import failures, late, with_settings
 from pyswarm.docker.human import natural
 from pyswarm.images.access import without_password
 from pyswarm.objects import Cluster, Reason, Service, Volume
+from pyswarm.rules.generations import has_current_backup
 from pyswarm.specs import BackupSpec, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -27,7 +28,7 @@ from pyswarm.volume_owners import display_name
 class Status(StrEnum):
     PROTECTED = "protected"
     PENDING = "pending"
-    """The first backup to the destination is still to come."""
+    """The first backup of the current data to the destination is still to come."""
     ON_REQUEST = "on request"
     """A backup exists, but no schedule."""
     IN_REGISTRY = "in a registry"
@@ -165,6 +166,10 @@ def _of_volume(volume: Volume, now: float) -> Protection:
         return _not_verified(result, why, f"{retry} and `pyswarm volume verify {name}`")
     if why := late(volume, now).get("backup"):
         return replace(result, status=Status.LATE, detail=why.text, remedy=f"see `pyswarm why {name}`")
+    if backups.at and not has_current_backup(volume):
+        status = Status.PENDING if settings.every else Status.UNPROTECTED
+        detail = "its data was replaced after its last backup"
+        return replace(result, status=status, detail=detail, remedy=f"run `pyswarm volume backup {name}`")
     if backups.at and without_password(backups.destination) in ("", result.destination):
         return replace(result, status=Status.PROTECTED if settings.every else Status.ON_REQUEST)
     if not settings.every:

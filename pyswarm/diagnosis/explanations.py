@@ -28,6 +28,7 @@ from pyswarm.diagnosis.health import Health
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.diagnosis.schedule_summary import summarize_schedule
 from pyswarm.docker import human
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import (
     GitSource,
     Node,
@@ -48,6 +49,7 @@ from pyswarm.risks import left_data
 from pyswarm.risks.data_loss import removal_warnings, unused_inherited_volume
 from pyswarm.risks.ignored_limits import limit_warnings
 from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
+from pyswarm.rules.generations import has_current_backup
 from pyswarm.rules.pending_reasons import end_reason
 from pyswarm.rules.restarts import STABLE
 from pyswarm.rules.tasks import PAUSED_UPDATE, WENT_WRONG, is_job, lost, running, running_since, wanted
@@ -580,7 +582,8 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
     if found.verification.at and "verification" not in failed:
         sentences.append(f"A backup was last verified {cluster.ago(found.verification.at)}.")
     data = tuple(_failover(found, cluster))
-    sentences += [*_freeze_cost(found, cluster), *data, *map(_sentence, left_data.in_volumes([found]))]
+    left = (*left_data.notices(found, cluster.known.nodes), *left_data.in_volumes([found]))
+    sentences += [*_freeze_cost(found, cluster), *data, *map(_sentence, left), *_kept_data(found, cluster)]
     retry = {
         "backup": f"To try again, run `pyswarm volume backup {name}`.",
         "verification": f"Fix the cause, then run `pyswarm volume backup {name}` and `pyswarm volume verify {name}`.",
@@ -609,6 +612,18 @@ def listed_volume(found: Volume, cluster: Snapshot) -> Answer:
     answer = volume(found, cluster)
     has_namesake = any(each.spec.name == answer.about for each in cluster.known.services.values())
     return replace(answer, about=f"volume {answer.about}") if has_namesake else answer
+
+
+def _kept_data(volume: Volume, cluster: Snapshot) -> Iterable[str]:
+    """Yield a sentence for each kept volume that has replaced data of this volume, or that is this volume."""
+    for kept in cluster.volumes:
+        name, original = kept.spec.name, kept.spec.labels.get(KEPT_OF)
+        is_noticed = volume.other_data is not None and volume.other_data.kept_in == name
+        if original and volume.spec.name in (name, original) and not is_noticed:
+            yield (
+                f"Replaced data is kept in volume {name} on {cluster.host(kept.node_id)}: `pyswarm volume copy "
+                f"{name} {original}` brings it back, and `pyswarm volume rm {name}` deletes it."
+            )
 
 
 def _freeze_cost(found: Volume, cluster: Snapshot) -> Iterable[str]:
@@ -644,9 +659,15 @@ def _failover(found: Volume, cluster: Snapshot) -> Iterable[str]:
             when = (
                 f"Failover starts in {_duration(left)}"
                 if left > 0
-                else "Failover waits for a node with a copy"
+                else "Failover waits for a node with a copy that can run its services"
             )
         yield f"The volume {name} has a copy from {cluster.ago(copied_at(found))}. {when}."
+    elif found.replaced_copies and lost(home):
+        host = cluster.host(max(found.replaced_copies, key=lambda copy: copy.at).node_id)
+        yield (
+            f"The volume {name} does not fail over, because its copy on {host} is from before its data was replaced. "
+            f"`pyswarm volume update --node {host} {name}` starts from that older data."
+        )
     elif found.started_from:
         yield lost_writes(found, cluster)
 
@@ -667,7 +688,9 @@ def lost_writes(volume: Volume, cluster: Snapshot) -> str:
 def _restore_advice(found: Volume, cluster: Snapshot) -> str:
     if not (found.node_id and found.backups.at and lost(cluster.known.node(found.node_id))):
         return ""
-    age = cluster.ago(found.backups.at)
+    age = cluster.ago(found.backups.at) + (
+        "" if has_current_backup(found) else ", before its data was replaced"
+    )
     return f"`pyswarm volume restore --node NODE {found.spec.name}` restores its backup from {age}."
 
 

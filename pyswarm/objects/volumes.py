@@ -12,6 +12,24 @@ from pyswarm.objects.tasks import Task
 from pyswarm.specs import Mount, VolumeSpec
 
 MovePhase = Literal["copying", "copied", "stopping", "finishing", "finished"]
+GenerationOrigin = Literal["first", "restore", "copy", "empty", "failover"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Generation(Message):
+    """A stretch of a volume's history in which only writes change its data. See `pyswarm.rules.generations`."""
+
+    id: str
+    epoch: int = 0
+    """Rises with each new generation and each move, so that nodes' data can be ordered without their clocks."""
+    origin: GenerationOrigin = "first"
+    """`empty` is any start on a node without a replica, even if that node has data from an earlier time."""
+    source: str = ""
+    """The restored backup, the copied volume, or the id of the previous home node."""
+    parent: str = ""
+    """The id of the generation that this one replaced or continued."""
+    parent_at: float = 0.0
+    """After a failover: the time of the parent's state that this generation continues."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,6 +75,19 @@ class VolumeCopy(Message):
     since."""
     freeze: float = 0.0
     """Seconds for which the volume's containers were paused to make this replica; 0 if unknown."""
+    generation: str = ""
+    """The id of the replica's generation. Older releases leave it out, which means the volume's first."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OtherData(Message):
+    """Data that a volume was started without, and that the user may want instead."""
+
+    node_id: str
+    is_newer: bool = False
+    """Whether it is of a later generation, which the record did not know."""
+    kept_in: str = ""
+    """The name of the kept volume that has the data by now."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,6 +120,10 @@ class VolumeBackups(Message):
     """The repository of the last backup or restore. A backup does not create it again."""
     new_repository: bool = False
     """Whether the user lets the requested backup create a repository that has vanished."""
+    generation: str = ""
+    """The id of the last backup's generation. Older releases leave it out, which means the volume's first."""
+    tried_generation: str = ""
+    """The same for the last attempt, whatever its outcome."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -185,6 +220,7 @@ class Volume(Message):
     trouble: str = ""
     """Why the volume's last move or restore failed, as text (see `move_reason`)."""
     copies: tuple[VolumeCopy, ...] = ()
+    """The replicas of the current generation, or of the state that a failover continued."""
     copy_trouble: str = ""
     """Why the volume has fewer or older replicas than it should, as text (see `copy_reason`)."""
     started_from: float = 0.0
@@ -206,6 +242,16 @@ class Volume(Message):
     uses: tuple[VolumeUse, ...] = ()
     failed_over_from: str = ""
     """With `started_from`: the id of the previous home node."""
+    generation: Generation | None = None
+    """None until the volume first moves or gets other data. Read it with `generation_of`."""
+    stored_on: str = ""
+    """The home node's id, once that node is known to have the data. It then never creates the volume again."""
+    replaced_copies: tuple[VolumeCopy, ...] = ()
+    """The replicas of data that was replaced. Only a user can return to one; a new replica makes it a kept volume."""
+    unchecked_nodes: tuple[str, ...] = ()
+    """The ids of the nodes whose disks may contradict this record. See `manager.volumes.disk_check`."""
+    other_data: OtherData | None = None
+    """Set until the user chooses between that data and the volume's present data."""
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"

@@ -154,7 +154,9 @@ async def replaced_data(client: Client, volume: Volume, before: Sequence[Volume]
     return left + [
         ReplacedData(old, kept_in=kept.spec.name)
         for kept in await client.volumes([("label", KEPT_OF)])
-        if kept.meta.created_at >= move.since and (old := group.get(kept.spec.labels[KEPT_OF]))
+        if kept.node_id == move.to
+        and kept.meta.created_at >= move.since
+        and (old := group.get(kept.spec.labels[KEPT_OF]))
     ]
 
 

@@ -35,8 +35,12 @@ def with_left_on(volume: Volume, node_ids: Iterable[str]) -> Volume:
 
 
 def notices(volume: Volume, nodes: Mapping[str, Node]) -> list[Reason]:
-    """Return a notice for each node of the cluster that has earlier data of the volume."""
+    """Return a notice for each node of the cluster that has data which the volume was started without."""
     home, owner = nodes.get(volume.node_id), volume.owner
+    if (other := volume.other_data) and home is not None and other.node_id in nodes:
+        code = Code.VOLUME_DIVERGED if other.is_newer else Code.VOLUME_STARTED_EMPTY
+        hosts = {"node": nodes[other.node_id].hostname_or_id, "home": home.hostname_or_id}
+        return [reason(code, volume=volume.spec.name, kept=other.kept_in, **hosts)]
     return [
         reason(
             Code.REPLICA_STARTED_EMPTY,

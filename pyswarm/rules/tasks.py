@@ -88,7 +88,12 @@ def holds_resources(task: Task) -> bool:
     return bool(task.node_id) and TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
 
 
-_VOLUME_WAITS = (Code.WAITING_FOR_VOLUME_MOVE, Code.WAITING_FOR_VOLUME_RESTORE, Code.WAITING_FOR_VOLUME_COPY)
+_VOLUME_WAITS = (
+    Code.WAITING_FOR_VOLUME_CHECK,
+    Code.WAITING_FOR_VOLUME_MOVE,
+    Code.WAITING_FOR_VOLUME_RESTORE,
+    Code.WAITING_FOR_VOLUME_COPY,
+)
 
 
 def awaits_data(task: Task) -> bool:

@@ -49,6 +49,19 @@ def _with(text: str, name: str, suffix: str) -> Template:
     return lambda fields: (text + suffix if fields[name] else text).format_map(fields)
 
 
+def _other_data(problem: str) -> Template:
+    """Return a template that lets the user choose between a volume's present data and that of another node."""
+    on_node = (
+        "stays on {node}. To use that data once {node} is up, run `pyswarm volume update --node {node} {volume}`, "
+        "unless `pyswarm why {volume}` shows it in a kept volume by then"
+    )
+    in_kept = "is kept in volume {kept}. To use that data, run `pyswarm volume copy {kept} {volume}`"
+    keep = "To keep the present data, run `pyswarm volume update --node {home} {volume}`"
+    return lambda fields: f"{problem}, which {in_kept if fields['kept'] else on_node}. {keep}".format_map(
+        fields
+    )
+
+
 def _data_left_in_volume(fields: Fields) -> str:
     same_service = fields["heir"] == fields["service"]
     text = (
@@ -157,6 +170,7 @@ TEXT: dict[str, Template] = {
     Code.WAITING_FOR_VOLUME_MOVE: "waiting for the volume {volume}, which is moving to another node",
     Code.WAITING_FOR_VOLUME_COPY: "waiting for the volume {volume}, into which data is being copied",
     Code.WAITING_FOR_VOLUME_RESTORE: "waiting for the volume {volume}, which is being restored from its backup",
+    Code.WAITING_FOR_VOLUME_CHECK: "waiting for the nodes to report which of them has the volume {volume}",
     Code.WAITING_FOR_DEPENDENCIES: "waiting for {causes}",  # 0.2.0
     Code.DEPENDENCY_UNMET: "{service} ({condition})",
     Code.DEPENDENCY_NOT_DEPLOYED: "{service} (not deployed)",  # 0.2.0
@@ -190,6 +204,7 @@ TEXT: dict[str, Template] = {
     Code.COMMAND_NOT_FOUND: "{detail}",
     Code.COMMAND_NOT_EXECUTABLE: "{detail}",
     Code.BIND_SOURCE_MISSING: "{detail}",
+    Code.VOLUME_DATA_MISSING: "the data of volume {volume} is no longer on its home node",
     Code.PROJECT_FILE_CONFLICT: _file_conflict,
     Code.PORT_IN_USE: "{detail}",
     Code.DISK_FULL: "{detail}",
@@ -248,6 +263,8 @@ TEXT: dict[str, Template] = {
         "on {node}. To return to that data once {node} is up, run `pyswarm volume update --node {node} {volume}`. "
         "To keep the new data, run `pyswarm volume update --node {home} {volume}`"
     ),
+    Code.VOLUME_STARTED_EMPTY: _other_data("volume {volume} started without its earlier data"),
+    Code.VOLUME_DIVERGED: _other_data("volume {volume} lacks newer data that a node has reported"),
     Code.DATA_LEFT_IN_VOLUME: _data_left_in_volume,
     Code.DATA_LEFT_ON_NODE: (
         "service {service} no longer has its data at {path}: it stays in {source} on {node}. "
@@ -646,6 +663,9 @@ ADVICE: Mapping[str, Template] = {
     "the mounted directory.",
     Code.PROJECT_FILE_CONFLICT: "`keep` leaves the container's version of {path} in place. `replace` delivers the "
     "project's version, and renames the container's to NAME.container-N.",
+    Code.VOLUME_DATA_MISSING: "Check the node's disk. If `pyswarm volume ls` shows data on another node, "
+    "`pyswarm volume update --node NODE {volume}` starts from it; with the home node, it gives up the missing data. "
+    "`pyswarm volume restore {volume}` restores a backup.",
     Code.BIND_SOURCE_MISSING: "Constrain the service to the node that has {source}, or use a volume or a path in "
     "the project. An empty directory on another node would start the service without its data.",
     Code.HEALTH_CHECK_NOT_FOUND: "Add {program} to the image, or change or disable `healthcheck`.",

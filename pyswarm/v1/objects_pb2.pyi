@@ -1938,6 +1938,22 @@ class PathReport(_message.Message):
     implementation: str
     def __init__(self, node_id: _Optional[str] = ..., paths: _Optional[_Iterable[_Union[PeerPath, _Mapping]]] = ..., applied: _Optional[int] = ..., implementation: _Optional[str] = ...) -> None: ...
 
+class Generation(_message.Message):
+    __slots__ = ("id", "epoch", "origin", "source", "parent", "parent_at")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    PARENT_FIELD_NUMBER: _ClassVar[int]
+    PARENT_AT_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    epoch: int
+    origin: str
+    source: str
+    parent: str
+    parent_at: float
+    def __init__(self, id: _Optional[str] = ..., epoch: _Optional[int] = ..., origin: _Optional[str] = ..., source: _Optional[str] = ..., parent: _Optional[str] = ..., parent_at: _Optional[float] = ...) -> None: ...
+
 class VolumeMove(_message.Message):
     __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "backup", "series", "any_stack", "source")
     TO_FIELD_NUMBER: _ClassVar[int]
@@ -1965,19 +1981,31 @@ class VolumeMove(_message.Message):
     def __init__(self, to: _Optional[str] = ..., group: _Optional[str] = ..., phase: _Optional[str] = ..., since: _Optional[float] = ..., known: _Optional[str] = ..., error: _Optional[str] = ..., snapshot: _Optional[str] = ..., backup: _Optional[str] = ..., series: _Optional[str] = ..., any_stack: _Optional[bool] = ..., source: _Optional[str] = ...) -> None: ...
 
 class VolumeCopy(_message.Message):
-    __slots__ = ("node_id", "at", "known", "freeze")
+    __slots__ = ("node_id", "at", "known", "freeze", "generation")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     AT_FIELD_NUMBER: _ClassVar[int]
     KNOWN_FIELD_NUMBER: _ClassVar[int]
     FREEZE_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     at: float
     known: str
     freeze: float
-    def __init__(self, node_id: _Optional[str] = ..., at: _Optional[float] = ..., known: _Optional[str] = ..., freeze: _Optional[float] = ...) -> None: ...
+    generation: str
+    def __init__(self, node_id: _Optional[str] = ..., at: _Optional[float] = ..., known: _Optional[str] = ..., freeze: _Optional[float] = ..., generation: _Optional[str] = ...) -> None: ...
+
+class OtherData(_message.Message):
+    __slots__ = ("node_id", "is_newer", "kept_in")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    IS_NEWER_FIELD_NUMBER: _ClassVar[int]
+    KEPT_IN_FIELD_NUMBER: _ClassVar[int]
+    node_id: str
+    is_newer: bool
+    kept_in: str
+    def __init__(self, node_id: _Optional[str] = ..., is_newer: _Optional[bool] = ..., kept_in: _Optional[str] = ...) -> None: ...
 
 class VolumeBackups(_message.Message):
-    __slots__ = ("at", "snapshot", "asked", "tried", "trouble", "reason", "series", "provisional_until", "freeze", "destination", "new_repository")
+    __slots__ = ("at", "snapshot", "asked", "tried", "trouble", "reason", "series", "provisional_until", "freeze", "destination", "new_repository", "generation", "tried_generation")
     AT_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     ASKED_FIELD_NUMBER: _ClassVar[int]
@@ -1989,6 +2017,8 @@ class VolumeBackups(_message.Message):
     FREEZE_FIELD_NUMBER: _ClassVar[int]
     DESTINATION_FIELD_NUMBER: _ClassVar[int]
     NEW_REPOSITORY_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    TRIED_GENERATION_FIELD_NUMBER: _ClassVar[int]
     at: float
     snapshot: str
     asked: float
@@ -2000,7 +2030,9 @@ class VolumeBackups(_message.Message):
     freeze: float
     destination: str
     new_repository: bool
-    def __init__(self, at: _Optional[float] = ..., snapshot: _Optional[str] = ..., asked: _Optional[float] = ..., tried: _Optional[float] = ..., trouble: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., series: _Optional[str] = ..., provisional_until: _Optional[float] = ..., freeze: _Optional[float] = ..., destination: _Optional[str] = ..., new_repository: _Optional[bool] = ...) -> None: ...
+    generation: str
+    tried_generation: str
+    def __init__(self, at: _Optional[float] = ..., snapshot: _Optional[str] = ..., asked: _Optional[float] = ..., tried: _Optional[float] = ..., trouble: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., series: _Optional[str] = ..., provisional_until: _Optional[float] = ..., freeze: _Optional[float] = ..., destination: _Optional[str] = ..., new_repository: _Optional[bool] = ..., generation: _Optional[str] = ..., tried_generation: _Optional[str] = ...) -> None: ...
 
 class Verification(_message.Message):
     __slots__ = ("at", "tried", "reason")
@@ -2059,7 +2091,7 @@ class VolumeUse(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., service: _Optional[str] = ..., slot: _Optional[int] = ..., path: _Optional[str] = ..., subpath: _Optional[str] = ..., since: _Optional[float] = ..., left: _Optional[_Union[Reason, _Mapping]] = ..., left_in_version: _Optional[int] = ..., settled: _Optional[bool] = ..., stack_removed: _Optional[bool] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home", "verification", "owner", "uses", "failed_over_from")
+    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home", "verification", "owner", "uses", "failed_over_from", "generation", "stored_on", "replaced_copies", "unchecked_nodes", "other_data")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -2080,6 +2112,11 @@ class Volume(_message.Message):
     OWNER_FIELD_NUMBER: _ClassVar[int]
     USES_FIELD_NUMBER: _ClassVar[int]
     FAILED_OVER_FROM_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    STORED_ON_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_COPIES_FIELD_NUMBER: _ClassVar[int]
+    UNCHECKED_NODES_FIELD_NUMBER: _ClassVar[int]
+    OTHER_DATA_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: VolumeSpec
@@ -2100,7 +2137,12 @@ class Volume(_message.Message):
     owner: VolumeOwner
     uses: _containers.RepeatedCompositeFieldContainer[VolumeUse]
     failed_over_from: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ..., verification: _Optional[_Union[Verification, _Mapping]] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ..., uses: _Optional[_Iterable[_Union[VolumeUse, _Mapping]]] = ..., failed_over_from: _Optional[str] = ...) -> None: ...
+    generation: Generation
+    stored_on: str
+    replaced_copies: _containers.RepeatedCompositeFieldContainer[VolumeCopy]
+    unchecked_nodes: _containers.RepeatedScalarFieldContainer[str]
+    other_data: OtherData
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ..., verification: _Optional[_Union[Verification, _Mapping]] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ..., uses: _Optional[_Iterable[_Union[VolumeUse, _Mapping]]] = ..., failed_over_from: _Optional[str] = ..., generation: _Optional[_Union[Generation, _Mapping]] = ..., stored_on: _Optional[str] = ..., replaced_copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., unchecked_nodes: _Optional[_Iterable[str]] = ..., other_data: _Optional[_Union[OtherData, _Mapping]] = ...) -> None: ...
 
 class Secret(_message.Message):
     __slots__ = ("id", "meta", "spec", "operator", "reserved_for")

@@ -265,12 +265,12 @@ async def test_a_group_is_frozen_once_and_replaced_together(tmp_path: Path) -> N
     home.write(first)
     await home.send_to(other, "1")
     assert home.worker.calls == ["checkpoint in db", "freeze db", "let go db"]
-    await other.moves.settle_group(LABELS, 1.0)
+    await other.moves.settle_group(LABELS, 1.0, {})
     home.write(second)
     await home.send_to(other, "2", "1")
     assert other.read() == [first, first], "patching leaves the previous replica as it is"
 
-    await other.moves.settle_group(LABELS, 2.0)
+    await other.moves.settle_group(LABELS, 2.0, {})
     assert other.read() == [second, second]
 
 
@@ -278,7 +278,7 @@ async def test_a_crash_between_two_volumes_is_finished_by_the_next_agent(tmp_pat
     home, other = Node(tmp_path / "home"), Node(tmp_path / "other")
     home.write(b"first")
     await home.send_to(other, "1")
-    await other.moves.settle_group(LABELS, 1.0)
+    await other.moves.settle_group(LABELS, 1.0, {})
     home.write(b"second")
     await home.send_to(other, "2", "1")
     crash = await asyncio.create_subprocess_exec(sys.executable, "-c", CRASH, other.root)
@@ -296,7 +296,7 @@ from pyswarm.clock import SystemClock
 exchange = moves.mounts.exchange
 moves.mounts.exchange = lambda *paths: (exchange(*paths), os._exit(9))
 node = moves.VolumeMoves(pathlib.Path(sys.argv[1]), lambda name: (), SystemClock(), freezer=None, peers=None)
-asyncio.run(node.settle_group({"data": {}, "wal": {}}, 2.0))
+asyncio.run(node.settle_group({"data": {}, "wal": {}}, 2.0, {}))
 """
 
 

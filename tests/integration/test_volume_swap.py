@@ -5,16 +5,19 @@ from __future__ import annotations
 import asyncio
 import tracemalloc
 from collections.abc import AsyncIterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from node_agent.interfaces import VolumeDataMissing
 from node_agent.volumes import LocalVolume, VolumeStore
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
-from pyswarm.objects import Task
+from pyswarm.objects import Generation, Task, Volume
+from pyswarm.specs import VolumeSpec
 from tests.integration.volume_worker import Worker
 from tests.volume_moves import volume_moves
 
@@ -43,7 +46,9 @@ class Host:
         return [volume.name for volume in VolumeStore(self.root).list()]
 
 
-async def _copied(source: Host, target: Host, number: str, since: str = "", at: float = 1.0) -> str:
+async def _copied(
+    source: Host, target: Host, number: str, since: str = "", at: float = 1.0, generation=None
+) -> str:
     async def pieces() -> AsyncIterator[tuple[str, bytes]]:
         async for piece in source.moves.send("data", number, since):
             yield piece
@@ -51,7 +56,7 @@ async def _copied(source: Host, target: Host, number: str, since: str = "", at: 
     await target.moves.receive("data", number, since, pieces())
     theirs = await target.moves.digest("data", arriving=True, links=False)
     assert theirs == await source.moves.digest("data", of=number)
-    return await target.moves.settle("data", {}, at)
+    return await target.moves.settle("data", {}, at, generation)
 
 
 async def test_a_replica_replaces_only_another_replica(tmp_path: Path) -> None:
@@ -73,6 +78,51 @@ async def test_a_replica_replaces_only_another_replica(tmp_path: Path) -> None:
     assert other.file().read_text() == "third"
     assert other.file(kept).read_text() == "written here while the home was away"
     assert other.volumes() == ["data", kept]
+
+
+FIRST = Generation(id="first", epoch=1)
+NEXT = Generation(id="next", epoch=2, parent="first")
+
+
+@pytest.mark.parametrize(
+    ("incoming", "is_kept"),
+    [
+        pytest.param(FIRST, False, id="later writes"),
+        pytest.param(replace(NEXT, parent_at=5.0), False, id="failover to this state"),
+        pytest.param(replace(NEXT, parent_at=4.0), True, id="failover to an older state"),
+        pytest.param(NEXT, True, id="replaced data"),
+        pytest.param(Generation(id="other", epoch=1), True, id="another volume of this name"),
+        pytest.param(replace(FIRST, epoch=0), True, id="from a former home"),
+    ],
+)
+async def test_a_replica_is_overwritten_only_by_its_continuation(incoming, is_kept, tmp_path):
+    home, other = Host(tmp_path / "home"), Host(tmp_path / "other")
+    home.write("old")
+    await _copied(home, other, "1", at=5.0, generation=FIRST)
+    home.write("incoming")
+    other.moves.keep_replica("data", unless_marked=True)
+    kept = await _copied(home, other, "2", at=6.0, generation=incoming)
+    assert other.file().read_text() == "incoming"
+    assert (kept and other.file(kept).read_text()) == ("old" if is_kept else "")
+    assert await _copied(home, other, "3", "2", at=7.0, generation=incoming) == ""
+
+
+async def test_a_home_node_serves_neither_nothing_nor_a_replica_in_place_of_the_data(tmp_path):
+    home, other = Host(tmp_path / "home"), Host(tmp_path / "other")
+    record = Volume(id="v", spec=VolumeSpec(name="data"), node_id="n", stored_on="n", generation=FIRST)
+    other.copies.require_data(replace(record, stored_on=""))
+    with pytest.raises(VolumeDataMissing):
+        other.copies.require_data(record)
+    home.write("rows")
+    await _copied(home, other, "1", generation=FIRST)
+    with pytest.raises(VolumeDataMissing):
+        other.copies.require_data(record)
+
+    failed_over = replace(record, generation=NEXT)
+    other.copies.require_data(failed_over)
+    other.copies.record_home(failed_over)
+    (row,) = await other.copies.rows(["data"])
+    assert (row["Generation"]["id"], row["CopiedAt"]) == ("next", "")
 
 
 async def test_a_replica_that_is_marked_as_the_last_copy_is_kept_once(tmp_path: Path) -> None:

@@ -32,7 +32,8 @@ ADDED_IN_0_3 = {
     "PREFLIGHT",
     "VOLUME_GROUPS",
 }
-ADDED_IN_0_6 = {
+ADDED_SINCE_0_5 = {
+    "GENERATIONS",
     "LAYER_PREFETCH",
     "SIGN_IN",
     "PAUSED_SCHEDULES",
@@ -60,7 +61,7 @@ def features_of(node):
             "0.4.0",
             FIELDS_0_4,
             OF_NODES
-            - ADDED_IN_0_6
+            - ADDED_SINCE_0_5
             - {
                 "CLUSTER_BACKUPS",
                 "DNS_RECORDS",
@@ -70,7 +71,7 @@ def features_of(node):
                 "RENAMED_RESTORES",
             },
         ),
-        ("0.5.0.1", FIELDS_0_4, OF_NODES - ADDED_IN_0_6),
+        ("0.5.0.1", FIELDS_0_4, OF_NODES - ADDED_SINCE_0_5),
         ("0.10.0", FIELDS_0_4, OF_NODES),
         ("9.0", FIELDS_0_4, OF_NODES),
     ],
@@ -84,7 +85,7 @@ def test_a_node_has_the_features_of_its_release(version, fields, expected):
 
 def test_a_node_without_a_description_blocks_no_domain_and_has_nothing_else():
     assert features_of(Node(id="n")) == {
-        *ADDED_IN_0_6,
+        *ADDED_SINCE_0_5,
         "CLUSTER_BACKUPS",
         "DNS_RECORDS",
         "DOMAINS",

@@ -38,6 +38,8 @@ class BackUpVolume(NodeRequest[BackedUp]):
     stack: str = ""
     """The volume's stack, if all stacks share the repository. It is recorded with the backup, so that a volume of
     another stack cannot reach the backup by taking the same name."""
+    generation: str = ""
+    """The id of the data's generation, which is recorded with the backup."""
 
 
 class GroupBackedUp(TypedDict):

@@ -20,7 +20,7 @@ class ListVolumes(NodeRequest[Sequence[Struct]]):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeCopies(NodeRequest[Sequence[Struct]]):
     """Describe the node's local data of each volume: `Name`, `Size`, `Writer` (the task that last wrote to it),
-    `WrittenAt` and, for a replica, `CopiedAt` (when its snapshot was taken)."""
+    `WrittenAt`, `Generation` and, for a replica, `CopiedAt` (when its snapshot was taken)."""
 
     verb = "volume.copies"
     names: tuple[str, ...] = ()
@@ -191,6 +191,8 @@ class SettleVolume(NodeRequest[Settled]):
     copied: float = 0.0
     """If not 0, the copy that this node has received is stored as a standby replica, while another node keeps the
     volume's live data. The value is then the Unix time of the snapshot that the copy was made from."""
+    generation: Struct | None = None
+    """The generation of the received data. Older leaders send none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -205,6 +207,8 @@ class SettleVolumes(NodeRequest[Mapping[str, str]]):
     labels: Mapping[str, Mapping[str, str]]
     """The labels of each volume, by volume name."""
     copied: float
+    generations: Mapping[str, Struct] = field(default_factory=dict[str, Struct])
+    """The generation of each received copy, by volume name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -236,6 +240,8 @@ class KeepReplica(NodeRequest[Nothing]):
 
     verb = "volume.keep-replica"
     name: str
+    unless_marked: bool = False
+    """Leave a replica alone that is marked with its generation, because the node can then judge it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

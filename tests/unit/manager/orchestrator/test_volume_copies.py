@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from manager.backup_series import PROVISIONAL_PERIOD
 from manager.changes.volumes import notes_on_volumes
 from manager.orchestrator.volume_replication import (
-    PROVISIONAL_PERIOD,
     backups_due,
     due,
     next_backup,

@@ -8,7 +8,8 @@ from manager.changes.desired import create_service
 from manager.changes.volumes import bind_volume, move_volume
 from manager.orchestrator.volume_replication import backup_secret
 from manager.state import State
-from manager.volumes.copy import backup_of, kept_volume
+from manager.volume_generations import kept_volume
+from manager.volumes.copy import backup_of
 from pyswarm.client import Client
 from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid
@@ -133,7 +134,7 @@ def test_a_restore_ends_although_the_volume_had_no_home():
 
 def test_a_lost_volume_is_restored_where_its_service_may_run():
     stage, _ = _one_database("node n3", "update db constraint=node.id!=n2", "down n1")
-    with pytest.raises(Conflict, match="may not run there; they can run on n3"):
+    with pytest.raises(Conflict, match=r"db could not run on that node .* can run on n3"):
         stage.do("restore data n2")
 
 

@@ -325,16 +325,9 @@ async def test_a_pass_that_starts_over_has_its_own_number(monkeypatch: pytest.Mo
     assert known == numbers[1] != numbers[0]
 
 
-@pytest.mark.parametrize(
-    ("home", "expected"),
-    [
-        (NodeState.DOWN, [("newer", "volume.keep-replica"), ("older", "volume.settle")]),
-        (NodeState.READY, [("older", "volume.settle")]),
-    ],
-)
-async def test_a_restore_keeps_the_newest_replica_of_a_lost_home(
-    home: NodeState, expected: list[tuple[str, str]], monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.parametrize("home", [NodeState.DOWN, NodeState.READY])
+async def test_a_restore_makes_a_node_keep_a_replica_without_a_generation(home, monkeypatch):
+    expected = [("older", "volume.keep-replica"), ("older", "volume.settle")]
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
     mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)

@@ -1,0 +1,156 @@
+"""Changes a volume's record when it gets another home node or other data. Every such change goes through here.
+
+So `Volume.copies` never lists a replica of replaced data, and no failover, metric or view can count one."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable
+from dataclasses import replace
+
+from manager.backup_series import after_restore, with_new_series
+from pyswarm.docker.labels import KEPT_OF
+from pyswarm.objects import Generation, GenerationOrigin, Volume, VolumeCopy, VolumeMove
+from pyswarm.rules.generations import continues, generation_of
+from pyswarm.specs import STACK_LABEL, VolumeSpec
+
+
+def copy_on(volume: Volume, node_id: str) -> VolumeCopy | None:
+    """Return the node's replica of the volume's current data."""
+    return next((copy for copy in volume.copies if copy.node_id == node_id), None)
+
+
+def replaced_copy_on(volume: Volume, node_id: str) -> VolumeCopy | None:
+    """Return the node's replica of data that the volume no longer has."""
+    return next((copy for copy in volume.replaced_copies if copy.node_id == node_id), None)
+
+
+def has_other_data(volume: Volume, node_id: str) -> bool:
+    """Return whether the node has `Volume.other_data`, still under the volume's own name."""
+    other = volume.other_data
+    return other is not None and other.node_id == node_id and not other.kept_in
+
+
+def with_home(volume: Volume, node_id: str, now: float) -> Volume:
+    """Return the volume with another home node, or none, to which no data is copied.
+
+    On a node with a replica, that is a failover. Any other node starts with what it has, which is usually nothing."""
+    if volume.node_id == node_id:
+        return volume
+    if not volume.node_id and not volume.replaced_copies:  # its first home
+        return replace(volume, node_id=node_id, stored_on="")
+    replica = copy_on(volume, node_id) or replaced_copy_on(volume, node_id)
+    if replica is None:
+        return started_anew(volume, node_id, now)
+    generation = replace(
+        _next_generation(volume, "failover", volume.node_id, now),
+        parent=replica.generation or volume.id,
+        parent_at=replica.at,
+    )
+    return replace(
+        with_generation(volume, generation, node_id),
+        started_from=replica.at,
+        failed_over_from=volume.node_id,
+        other_data=None if has_other_data(volume, node_id) else volume.other_data,
+        unchecked_nodes=volume.unchecked_nodes,
+    )
+
+
+def started_anew(volume: Volume, node_id: str, now: float) -> Volume:
+    """Return the volume after it has given up its data, so that the node may create it."""
+    generation = _next_generation(volume, "empty", volume.node_id, now)
+    # In the old series, backups of the empty volume would prune those of the lost data.
+    volume = with_new_series(volume, generation.id, now)
+    return replace(with_generation(volume, generation, node_id), stored_on="")
+
+
+def arriving_generation(volume: Volume, move: VolumeMove) -> Generation:
+    """Return the generation of the data that a move, restore or copy brings."""
+    if move.snapshot:
+        return _next_generation(volume, "restore", move.backup or move.snapshot, move.since)
+    if move.source:
+        return _next_generation(volume, "copy", move.source, move.since)
+    return generation_of(volume)
+
+
+def arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
+    """Return the volume after a completed move, restore or copy."""
+    generation = arriving_generation(volume, move)
+    if move.snapshot:
+        volume = replace(volume, backups=after_restore(volume, move, generation.id, now))
+    if move.snapshot or move.source:
+        return with_generation(volume, generation, move.to)
+    # The epoch rises only now, so the data that an aborted move leaves on its target never looks newer.
+    moved = with_generation(volume, replace(generation, epoch=generation.epoch + 1), move.to)
+    former_home = VolumeCopy(node_id=volume.node_id, at=now, generation=generation.id)
+    return replace(
+        moved,
+        copies=(former_home, *moved.copies)[: max(volume.spec.copies - 1, 0)],
+        other_data=volume.other_data,
+        unchecked_nodes=volume.unchecked_nodes,
+    )
+
+
+def without_move(volume: Volume) -> Volume:
+    """Return the volume after its move, restore or copy was aborted."""
+    move, unchecked = volume.move, set(volume.unchecked_nodes)
+    if move is not None and is_swapping(volume):
+        unchecked.add(move.to)
+    return replace(volume, move=None, unchecked_nodes=tuple(sorted(unchecked)))
+
+
+def is_swapping(volume: Volume) -> bool:
+    """Return whether a restore or copy may already have replaced the data on its target node."""
+    move = volume.move
+    return move is not None and bool(move.snapshot or move.source) and move.phase in ("finishing", "finished")
+
+
+def from_backup(volume: Volume, node_ids: Iterable[str]) -> Volume:
+    """Return a record from a backup of the cluster's state. Its data may have gone to any of these nodes since."""
+    if volume.scattered or volume.spec.driver.options or (volume.spec.per_node and not volume.node_id):
+        return volume
+    return replace(volume, move=None, unchecked_nodes=tuple(sorted(node_ids)))
+
+
+def with_generation(volume: Volume, generation: Generation, node_id: str) -> Volume:
+    """Return the volume whose data is `generation` on this node, with its replicas sorted into current and replaced."""
+    # The new data has no record of earlier transfers, so the next one cannot be incremental.
+    replicas = [
+        replace(c, known="") for c in (*volume.copies, *volume.replaced_copies) if c.node_id != node_id
+    ]
+    current = tuple(c for c in replicas if continues(generation, c.generation or volume.id, c.at))
+    return replace(
+        volume,
+        generation=generation,
+        node_id=node_id,
+        stored_on=node_id,
+        copies=current,
+        replaced_copies=tuple(copy for copy in replicas if copy not in current),
+        move=None,
+        trouble="",
+        move_reason=None,
+        started_from=0.0,
+        other_data=None,
+        unchecked_nodes=(),
+    )
+
+
+def _next_generation(volume: Volume, origin: GenerationOrigin, source: str, at: float) -> Generation:
+    previous = generation_of(volume)
+    # Derived, so that a new leader gives an unfinished restore the same id.
+    id = hashlib.sha256(f"{previous.id} {origin} {at}".encode()).hexdigest()[:25]
+    return Generation(id=id, epoch=previous.epoch + 1, origin=origin, source=source, parent=previous.id)
+
+
+def with_kept_data(volume: Volume, name: str, node_id: str) -> Volume:
+    """Return the volume after the node has kept its data as the volume `name`."""
+    if volume.other_data is None or not has_other_data(volume, node_id):
+        return volume
+    return replace(volume, other_data=replace(volume.other_data, kept_in=name))
+
+
+def kept_volume(id: str, volume: Volume, name: str, node_id: str) -> Volume:
+    """Return the record of the volume `name`, in which a node has kept data of `volume` instead of overwriting it."""
+    stack = {key: value for key, value in volume.spec.labels.items() if key == STACK_LABEL}
+    spec = VolumeSpec(name=name, labels={**stack, KEPT_OF: volume.spec.name})
+    return Volume(id=id, spec=spec, node_id=node_id, stored_on=node_id)

@@ -1,0 +1,129 @@
+"""Compares the nodes' disks with the volume records that may be wrong (`Volume.unchecked_nodes`).
+
+A record from a backup does not know the moves, restores and failovers since. A restore that was aborted at its very end
+may have replaced the data all the same. At any other time the record decides, so that no node can claim a volume."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+
+from manager.backup_series import with_new_series
+from manager.planner import Transaction
+from manager.scheduler.volume_affinity import awaits_disk_check
+from manager.state import View
+from manager.volume_generations import with_generation
+from manager.volumes.copy import ask_node
+from manager.volumes.work import ScheduledWork
+from pyswarm.api.node_commands import VolumeCopies
+from pyswarm.compatibility import Feature, supports
+from pyswarm.docker.time_parsing import parse_rfc3339
+from pyswarm.errors import PyswarmError
+from pyswarm.objects import Generation, OtherData, Volume, VolumeCopy
+from pyswarm.rules.generations import StoredData, continues, from_json, generation_of, may_serve
+
+RETRY_DELAY = 1.0
+ANSWER_TIMEOUT = 15.0
+
+Disks = Mapping[str, StoredData | None]
+"""What each node that has answered has of one volume."""
+
+
+@dataclass(eq=False)
+class DiskCheck(ScheduledWork):
+    """Corrects the unchecked records whenever one of their nodes is up, while this manager is the leader."""
+
+    async def _start_due(self, group: asyncio.TaskGroup) -> float:
+        volumes, node_ids = await self._controller.read(_due)
+        if not volumes:
+            return math.inf
+        request = VolumeCopies(names=tuple(volume.spec.name for volume in volumes))
+        results = await asyncio.gather(*(self._read_disk(node_id, request) for node_id in node_ids))
+        answers = {id: disk for id, disk in zip(node_ids, results, strict=True) if disk is not None}
+        for volume in volumes:
+            disks = {node_id: disk.get(volume.spec.name) for node_id, disk in answers.items()}
+            with suppress(PyswarmError):  # the volume stays due
+                await self._controller.submit(partial(_record_check, volume=volume, disks=disks))
+        return RETRY_DELAY
+
+    async def _read_disk(self, node_id: str, request: VolumeCopies) -> Mapping[str, StoredData] | None:
+        """Return the node's data by volume name, or None without a valid answer."""
+        with suppress(PyswarmError, TimeoutError, KeyError, TypeError, ValueError):
+            async with asyncio.timeout(ANSWER_TIMEOUT):
+                return {
+                    row["Name"]: StoredData(
+                        generation=from_json(row.get("Generation")),
+                        replica_time=parse_rfc3339(row["CopiedAt"]) if row.get("CopiedAt") else None,
+                    )
+                    for row in await ask_node(self._broker, node_id, request)
+                }
+        return None
+
+
+def _due(view: View) -> tuple[Sequence[Volume], Sequence[str]]:
+    volumes = [volume for volume in view.volumes() if awaits_disk_check(view, volume)]
+    return volumes, sorted({node_id for volume in volumes for node_id in _nodes_to_ask(view, volume)})
+
+
+def _nodes_to_ask(view: View, volume: Volume) -> set[str]:
+    ready = filter(view.is_ready, (volume.node_id, *volume.unchecked_nodes))
+    return {node_id for node_id in ready if supports(view.node(node_id), Feature.GENERATIONS)}
+
+
+def _record_check(tx: Transaction, volume: Volume, disks: Disks) -> None:
+    needed = _nodes_to_ask(tx.view, volume)
+    # A node that has not answered may have the data, so the check waits until it answers or is down.
+    if tx.view.get(Volume, volume.id) == volume and needed <= disks.keys():
+        tx.put(with_disks(tx.view, volume, {node_id: disks[node_id] for node_id in sorted(needed)}, tx.now))
+
+
+def with_disks(view: View, volume: Volume, disks: Disks, now: float) -> Volume:
+    """Return the volume's record, corrected to what is on these disks."""
+    remaining = tuple(id for id in volume.unchecked_nodes if view.node(id) and not view.is_ready(id))
+    if newer := _newer_data(volume, disks):
+        node_id, generation = newer
+        was_serving = volume.node_id not in ("", *volume.unchecked_nodes) and not _lacks_data(volume, disks)
+        if was_serving and node_id != volume.node_id:
+            # Each node may have writes that the other lacks, so only the user can choose.
+            volume = replace(volume, other_data=OtherData(node_id=node_id, is_newer=True))
+        else:
+            volume = _with_found_data(volume, node_id, generation, now)
+    copies = tuple(c for c in volume.copies if c.node_id not in disks or _is_replica(volume, c, disks))
+    return replace(volume, copies=copies, unchecked_nodes=remaining)
+
+
+def _lacks_data(volume: Volume, disks: Disks) -> bool:
+    home = volume.node_id
+    return not home or (home in disks and not may_serve(replace(volume, stored_on=home), disks[home]))
+
+
+def _newer_data(volume: Volume, disks: Disks) -> tuple[str, Generation] | None:
+    """Return the node and generation of data that has taken over from what the record describes."""
+    # Data of the record's own epoch is the leftover of an aborted move, unless the home node has given its data up.
+    least_epoch = generation_of(volume).epoch + (0 if _lacks_data(volume, disks) else 1)
+    candidates = [
+        (node_id, data.generation)
+        for node_id, data in disks.items()
+        if data and data.generation and data.replica_time is None and data.generation.epoch >= least_epoch
+    ]
+    return max(candidates, key=lambda pair: (pair[1].epoch, pair[0] == volume.node_id), default=None)
+
+
+def _with_found_data(volume: Volume, node_id: str, generation: Generation, now: float) -> Volume:
+    if generation.origin == "empty" and generation.id != generation_of(volume).id:
+        volume = with_new_series(volume, generation.id, now)
+    corrected = with_generation(volume, generation, node_id)
+    # The command that waits for an aborted restore must still see its failure.
+    corrected = replace(corrected, trouble=volume.trouble, move_reason=volume.move_reason, anywhere=False)
+    return replace(corrected, move=volume.move) if node_id == volume.node_id else corrected
+
+
+def _is_replica(volume: Volume, copy: VolumeCopy, disks: Disks) -> bool:
+    data = disks[copy.node_id]
+    if data is None or data.replica_time is None:
+        return False
+    return data.generation is None or continues(generation_of(volume), data.generation.id, copy.at)
