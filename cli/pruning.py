@@ -10,6 +10,10 @@ import click
 from cli.parsing import values
 from pyswarm.docker import pruning
 from pyswarm.docker.pruning import Chosen
+from pyswarm.objects import Reason
+from pyswarm.status.codes import Code
+
+yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask before putting data at risk.")
 
 
 def confirmed(warning: str, force: bool) -> bool:
@@ -44,3 +48,9 @@ def confirm_left_data(warnings: Sequence[str]) -> None:
     """At a terminal, ask whether to leave this data behind. A script sees the warnings when the command ends."""
     if sys.stdin.isatty() and sys.stderr.isatty():
         confirm_loss(warnings, force=False)
+
+
+def confirm_writers(reasons: Sequence[Reason], *, yes: bool) -> None:
+    """Print which volumes get several writers. At a terminal, ask whether to continue if one may have data."""
+    asks = sys.stderr.isatty() and any(notice.code == Code.SECOND_WRITER for notice in reasons)
+    confirm_loss([notice.text for notice in reasons], force=yes or not asks)

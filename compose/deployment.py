@@ -13,6 +13,7 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
+from pyswarm.risks.volume_writers import writer_questions
 from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
 
 if TYPE_CHECKING:
@@ -122,7 +123,7 @@ class Planned:
     refused: str = ""
     """The reason why the managers would refuse the deploy. The plan still shows the intended changes."""
     left_data: tuple[str, ...] = ()
-    """Those of the warnings that are about data which would stay behind."""
+    """Those of the warnings that are about data which would stay behind, or get a second writer."""
 
 
 Planner = Callable[[StackSpecs, "StackState", bool, "Versions"], Awaitable["StackPlan"]]
@@ -164,7 +165,8 @@ async def planned(
     plan = await planner(*given) if planner else plan_stack(*given)
     retried = {name for name, each in services.items() if each.retry}
     plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)
-    return Planned(plan, answer.warnings, refused, tuple(notice.text for notice in answer.left_data))
+    at_risk = (*(notice.text for notice in answer.left_data), *writer_questions(answer.added_writers))
+    return Planned(plan, answer.warnings, refused, at_risk)
 
 
 async def waited_for(managers: Managers, request: DeployRequest, answer: DeployResponse) -> tuple[str, ...]:

@@ -27,9 +27,14 @@ from pyswarm.api import DeployRequest, DeployResponse, PreviewRequest, Release
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unreachable
 from pyswarm.generated_values import refuse_placeholders
 from pyswarm.logs.bounded import BoundedLog
-from pyswarm.objects import DeployStart
+from pyswarm.objects import DeployStart, Reason
 from pyswarm.remote import releases
-from pyswarm.remote.volume_warnings import anonymous_volume_warnings, other_warnings, reporting_left_data
+from pyswarm.remote.volume_warnings import (
+    anonymous_volume_warnings,
+    other_warnings,
+    reporting_left_data,
+    without_writers,
+)
 from pyswarm.rules.revisions import in_progress
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.reasons import unresolved_image
@@ -66,6 +71,8 @@ class Options:
     """Called before anything changes with the warnings about data that would stay behind. It may raise to cancel."""
     listings: KeptListings | None = None
     """For a caller that watches the project's files. Otherwise each build lists its context."""
+    confirm_writers: Callable[[Sequence[Reason]], object] | None = None
+    """Called before anything changes, in place of notices about volumes that get several writers. It may raise."""
 
 
 async def deploy(
@@ -117,6 +124,8 @@ class Deployment:
     """The stack before `prepare` fitted it to the cluster."""
     _digests: Mapping[str, str] | None = field(default=None, init=False, repr=False)
     """The result of `build`."""
+    added_writers: Sequence[Reason] = field(default=(), init=False)
+    """The volumes with several writers that `check` has announced."""
 
     @classmethod
     async def prepare(
@@ -184,6 +193,12 @@ class Deployment:
         if refusal := await self._refusal():
             raise Invalid(refusal)
         answer = await requests.check(self.client, self.request, self.stack.specs.external_volumes)
+        self.added_writers = answer.added_writers
+        if self.added_writers and self.options.confirm_writers is not None:
+            self.options.confirm_writers(self.added_writers)
+        else:
+            for notice in self.added_writers:
+                self.on_event(Notice(notice.text))
         if answer.left_data and self.options.confirm_left_data is not None:
             self.options.confirm_left_data([notice.text for notice in answer.left_data])
 
@@ -259,7 +274,8 @@ class Deployment:
         replaced = await replaced_bind_warnings(self.client, self.stack.specs.services)
         response = replace(response, warnings=(*response.warnings, *replaced))
         self.on_event(Accepted(self.stack.name, response.actions))
-        for text in other_warnings(response) if self.options.wait else response.warnings:
+        news = without_writers(response, self.added_writers)
+        for text in other_warnings(news) if self.options.wait else news.warnings:
             self.on_event(Notice(text, unresolved_image=unresolved_image(text, response.image_warnings)))
         await self._rollout.announce(self.stack.name, response)
         return response

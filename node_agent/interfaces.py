@@ -399,6 +399,10 @@ class StoragePort(Protocol):
         """Return whether the task has written to its anonymous volume at `path`. If so, the volume outlives it."""
         ...
 
+    async def holds_database(self, volume: str, subpath: str) -> bool:
+        """Return whether a volume has a known database's files. One that cannot be read has none."""
+        ...
+
     async def has_changed_file(self, volume: str) -> bool:
         """Return whether a project volume holds a single file that differs from the shipped one."""
         ...

@@ -270,6 +270,9 @@ class FakeStorage:
     async def check_project_files(self, task: Task, bundles: Mapping[str, UnpackedBundle]) -> None:
         pass
 
+    async def holds_database(self, volume: str, subpath: str) -> bool:
+        return False
+
     async def has_changed_file(self, volume: str) -> bool:
         return False
 

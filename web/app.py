@@ -44,7 +44,7 @@ from web import (
 )
 from web.auth import Authenticator
 from web.forms import Form
-from web.request import Call, Route, error_response, json_response, read_body, read_object
+from web.request import Call, Route, Unconfirmed, error_response, json_response, read_body, read_object
 
 log = logging.getLogger(__name__)
 
@@ -102,6 +102,8 @@ def application(
         try:
             csrf.check(request, hosts)
             return await handler(request)
+        except Unconfirmed as error:
+            return error_response(409, str(error), unconfirmed=True)
         except PyswarmError as error:
             return error_response(http_status(error), str(error))
         except web.HTTPException as error:

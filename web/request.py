@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from types import TracebackType
 from typing import Any, TypeVar, cast
@@ -15,7 +15,7 @@ from aiohttp import WSMsgType, web
 from pyswarm.client import Client
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background
-from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.objects import Object, PersonRole
 from web.auth import Authenticator, SignedInUser
 
@@ -68,9 +68,18 @@ class Call:
         data = await read_body(self.request, MAX_JSON)
         return read_object(data) if data.strip() else {}
 
+    def confirm(self, warnings: Sequence[str]) -> None:
+        """Raise Unconfirmed if there are warnings that the user has not accepted yet."""
+        if warnings and self.text("confirmed") != "true":
+            raise Unconfirmed("\n".join(warnings))
+
     def socket(self) -> Socket:
         """The request as a WebSocket: `async with call.socket() as socket`, then `return socket.response`."""
         return Socket(self.request)
+
+
+class Unconfirmed(Conflict):
+    """The browser must show each line as a warning, and may then repeat the request with `?confirmed=true`."""
 
 
 async def read_body(request: web.Request, limit: int) -> bytes:

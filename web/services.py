@@ -9,6 +9,8 @@ from aiohttp import web
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
 from pyswarm.operations.restarting import restart_service, run_job
+from pyswarm.remote.volume_warnings import check_writers
+from pyswarm.risks.volume_writers import writer_questions
 from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
 from web.request import Call, Route, json_response
 
@@ -19,6 +21,7 @@ MAX_REPLICAS = 100_000
 async def _change(call: Call, found: Service, spec: ServiceSpec, *, image: bool = False) -> web.Response:
     """Update the service's spec. With `image`, resolve the image to its digest."""
     resolve = "always" if image else "never"
+    call.confirm(writer_questions(await check_writers(call.client, spec)))
     changed = await call.client.update(found, spec, resolve_image=resolve)
     return json_response({"id": changed.id})
 
@@ -60,7 +63,9 @@ async def restart(call: Call) -> web.StreamResponse:
 
 
 async def roll_back(call: Call) -> web.StreamResponse:
-    return json_response({"id": (await call.client.rollback(await call.get_object(Service))).id})
+    service = await call.get_object(Service)
+    call.confirm(writer_questions(await check_writers(call.client, service.previous_spec)))
+    return json_response({"id": (await call.client.rollback(service)).id})
 
 
 async def pause(call: Call) -> web.StreamResponse:

@@ -28,13 +28,14 @@ from cli.output.table import formatted, is_fitted, with_more_columns
 from cli.parsing import values
 from cli.parsing.parameters import DURATION
 from cli.project import SERVICE, NameArgument, name_argument
+from cli.pruning import confirm_writers, yes_option
 from engine_api import structs
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, TaskState, alive
-from pyswarm.remote.volume_warnings import reporting_service_change
+from pyswarm.remote.volume_warnings import check_writers, reporting_service_change
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.status.wording import advice
@@ -181,10 +182,12 @@ async def inspect(client: Client, services: tuple[str, ...], format: str, human_
 @service.command()
 @name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @_wait_options
+@yes_option
 @connected
 async def rollback(client: Client, name: str, **options: Any) -> None:
     """Revert changes to a service's configuration."""
     before = await client.get(Service, name)
+    confirm_writers(await check_writers(client, before.previous_spec), yes=options["yes"])
     changed = await client.rollback(before)
     click.echo(name)
     async with reporting_service_change(client, before, changed, show_warning):
@@ -245,6 +248,7 @@ def _scale(text: str) -> tuple[str, int]:
     shell_complete=complete("service"),
 )
 @_wait_options
+@yes_option
 @frees_space
 @connected
 async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None:
@@ -254,7 +258,7 @@ async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None
     changed: list[str] = []
     for name, count in wanted:
         with failures.collect(name):
-            scaled = await _scale_one(client, name, count)
+            scaled = await _scale_one(client, name, count, yes=options["yes"])
             changed.append(scaled.id)
             click.echo(f"{name} scaled to {count}")
             note_autoscaling(scaled, options)
@@ -272,7 +276,7 @@ def note_autoscaling(scaled: Service, options: Mapping[str, Any]) -> None:
             warn(f"{scaled.spec.name}: {note}")
 
 
-async def _scale_one(client: Client, name: str, count: int) -> Service:
+async def _scale_one(client: Client, name: str, count: int, *, yes: bool) -> Service:
     found = await client.get(Service, name)
     mode = found.spec.mode
     if mode.kind == "replicated":
@@ -281,6 +285,7 @@ async def _scale_one(client: Client, name: str, count: int) -> Service:
         mode = replace(mode, total_completions=count)
     else:
         raise Invalid("scale can only be used with replicated or replicated-job mode")
+    confirm_writers(await check_writers(client, replace(found.spec, mode=mode)), yes=yes)
     scaled = await client.update(found, replace(found.spec, mode=mode), resolve_image="never")
     assert isinstance(scaled, Service), "an update returns the kind that it was given"
     if not supports(scaled, Feature.MANUAL_SCALING):

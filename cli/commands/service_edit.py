@@ -17,12 +17,14 @@ from cli.output.domains import show_addresses
 from cli.parsing import values
 from cli.parsing.service_flags import apply, create_options, update_options
 from cli.project import SERVICE, name_argument
+from cli.pruning import confirm_writers, yes_option
 from deployer.credentials import with_login
 from pyswarm.clock import RandomIds
 from pyswarm.docker.names import random_name
 from pyswarm.objects import Service
 from pyswarm.remote.volume_warnings import (
     anonymous_volume_warnings,
+    check_writers,
     reporting_service_change,
 )
 from pyswarm.risks.database_ports import database_warnings
@@ -41,6 +43,7 @@ unless --init is given.
 
 @click.command(cls=GoCommand, context_settings={"allow_interspersed_args": False})
 @create_options
+@yes_option
 @click.argument("image")
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[COMMAND] [ARG]...")
 @connected
@@ -51,6 +54,7 @@ async def create(client: Client, image: str, **options: Any) -> None:
         spec = replace(spec, name=random_name(RandomIds()))
     if options["with_registry_auth"]:
         spec = with_login(spec)
+    confirm_writers(await check_writers(client, spec), yes=options["yes"])
     service = cast("Service", await client.create(spec, resolve_image=_resolve(options)))
     click.echo(service.id)
     _warn_unpinned(service, options)
@@ -83,6 +87,7 @@ def _resolve(options: Mapping[str, Any]) -> str:
 
 @click.command(cls=GoCommand)
 @update_options
+@yes_option
 @name_argument("name", SERVICE, metavar="SERVICE", shell_complete=complete("service"))
 @connected
 async def update(client: Client, name: str, **options: Any) -> None:
@@ -90,11 +95,13 @@ async def update(client: Client, name: str, **options: Any) -> None:
     found = await client.get(Service, name)
     rolling_back = bool(options["rollback"])
     if rolling_back:
+        confirm_writers(await check_writers(client, found.previous_spec), yes=options["yes"])
         changed = await client.rollback(found)
     else:
         spec = apply(found.spec, options, os.environ, await _network_ids(client, options))
         if options["with_registry_auth"]:
             spec = with_login(spec)
+        confirm_writers(await check_writers(client, spec), yes=options["yes"])
         changed = cast(
             "Service",
             await client.update(

@@ -18,8 +18,10 @@ from cli.compose.state import container_name, short_name
 from cli.compose.wait import task_ids_by_name, wait_until_started
 from cli.compose.watch import watching
 from cli.lazy import option_set
+from cli.pruning import confirm_writers, yes_option
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.generated_values import refuse_placeholders
+from pyswarm.remote.volume_warnings import check_writers
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -47,7 +49,7 @@ _create_options = option_set(
         help="Remove containers for services not defined in the Compose file.",
     ),
     click.option("--scale", "scales", multiple=True, metavar="SERVICE=NUM", help="Scale SERVICE to NUM."),
-    click.option("-y", "--yes", is_flag=True, help="Ignored: pyswarm never prompts here."),
+    yes_option,
 )
 """Options that `up` and `create` share."""
 
@@ -247,14 +249,17 @@ async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tup
 @click.command(cls=ComposeCommand)
 @click.option("--no-deps", is_flag=True, help="Don't start linked services.")
 @click.argument("scales", nargs=-1, required=True, metavar="SERVICE=REPLICAS...")
+@yes_option
 @in_project()
-async def scale(scope: Scope, no_deps: bool, scales: tuple[str, ...]) -> None:
+async def scale(scope: Scope, no_deps: bool, yes: bool, scales: tuple[str, ...]) -> None:
     """Scale services."""
     counts = local.parse_scales(scales)
     chosen = scope.chosen(list(counts))
     missing = sorted(set(counts) - {short_name(each) for each in chosen})
     if missing:
         raise NotFound(f"service {missing[0]} has no containers yet: create them with `compose up --scale`")
+    scaled = (local.with_replicas(service.spec, counts[short_name(service)]) for service in chosen)
+    confirm_writers(await check_writers(scope.client, *scaled), yes=yes or settings().dry_run)
     ids: list[str] = []
     before = task_ids_by_name(scope)
     for service in chosen:

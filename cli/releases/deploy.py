@@ -21,7 +21,7 @@ from cli.lazy import GoCommand, option_set
 from cli.output.deploy import changes_anything, deploy_display
 from cli.output.domains import show_addresses
 from cli.parsing.parameters import DURATION
-from cli.pruning import confirm_left_data
+from cli.pruning import confirm_left_data, confirm_writers, yes_option
 from cli.releases import project
 from pyswarm.api import DeployResponse, PlanReport, Release
 from pyswarm.specs import STACK_LABEL
@@ -223,7 +223,7 @@ def _refuse_options(names: Sequence[str], problem: str) -> None:
 )
 @click.option("--atomic", is_flag=True, help="Undo the deploy if it fails or --timeout expires.")
 @click.option("-m", "--message", default="", help="A description of this deploy, shown by `stack history`.")
-@click.option("-y", "--yes", is_flag=True, help="Do not ask before leaving data behind.")
+@yes_option
 def deploy(arguments: Sequence[str], **options: Any) -> None:
     """Deploy a new stack or update an existing stack.
 
@@ -287,6 +287,10 @@ def _deploy_options(loaded: Stack, options: Mapping[str, Any]) -> Options:
         wait=not options["detach"],
         timeout=options["timeout"],
         confirm_left_data=None if options["yes"] or options["dry_run"] else confirm_left_data,
+        # A dry run prints these warnings with its plan.
+        confirm_writers=(lambda _: None)
+        if options["dry_run"]
+        else partial(confirm_writers, yes=options["yes"]),
     )
 
 

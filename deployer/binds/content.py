@@ -17,21 +17,8 @@ from pyswarm.api import KEPT_SECRET
 from pyswarm.bundles import MAX_FILES
 from pyswarm.errors import Invalid
 from pyswarm.host import listed_files
-from pyswarm.host.path_status import PLACEHOLDERS
+from pyswarm.host.path_status import PLACEHOLDERS, SERVER_FILES
 
-_SERVER_FILES = frozenset(
-    (
-        "PG_VERSION",
-        "ibdata1",
-        "aria_log_control",
-        "WiredTiger",
-        "appendonlydir",
-        "node.lock",
-        ".minio.sys",
-        "mnesia",
-    )
-)
-"""Names in the data directories of PostgreSQL, MySQL, MariaDB, MongoDB, Redis, Elasticsearch, MinIO and RabbitMQ."""
 DATABASE_SUFFIXES = (
     *(".db", ".db3", ".sqlite", ".sqlite3", ".duckdb", ".bolt", ".ldb", ".sst"),
     *(".rdb", ".aof", ".ibd", ".mdb", ".mdf", ".couch"),
@@ -161,7 +148,7 @@ def _walk(top: str, without: Collection[str], closed: Collection[str]) -> Iterat
 def _is_database(name: str, may_be_data: bool) -> bool:
     """A single database file that services only read, such as a lookup table, is an ordinary file."""
     is_file = name.lower().endswith(DATABASE_SUFFIXES) and name not in PLACEHOLDERS
-    return name in _SERVER_FILES or (may_be_data and is_file)
+    return name in SERVER_FILES or (may_be_data and is_file)
 
 
 def _is_empty_file(path: str) -> bool:

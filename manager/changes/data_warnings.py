@@ -14,6 +14,7 @@ from manager.state import View
 from pyswarm.objects import Reason, Service
 from pyswarm.risks.data_loss import anonymous_volume_warning, bound_paths, device_paths
 from pyswarm.risks.left_data import outside_volumes
+from pyswarm.risks.volume_writers import added_writers, lasting_specs
 from pyswarm.rules.revisions import recorded_stack
 from pyswarm.validation.constraints import meets_placement
 from pyswarm.volume_owners import display_name, inherited_at
@@ -53,6 +54,13 @@ def left_behind(tx: Transaction, stack: str) -> tuple[list[Reason], list[str]]:
         for source, target in outcome.named
     ]
     return list(dict.fromkeys(outcome.left)), list(dict.fromkeys(notes))
+
+
+def staged_writers(tx: Transaction) -> list[Reason]:
+    """Return the notices about the volumes to which the staged changes give several writers."""
+    after = list(tx.view.services())
+    before = (service for service in map(tx.original, after) if isinstance(service, Service))
+    return added_writers(lasting_specs(before), lasting_specs(after), list(tx.view.volumes()))
 
 
 def _node_path_warning(view: View, service: Service) -> str:

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from manager import query, replica_volumes
 from manager.changes import handover, holds, leftovers
-from manager.changes.data_warnings import data_warnings, left_behind
+from manager.changes.data_warnings import data_warnings, left_behind, staged_writers
 from manager.changes.desired import (
     RemovalPending,
     changed_service,
@@ -125,8 +125,11 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     warnings += plain_text_warnings(tx.view.cluster, tx.view.nodes())
     leftovers.start_after_removed(tx, (service.id for service in existing if service.id in changed))
     left, copied = left_behind(tx, request.stack)
-    warnings += [*copied, *(notice.text for notice in left)]
-    return DeployResponse(actions=tuple(actions), warnings=tuple(warnings), left_data=tuple(left))
+    writers = tuple(staged_writers(tx))
+    warnings += [*copied, *(notice.text for notice in (*left, *writers))]
+    return DeployResponse(
+        actions=tuple(actions), warnings=tuple(warnings), left_data=tuple(left), added_writers=writers
+    )
 
 
 def _deploy_network(tx: Transaction, factory: ObjectFactory, spec: NetworkSpec) -> DeployAction:

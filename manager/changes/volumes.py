@@ -304,7 +304,7 @@ def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
 
 def notes_on_volumes(view: View, services: Iterable[Service]) -> list[str]:
     """Return deploy warnings about the services' volumes. There is a warning if a service must wait for the node that
-    has its volume, if several tasks share one volume, or if each node gets a separate volume."""
+    has its volume, or if each node gets a separate volume."""
 
     @cache
     def is_spread(name: str) -> bool:
@@ -340,12 +340,6 @@ def _note(view: View, service: Service, mount: Mount, spread: bool) -> str:
             return f"volume {name}: {shortfall}" if shortfall else ""
         waiting = waiting_for_volume(view, name, volume.node_id, reason)
         return f"service {service.spec.name} is {waiting}. {advice(waiting)}"
-    if service.replicas > 1 and writers(view, name):
-        return (
-            f"service {service.spec.name}: its {service.replicas} tasks share the volume {name}, on one "
-            "node; `x-pyswarm: {per_node: true}` on the volume gives each node its own volume, and "
-            "`{volumes_per_slot: true}` on the service gives each task its own volume"
-        )
     return ""
 
 

@@ -190,6 +190,9 @@ def _with_short_fields(status: TaskStatus) -> TaskStatus:
     if status.written_volumes:
         paths = (path for path in status.written_volumes if len(path) <= MAX_NAME and path.isprintable())
         status = replace(status, written_volumes=tuple(paths)[:MAX_IMAGE_VOLUMES])
+    if status.database_paths:
+        paths = (path for path in status.database_paths if len(path) <= MAX_NAME)
+        status = replace(status, database_paths=tuple(paths)[:MAX_IMAGE_VOLUMES])
     if status.changed_files:
         names = (name for name in status.changed_files if len(name) <= MAX_NAME and name.isprintable())
         status = replace(status, changed_files=tuple(names)[:MAX_IMAGE_VOLUMES])

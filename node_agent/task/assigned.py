@@ -52,6 +52,7 @@ class AssignedTask:
             {"preflight"},
             {"written_volumes"},
             {"changed_files"},
+            {"database_paths"},
         )
         since = self.status.timestamp if continues else self._clock.now()
         change = replace(self.status, state=state, timestamp=since, **changes)

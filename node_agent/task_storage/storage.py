@@ -16,7 +16,7 @@ from node_agent.bundles.cache import UnpackedBundle
 from node_agent.interfaces import BindMount, ImageConfig, Launch, Paths
 from node_agent.runtime import users
 from node_agent.storage import mounts
-from node_agent.task_storage import first_write
+from node_agent.task_storage import database_files, first_write
 from node_agent.task_storage.layers import Layers
 from node_agent.task_storage.project.project_mounts import ProjectMounts
 from node_agent.task_storage.task_files import TaskFiles
@@ -27,7 +27,7 @@ from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.trash import Trash
 from node_agent.volumes.uses import VolumeUses
 from pyswarm.clock import Clock, SystemClock
-from pyswarm.errors import Conflict, NotFound
+from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Config, Node, Secret, Task, Volume
 from pyswarm.objects.anonymous_volumes import generated_name, shares_volumes
 
@@ -116,6 +116,12 @@ class Storage:
             return await asyncio.to_thread(
                 self._volumes.keep_if_written, generated_name(task.id, path), shared=shares_volumes(task)
             )
+        return False
+
+    async def holds_database(self, volume: str, subpath: str) -> bool:
+        """Return whether a volume has a known database's files. One that cannot be read has none."""
+        with suppress(OSError, Invalid):
+            return await asyncio.to_thread(database_files.holds_database, self._volumes.data(volume), subpath)
         return False
 
     async def has_changed_file(self, volume: str) -> bool:

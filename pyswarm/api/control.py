@@ -301,6 +301,8 @@ class DeployResponse(Message):
     """The data that services no longer have at its path after this change. `warnings` has the texts too."""
     image_warnings: tuple[Reason, ...] = ()
     """The warnings from pinning the images. `warnings` has the texts too. Managers before 0.6.0 send only those."""
+    added_writers: tuple[Reason, ...] = ()
+    """The volumes that get several writers. `warnings` has the texts too. Managers before 0.7.0 send neither."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

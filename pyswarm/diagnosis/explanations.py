@@ -49,6 +49,7 @@ from pyswarm.risks import left_data
 from pyswarm.risks.data_loss import removal_warnings, unused_inherited_volume
 from pyswarm.risks.ignored_limits import limit_warnings
 from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
+from pyswarm.risks.volume_writers import shared_database
 from pyswarm.rules.generations import has_current_backup
 from pyswarm.rules.pending_reasons import end_reason
 from pyswarm.rules.restarts import STABLE
@@ -183,6 +184,10 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: S
     """Return the diagnosis of a service, given its tasks and its progress (from `health.progress_of`). A caller that
     does not have those yet uses this module's function `service` instead."""
     name, state = found.spec.name, health.of_service(found, tasks, progress, cluster.known)
+    if shared := shared_database(found, tasks, cluster.known.services.values()):
+        # It comes before any other problem, because it destroys data for as long as it lasts.
+        state, todo = Health("unhealthy", (shared,)), (advice(shared, name=name),)
+        return Answer(about=name, well=False, said=(_sentence(shared),), todo=todo, health=state)
     if state.notice is None and (unused := unused_inherited_volume(found, tasks, cluster.volumes)):
         state = replace(state, notice=unused)
     failed = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)

@@ -112,6 +112,8 @@ class TaskStatus(Message):
     """When the task's node went down, or 0. The other fields are older. The node's next report clears it."""
     failed_check: Reason | None = None
     """A starting task's last failed health check after its start period. It holds while `message` is its text."""
+    database_paths: tuple[str, ...] = ()
+    """The targets of the writable volume mounts in which the node has seen a known database's files."""
 
 
 @cache

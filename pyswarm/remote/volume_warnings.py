@@ -1,20 +1,32 @@
-"""Finds the warnings about volumes that are complete only after a rollout."""
+"""Finds the warnings about volumes that a client shows before a change, or after its rollout."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Reason, Service
 from pyswarm.risks import left_data
 from pyswarm.risks.data_loss import anonymous_paths, anonymous_volume_warning
+from pyswarm.risks.volume_writers import added_writers, lasting_specs, writers_of
+from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 
 if TYPE_CHECKING:
     from pyswarm.api import DeployResponse
     from pyswarm.client import Client
+
+
+async def check_writers(client: Client, *specs: ServiceSpec | None) -> list[Reason]:
+    """Return the `added_writers` of creating or updating these services. None stands for a missing previous spec."""
+    changed = {spec.name: spec for spec in specs if spec is not None}
+    if not any(writer.tasks for spec in changed.values() for writer in writers_of(spec)):
+        return []
+    before = {spec.name: spec for spec in lasting_specs(await client.services())}
+    return added_writers(before.values(), (before | changed).values(), await client.volumes())
 
 
 async def anonymous_volume_warnings(client: Client, names: Sequence[str]) -> list[str]:
@@ -74,3 +86,9 @@ def other_warnings(response: DeployResponse) -> list[str]:
     """Return the warnings that `reporting_left_data` does not report."""
     later = {notice.text for notice in response.left_data}
     return [text for text in response.warnings if text not in later]
+
+
+def without_writers(response: DeployResponse, announced: Sequence[Reason]) -> DeployResponse:
+    """Return the response without the warnings about writers that were announced before the change."""
+    texts = {notice.text for notice in announced}
+    return replace(response, warnings=tuple(text for text in response.warnings if text not in texts))

@@ -252,6 +252,15 @@ TEXT: dict[str, Template] = {
     Code.UPDATE_COMPLETED: "update completed",  # Docker
     Code.UPDATE_PAUSED: "update paused due to {cause}",  # Docker
     Code.UPDATE_ROLLED_BACK: "update rolled back due to {cause}",  # Docker
+    Code.SECOND_WRITER: (
+        "with this change to {service}, several tasks can write to volume {volume} at once. That is fine for uploads, "
+        "but corrupts a database. `x-pyswarm: {{volumes_per_slot: true}}` gives each replica its own, empty volume"
+    ),
+    Code.NEW_SHARED_VOLUME: (
+        "the tasks of {service} share the volume {volume}. That is fine for uploads, but corrupts a database. "
+        "`x-pyswarm: {{volumes_per_slot: true}}` gives each replica its own volume"
+    ),
+    Code.DATABASE_SHARED: "several tasks write to the database in volume {volume}, which corrupts it",
     Code.INHERITED_VOLUME_UNUSED: (
         "two tasks of one replica wrote to separate volumes at {path}, and volume {volume} is not in use. "
         "Copy what you need from it, then remove it"
@@ -547,6 +556,8 @@ def _expiry_advice(fields: Fields) -> str:
 
 
 ADVICE: Mapping[str, Template] = {
+    Code.DATABASE_SHARED: "Keep one server: run `pyswarm service scale {name}=1`, and remove any autoscaling or second "
+    "service. Then check the data. `x-pyswarm: {{volumes_per_slot: true}}` gives each replica its own, empty volume.",
     Code.WAITING_FOR_PATH_NODE: "A bind mount's data does not move. Make {node} available again, or copy {source} "
     "to another node and deploy with a placement constraint for that node. If it is shared storage, deploy with "
     "`x-pyswarm: {{shared_binds: true}}` on the service.",

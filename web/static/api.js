@@ -1,6 +1,6 @@
 // Requests to the web UI's server.
 
-import { notify, notifyError } from "./notices.js";
+import { confirm, notify, notifyError } from "./notices.js";
 
 /** An error response; the message is the server's reason. */
 export class RequestError extends Error {
@@ -11,7 +11,7 @@ export class RequestError extends Error {
   }
 }
 
-/** Returns the JSON response. Throws a RequestError. */
+/** Returns the JSON response, after asking the user if the server wants that. Throws a RequestError. */
 export async function fetchJson(method, path, body) {
   const request = { method, headers: body === undefined ? {} : { "Content-Type": "application/json" }, body: body === undefined ? undefined : JSON.stringify(body) };
   const retry = () => new Promise((resolve) => setTimeout(resolve, 300)).then(() => fetch(path, request));
@@ -29,6 +29,11 @@ export async function fetchJson(method, path, body) {
     if (response.ok) throw new RequestError("The server's response is not valid JSON.", response.status, {});
   }
   if (response.ok) return found;
+  if (found.unconfirmed) {
+    const warnings = found.error.split("\n").map((line) => line[0].toUpperCase() + line.slice(1));
+    if (!(await confirm("Continue with this change?", { warnings, yes: "Continue", danger: true }))) throw new RequestError("You cancelled the change.", response.status, {});
+    return fetchJson(method, `${path}${path.includes("?") ? "&" : "?"}confirmed=true`, body);
+  }
   if (response.status === 401) dispatchEvent(new CustomEvent("signedout", { detail: found }));
   throw new RequestError(found.error || response.statusText, response.status, found);
 }

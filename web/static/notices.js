@@ -85,7 +85,7 @@ export async function confirm(question, { text = "", warnings = [], yes = "Yes",
   return Boolean(
     await dialog(question, (close) => [
       text && h("p", {}, text),
-      warnings.map((warning) => h("p", { class: "bad-text above" }, `${warning}.`)),
+      warnings.map((warning) => h("p", { class: "bad-text above" }, withCode(`${warning}.`))),
       h(
         "div",
         { class: "row end" },

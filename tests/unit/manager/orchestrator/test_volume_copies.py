@@ -101,13 +101,13 @@ def test_backups_are_due_on_request_and_on_schedule() -> None:
     ("words", "first", "then"),
     [
         ("volume=own", "", ""),
-        ("volume=own replicas=2", "its 2 tasks share the volume own, on one node", ""),
+        ("volume=own replicas=2", "", ""),
         ("volume=own replicas=2 max_replicas=1", "each node has its own", "each node has its own"),
         ("volume=nas replicas=2 max_replicas=1", "", ""),
         ("volume=cache replicas=2", "", ""),
     ],
 )
-def test_a_deploy_warns_about_tasks_that_share_a_volume(words: str, first: str, then: str) -> None:
+def test_a_deploy_warns_if_each_node_gets_its_own_volume(words: str, first: str, then: str) -> None:
     """The warning is the same before and after the tasks are placed."""
     stage = _stage("volume nas type=nfs", "volume cache per_node=true", "nobody-leads")
     stage.do(f"create web image=a:1 {words}")

@@ -1,0 +1,135 @@
+"""Finds the changes that give a volume several writers, and the databases that have several servers. Does no I/O."""
+
+from __future__ import annotations
+
+import posixpath
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from pyswarm.objects import Reason, Service, Task, Volume
+from pyswarm.objects.anonymous_volumes import clean_path
+from pyswarm.rules.tasks import running, wanted
+from pyswarm.specs import Mount, ServiceSpec, with_replicas
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+from pyswarm.validation.volume_groups import needs_several_nodes
+
+_SERVERS = ("postgres", "mysqld", "mariadbd", "mongod", "redis-server", "valkey-server")
+
+
+class Writer(NamedTuple):
+    """A service's writable mount of a named volume."""
+
+    service: str
+    volume: str
+    subpath: str
+    target: str
+    program: tuple[str, ...]
+    """Equal for two copies of a server, and different for a server and its backup sidecar."""
+    tasks: int
+    """How many of the service's tasks may have the same files at once."""
+    is_remote: bool
+    """Whether all nodes see the same files, as with NFS."""
+
+
+def writers_of(spec: ServiceSpec) -> Iterator[Writer]:
+    """Yield the service's writers. A job has none, because it ends. A stopped service keeps its writers, so that
+    starting it again is no change."""
+    if spec.mode.kind not in ("replicated", "global") or (spec.standalone and spec.stopped):
+        return
+    most = spec.autoscale.max if spec.autoscale else spec.mode.replicas
+    for mount in spec.task.container.mounts:
+        kind = mount.volume_driver.options.get("type") if mount.volume_driver else None
+        is_shared = mount.type == "volume" and mount.source and ".Task." not in mount.source
+        if not is_shared or mount.read_only or kind == "tmpfs":
+            continue
+        name, is_remote = mount.source.replace("{{.Service.Name}}", spec.name), kind not in (None, "none")
+        tasks = 2 if spec.mode.kind == "global" else most
+        if spec.volumes_per_slot:
+            name, tasks = f"{name}.1", min(tasks, 1)
+        elif not is_remote and needs_several_nodes(with_replicas(spec, 2)):  # one task on each node's disk
+            tasks = min(tasks, 1)
+        subpath = clean_path(f"/{mount.volume_subpath}")
+        yield Writer(spec.name, name, subpath, mount.target, _identify_program(spec, mount), tasks, is_remote)
+
+
+def _identify_program(spec: ServiceSpec, mount: Mount) -> tuple[str, ...]:
+    container = spec.task.container
+    image = posixpath.basename(container.image.partition("@")[0]).partition(":")[0]
+    words = (*(container.command or ()), *(container.args or ()))
+    if words and (words[0].startswith("-") or posixpath.basename(words[0]) in _SERVERS):
+        words = ()  # the image's own server, with other options
+    return image, mount.target, *words, *(entry for entry in container.env if entry.startswith("PGDATA="))
+
+
+def lasting_specs(services: Iterable[Service]) -> list[ServiceSpec]:
+    return [service.spec for service in services if not (service.pending_delete or service.retiring)]
+
+
+def added_writers(
+    before: Collection[ServiceSpec], after: Collection[ServiceSpec], volumes: Collection[Volume]
+) -> list[Reason]:
+    """Compare all services before and after a change, and return a reason for each volume that gets several writers.
+
+    SECOND_WRITER is worth a question. NEW_SHARED_VOLUME is not, because no data exists yet. A reason names only
+    services that the change touches, since its user may not see the others."""
+    earlier, existing = _group_writers(before, volumes), {spec.name for spec in before}
+    with_data = {volume.spec.name for volume in volumes if volume.node_id or volume.scattered}
+    reasons: list[Reason] = []
+    for (volume, subpath), new in sorted(_group_writers(after, volumes).items()):
+        old = earlier.get((volume, subpath), [])
+        (old_total, old_copies), (total, copies) = _count_tasks(old), _count_tasks(new)
+        names = {writer.service for writer in new if writer not in old}
+        is_used = old or volume in with_data or names & existing
+        # Copies count by themselves, or a backup sidecar would hide a database's second server.
+        if old_copies <= 1 < copies or (is_used and old_total <= 1 < total):
+            code = Code.SECOND_WRITER if is_used else Code.NEW_SHARED_VOLUME
+            reasons.append(reason(code, volume=volume, service=", ".join(sorted(names))))
+    return list(dict.fromkeys(reasons))
+
+
+def writer_questions(reasons: Iterable[Reason]) -> list[str]:
+    """Return the texts of those `added_writers` that a user should confirm."""
+    return [notice.text for notice in reasons if notice.code == Code.SECOND_WRITER]
+
+
+def _group_writers(
+    specs: Collection[ServiceSpec], volumes: Iterable[Volume]
+) -> dict[tuple[str, str], list[Writer]]:
+    """Group the writers by volume and subpath, without steps that end and files that every deploy ships."""
+    per_node = {volume.spec.name for volume in volumes if volume.spec.per_node}
+    awaited = (dependency for spec in specs for dependency in spec.depends_on)
+    steps = {step.service for step in awaited if step.condition == "service_completed_successfully"}
+    groups: dict[tuple[str, str], list[Writer]] = defaultdict(list)
+    for spec in specs:
+        shipped = per_node & {mount.source for mount in spec.task.container.mounts if mount.project_path}
+        for writer in writers_of(spec):
+            if spec.name not in steps and writer.volume not in shipped:
+                groups[writer.volume, writer.subpath].append(writer)
+    return groups
+
+
+def _count_tasks(writers: Iterable[Writer]) -> tuple[int, int]:
+    """Return the number of writing tasks, and the most that run the same program."""
+    counts = Counter[tuple[str, ...]]()
+    for writer in {writer.service: writer for writer in writers}.values():  # it may mount the volume twice
+        counts[writer.program] += writer.tasks
+    return counts.total(), max(counts.values(), default=0)
+
+
+def shared_database(service: Service, tasks: Sequence[Task], services: Collection[Service]) -> Reason | None:
+    """Return a problem if a task has a database's files, and another replica or a copy of the service has them too."""
+    active = [task for task in tasks if running(task) and wanted(task)]
+    paths = {path for task in active for path in task.status.database_paths}
+    for own in (writer for writer in writers_of(service.spec) if writer.target in paths):
+        disks = [None if own.is_remote else task.node_id for task in active if not task.slot_volumes]
+        others = (spec for spec in lasting_specs(services) if spec.name != own.service and not spec.stopped)
+        if len(set(disks)) < len(disks) or any(
+            other.tasks
+            and (other.volume, other.subpath, other.program) == (own.volume, own.subpath, own.program)
+            for spec in others
+            for other in writers_of(spec)
+        ):
+            return reason(Code.DATABASE_SHARED, volume=own.volume)
+    return None

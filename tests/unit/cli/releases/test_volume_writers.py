@@ -1,0 +1,140 @@
+"""A volume's second writer is announced first, and a database's second server is a problem."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from node_agent.task_storage.database_files import holds_database
+from tests.unit.stack_releases import QUICK, service, specs, write
+from tests.unit.web_client import web_client_over
+
+DEPLOY = ("stack", "deploy")
+WARNING = "several tasks can write to volume shop_data"
+SIDECAR = service(command="backup", volumes=["data:/db"])
+
+
+def db(replicas=1, mount="data:/db", **extension):
+    return service(volumes=[mount], deploy={**QUICK, "replicas": replicas}, **{"x-pyswarm": extension})
+
+
+def write_shop(project, **services):
+    write(project, services, name="shop", volumes={"data": {}})
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "warns"),
+    [
+        ({"db": db()}, {"db": db(2)}, True),
+        ({"db": db(0)}, {"db": db(2)}, True),
+        ({"db": db()}, {"db": db(), "backup": SIDECAR}, True),
+        ({"db": db(), "backup": SIDECAR}, {"db": db(2), "backup": SIDECAR}, True),
+        ({"db": db(2, volumes_per_slot=True)}, {"db": db(2)}, True),
+        ({"db": db()}, {"db": db(autoscale={"max": 3, "metric": "network_rx", "target": 5})}, True),
+        ({"db": db(2)}, {"db": db(3)}, False),
+        ({"db": db()}, {"renamed": db()}, False),
+        ({"db": db()}, {"db": db(2, volumes_per_slot=True)}, False),
+        ({"db": db()}, {"db": db(), "reader": db(2, "data:/db:ro")}, False),
+    ],
+)
+def test_a_dry_run_and_a_deploy_warn_once(swarm, project, before, after, warns):
+    write_shop(project, **before)
+    assert WARNING not in swarm(*DEPLOY).stderr
+    write_shop(project, **after)
+    for flag in ("--dry-run", "--detach"):
+        assert swarm(*DEPLOY, "--prune", flag).stderr.count(WARNING) == warns
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "service scale -d shop_db=2",
+        "service update -d --replicas 2 shop_db",
+        "service update -d --rollback shop_db",
+        "service rollback -d shop_db",
+        "service create -d --mount src=shop_data,dst=/db app",
+        "stack rollback -d shop",
+        "stack deploy -d",
+    ],
+)
+def test_a_terminal_asks_before_anything_changes(swarm, project, monkeypatch, command):
+    terminal = SimpleNamespace(isatty=lambda: True)
+    monkeypatch.setattr("cli.pruning.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    write_shop(project, db=db(2), old=SIDECAR)
+    assert "share the volume shop_data" in swarm(*DEPLOY).stderr
+    write_shop(project, db={**db(), "environment": ["NEW=1"]})
+    swarm(*DEPLOY, "--prune", "--yes")
+    write_shop(project, db=db(2))
+    before, words = specs(swarm), command.split()
+    assert WARNING in swarm(*words, code=130).stderr
+    assert specs(swarm) == before
+    assert swarm(*words[:2], "--yes", *words[2:]).stderr.count(WARNING) == 1
+    assert specs(swarm) != before
+
+
+def test_undoing_a_rename_adds_no_writer(swarm, project):
+    for name in ("db", "renamed"):
+        write_shop(project, **{name: db()})
+        swarm(*DEPLOY, "--prune")
+    assert WARNING not in swarm("stack", "rollback", "-d", "shop").stderr
+
+
+async def test_the_web_ui_asks(tmp_path):
+    def upload(replicas):
+        text = json.dumps({"services": {"db": db(replicas)}, "volumes": {"data": {}}})
+        return {"stack": "shop", "files": {"compose.yml": text}}
+
+    async with web_client_over(tmp_path) as ui:
+        await ui("POST", "/api/compose/deploy", upload(1))
+        scale = f"/api/services/{ui.manager.objects(lambda view: view.service_named('shop_db').id)}/scale"
+        for path, body in (("/api/compose/deploy", upload(2)), (scale, {"replicas": 2})):
+            assert WARNING in (await ui("POST", path, body, status=409))["error"]
+        await ui("POST", f"{scale}?confirmed=true", {"replicas": 2})
+        assert specs(ui.manager)["shop_db"].mode.replicas == 2
+
+
+@pytest.mark.parametrize(
+    ("services", "is_problem"),
+    [
+        ({"db": db(2)}, True),
+        ({"db": db(), "twin": {**db(), "command": "postgres -c fsync=on"}}, True),
+        ({"db": db(), "backup": SIDECAR}, False),
+        ({"db": db(2, volumes_per_slot=True)}, False),
+    ],
+)
+def test_a_second_server_is_a_problem_while_it_lasts(swarm, project, services, is_problem):
+    def report_database(tx):
+        for task in list(tx.view.tasks()):
+            tx.put(replace(task, status=replace(task.status, database_paths=("/db",))))
+
+    write_shop(project, **services)
+    swarm(*DEPLOY)
+    assert "corrupts" not in swarm("status", "shop").stdout
+    swarm._call(report_database)
+    for command in ("status", "why"):
+        assert (
+            "corrupts" in swarm(command, "shop", code=int(is_problem and command == "why")).stdout
+        ) == is_problem
+    write_shop(project, db=db())
+    swarm(*DEPLOY, "--prune")
+    assert "corrupts" not in swarm("why", "shop_db").stdout
+
+
+@pytest.mark.parametrize(
+    ("name", "subpath", "is_database"),
+    [
+        ("18/docker/PG_VERSION", "", True),
+        ("db/ibdata1", "db", True),
+        ("db/ibdata1", "uploads", False),
+        ("dump.rdb", "", True),
+        ("backups/dump.rdb", "", False),
+        ("app.sqlite", "", False),
+    ],
+)
+def test_a_node_recognizes_a_database(tmp_path, name, subpath, is_database):
+    (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+    (tmp_path / name).touch()
+    assert holds_database(tmp_path, subpath) == is_database
