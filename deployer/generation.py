@@ -24,7 +24,7 @@ from pyswarm.generated_values import (
     is_value,
     placeholder,
 )
-from pyswarm.objects import SLOT_OF_LABEL, Volume
+from pyswarm.risks.volume_writers import mounts_volume
 from pyswarm.specs import STACK_LABEL, ServiceSpec
 
 if TYPE_CHECKING:
@@ -66,15 +66,18 @@ async def refusal(client: Client, stack: Stack) -> str:
     volumes = await client.volumes()
     for name in recipes:
         users = _users(stack.specs, name)
-        if used := [volume.spec.name for volume in volumes if any(_mounts(spec, volume) for spec in users)]:
-            causes[name] = f"volume {min(used)} may hold data that needs an older one"
+        if used := [
+            volume.spec.name for volume in volumes if any(mounts_volume(spec, volume) for spec in users)
+        ]:
+            causes[name] = f"volume {', '.join(sorted(used))} may hold data that needs an older one"
     if await client.services([("label", f"{STACK_LABEL}={stack.name}")]):
         number, sources = await variables.deployed_sources(client, stack.name)
         earlier = await asyncio.to_thread(variables.values_in, sources)
         causes |= {
             name: f"it had one in revision {number}"
             for name in recipes
-            if earlier.get(name) or name in sources.recipe_variables
+            # The cause that names a volume stays, because it says what a new value would break.
+            if name not in causes and (earlier.get(name) or name in sources.recipe_variables)
         }
     # Read last: a simultaneous first deploy stores its values before it creates its volumes.
     stored = await variables.stored(client, stack.name)
@@ -104,12 +107,6 @@ def _users(specs: StackSpecs, name: str) -> list[ServiceSpec]:
             file.source_name in files for file in (*spec.task.container.secrets, *spec.task.container.configs)
         )
     ]
-
-
-def _mounts(spec: ServiceSpec, volume: Volume) -> bool:
-    name = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
-    is_inherited = volume.owner is not None and volume.owner.service == spec.name
-    return is_inherited or any(mount.source == name for mount in spec.task.container.mounts)
 
 
 async def generate(client: Client, stack: Stack) -> Stack:

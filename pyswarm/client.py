@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from copy import copy
 from dataclasses import replace
 from pathlib import Path
@@ -23,6 +23,7 @@ from pyswarm.api import (
     ChangeGitRequest,
     ChangeVariablesRequest,
     ChannelRequest,
+    CheckRestoreRequest,
     ConnectGitRequest,
     CreateRequest,
     DeployRequest,
@@ -664,11 +665,26 @@ class Client:
         self, stack: str, values: Mapping[str, str] | None = None, *, unset: Sequence[str] = ()
     ) -> None:
         """Set and remove variables for the stack's next deploys. Raises NotFound if one in `unset` is not stored."""
-        for name, value in (*(values or {}).items(), *((name, "") for name in unset)):
-            if (name + value).encode(errors="replace").decode() != name + value:
-                raise Invalid(f"variable {name!r} is not UTF-8 text: use a secret for binary data")
-        request = ChangeVariablesRequest(stack=stack, values=values or {}, unset=tuple(unset))
-        await self._stub.unary(methods.CHANGE_VARIABLES, request)
+        await self._stub.unary(methods.CHANGE_VARIABLES, _build_variable_change(stack, values, unset))
+
+    async def check_variables(
+        self, stack: str, values: Mapping[str, str] | None = None, *, unset: Sequence[str] = ()
+    ) -> tuple[str, ...]:
+        """Return warnings about the volumes that may need a password which `change_variables` would replace."""
+        request = _build_variable_change(stack, values, unset)
+        with suppress(Feature.DATA_CHECKS.refusal):
+            return (await self._stub.unary(methods.CHECK_VARIABLES, request)).warnings
+        return ()
+
+    async def check_restore(
+        self, volumes: Sequence[Volume], source: str, written_at: float | None = None
+    ) -> tuple[str, ...]:
+        """Return warnings about the passwords and migrations that differ for data from the volume `source`."""
+        names = tuple(volume.spec.name for volume in volumes)
+        request = CheckRestoreRequest(volumes=names, source=source, written_at=written_at)
+        with suppress(Feature.DATA_CHECKS.refusal):
+            return (await self._stub.unary(methods.CHECK_RESTORE, request)).warnings
+        return ()
 
     async def git_sources(self) -> tuple[GitSource, ...]:
         """Return the stacks' connections to git repositories."""
@@ -980,3 +996,12 @@ async def whole_lines(messages: AsyncIterator[LogMessage]) -> AsyncIterator[LogM
 
 
 Connect = Callable[[], Client]
+
+
+def _build_variable_change(
+    stack: str, values: Mapping[str, str] | None, unset: Sequence[str]
+) -> ChangeVariablesRequest:
+    for name, value in (*(values or {}).items(), *((name, "") for name in unset)):
+        if (name + value).encode(errors="replace").decode() != name + value:
+            raise Invalid(f"variable {name!r} is not UTF-8 text: use a secret for binary data")
+    return ChangeVariablesRequest(stack=stack, values=values or {}, unset=tuple(unset))

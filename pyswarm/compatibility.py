@@ -178,3 +178,6 @@ class Feature:
         "0.7.0",
         "the node creates a volume that it has lost, and its disk is not compared with restored state",
     )
+    DATA_CHECKS = Refused(
+        "0.7.0", "a restore or a new password does not name what data depends on", UnknownRequest
+    )

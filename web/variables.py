@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping, Sequence
 
 from aiohttp import web
 
@@ -28,12 +29,17 @@ async def list_names(call: Call) -> web.StreamResponse:
     return json_response(sorted(await call.client.variables(call.part("name"))))
 
 
+async def _change(call: Call, values: Mapping[str, str], unset: Sequence[str] = ()) -> web.Response:
+    call.confirm(await call.client.check_variables(call.part("name"), values, unset=unset))
+    await call.client.change_variables(call.part("name"), values, unset=unset)
+    return json_response({})
+
+
 async def add(call: Call) -> web.StreamResponse:
     variables = await parse_variables(Form(await call.body()).text("variables"))
     if not variables:
         raise Invalid("no variable was given: write NAME=value on each line")
-    await call.client.change_variables(call.part("name"), variables)
-    return json_response({})
+    return await _change(call, variables)
 
 
 async def read_value(call: Call) -> web.StreamResponse:
@@ -45,13 +51,11 @@ async def read_value(call: Call) -> web.StreamResponse:
 
 async def set_value(call: Call) -> web.StreamResponse:
     value = Form(await call.body()).text("value")
-    await call.client.change_variables(call.part("name"), {call.part("variable"): value})
-    return json_response({})
+    return await _change(call, {call.part("variable"): value})
 
 
 async def remove(call: Call) -> web.StreamResponse:
-    await call.client.change_variables(call.part("name"), {}, unset=[call.part("variable")])
-    return json_response({})
+    return await _change(call, {}, unset=[call.part("variable")])
 
 
 ROUTES = (

@@ -320,7 +320,10 @@ async def copy_data(client: Client, source: str, target: str, detach: bool) -> N
 
     No service may write to SOURCE, which first moves to the node of TARGET. The services of TARGET stop during the
     copy, and its previous content is kept as a separate volume. An anonymous volume is named SERVICE:PATH."""
-    filled = await client.copy_volume(await client.get(Volume, source), target)
+    original = await client.get(Volume, source)
+    filled = await client.copy_volume(original, target)
+    for text in await client.check_restore([filled], original.spec.name):
+        warn(f"warning: {text}")
     await _wait_for_arrival(client, filled, detach=detach)
 
 

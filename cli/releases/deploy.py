@@ -24,6 +24,7 @@ from cli.parsing.parameters import DURATION
 from cli.pruning import confirm_left_data, confirm_writers, yes_option
 from cli.releases import project
 from pyswarm.api import DeployResponse, PlanReport, Release
+from pyswarm.objects import Reason
 from pyswarm.specs import STACK_LABEL
 
 if TYPE_CHECKING:
@@ -287,10 +288,7 @@ def _deploy_options(loaded: Stack, options: Mapping[str, Any]) -> Options:
         wait=not options["detach"],
         timeout=options["timeout"],
         confirm_left_data=None if options["yes"] or options["dry_run"] else confirm_left_data,
-        # A dry run prints these warnings with its plan.
-        confirm_writers=(lambda _: None)
-        if options["dry_run"]
-        else partial(confirm_writers, yes=options["yes"]),
+        confirm_writers=partial(_announce_writers, options),
     )
 
 
@@ -366,6 +364,11 @@ def _release(stack: Stack, options: Mapping[str, Any]) -> Release:
     assert stack.project is not None
     commit, subject = checked_out(Path(stack.project.directory))
     return Release(commit=commit, message=options["message"] or subject, atomic=options["atomic"])
+
+
+def _announce_writers(options: Mapping[str, Any], reasons: Sequence[Reason]) -> None:
+    if not options["dry_run"]:  # its plan has the warnings
+        confirm_writers(reasons, yes=options["yes"])
 
 
 async def _dry_run(deployment: Deployment, format: str) -> None:

@@ -15,6 +15,7 @@ from cli.compose.files import explained
 from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
 from cli.project import stack_argument
+from cli.pruning import confirm_loss, yes_option
 from cli.releases.project import previews_option, stored_name
 from pyswarm.api import VariableRecipe
 from pyswarm.errors import Invalid
@@ -68,6 +69,7 @@ async def list_variables(
 )
 @deploy_option
 @previews_option
+@yes_option
 def set_variables(
     stack: str,
     assignments: Sequence[str],
@@ -75,6 +77,7 @@ def set_variables(
     stdin_name: str | None,
     deploy: bool,
     previews: bool,
+    yes: bool,
 ) -> None:
     """Store variables for a stack's next deploys. A NAME alone takes its value from your shell."""
     if stdin_name is not None and "-" in files:
@@ -84,7 +87,9 @@ def set_variables(
         values[stdin_name] = _read_value(stdin_name)
     if not values:
         raise click.UsageError("no variables were given: pass NAME=VALUE, --env-file FILE or --stdin NAME")
-    current_app().run(lambda client: _change(client, stored_name(stack, previews), values, (), deploy=deploy))
+    current_app().run(
+        lambda client: _change(client, stored_name(stack, previews), values, (), deploy=deploy, yes=yes)
+    )
 
 
 @env.command()
@@ -115,6 +120,8 @@ async def generate(client: Client, stack: str, names: Sequence[str], length: int
         else:
             _note_kept(stack, name)
     if generated:
+        for text in await client.check_variables(stack, unset=generated):
+            warn(f"warning: {text}")
         warn(
             f"Changed the variables of stack {stack} on {current_app().cluster_description}, for its next deploy"
         )
@@ -126,20 +133,27 @@ async def generate(client: Client, stack: str, names: Sequence[str], length: int
 @click.option("--all", "everything", is_flag=True, help="Remove all the stack's variables.")
 @deploy_option
 @previews_option
+@yes_option
 @connected
 async def unset(
-    client: Client, stack: str, names: Sequence[str], everything: bool, deploy: bool, previews: bool
+    client: Client,
+    stack: str,
+    names: Sequence[str],
+    everything: bool,
+    deploy: bool,
+    previews: bool,
+    yes: bool,
 ) -> None:
     """Remove stored variables."""
     stack = stored_name(stack, previews)
     if bool(names) == everything:
         raise click.UsageError("after the stack, either name the variables to remove, or pass --all")
     names = names or sorted({*await client.variables(stack), *await client.variable_operators(stack)})
-    await _change(client, stack, {}, names, deploy=deploy)
+    await _change(client, stack, {}, names, deploy=deploy, yes=yes)
 
 
 async def _change(
-    client: Client, stack: str, values: Mapping[str, str], removed: Sequence[str], *, deploy: bool
+    client: Client, stack: str, values: Mapping[str, str], removed: Sequence[str], *, deploy: bool, yes: bool
 ) -> None:
     from_git = any(source.id == stack for source in await client.git_sources())
     owner = owner_of(stack)
@@ -149,6 +163,7 @@ async def _change(
         )
     if deploy and not from_git:
         raise Invalid(f"stack {stack} has no repository: omit --deploy, and then run `pyswarm stack deploy`")
+    confirm_loss(await client.check_variables(stack, values, unset=removed), force=yes)
     await client.change_variables(stack, values, unset=removed)
     generated = {} if all(values.values()) else await client.generated_variables(stack)
     for name in (*values, *removed):

@@ -89,6 +89,8 @@ REQUIRED_ROLES: Mapping[methods.AnyMethod, PersonRole] = {
     methods.VARIABLES: "viewer",  # their values need the operator role
     methods.GENERATE_VARIABLES: "operator",
     methods.CHANGE_VARIABLES: "operator",
+    methods.CHECK_VARIABLES: "operator",
+    methods.CHECK_RESTORE: "operator",
     methods.STACK_KEY: "operator",
     methods.PREVIEWS: "viewer",
     methods.OPEN_PREVIEW: "operator",

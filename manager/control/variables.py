@@ -13,13 +13,16 @@ from random import SystemRandom
 
 from manager.auth import authors
 from manager.auth.previews import refuse_if_removed
-from manager.auth.rbac import Access, access_of
+from manager.auth.rbac import Access, access_of, stack_of
 from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
 from manager.planner import Transaction
+from manager.releases.data_dependencies import find_dependencies, replacement_warnings, restore_warnings
 from manager.state import View
 from pyswarm.api import (
     ChangeVariablesRequest,
+    CheckRestoreRequest,
+    DataWarnings,
     DeployRequest,
     Empty,
     GenerateVariablesRequest,
@@ -28,9 +31,10 @@ from pyswarm.api import (
     VariableValues,
 )
 from pyswarm.clock import Clock
-from pyswarm.errors import Invalid, NotFound, PermissionDenied
+from pyswarm.docker.labels import KEPT_OF
+from pyswarm.errors import Invalid, NoSuchObject, NotFound, PermissionDenied
 from pyswarm.generated_values import is_value, make_value, refuse_placeholders
-from pyswarm.objects import GitSource, PersonRole, StackVariables
+from pyswarm.objects import GitSource, PersonRole, StackVariables, Volume
 from pyswarm.rules.previews import owner_of
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import from_bytes, to_bytes
@@ -70,6 +74,38 @@ class VariableService:
         await self.controller.submit(lambda tx: self._write(tx, request, peer))
         self.check_repository(request.stack)  # a commit that was being built with the old values starts over
         return Empty()
+
+    async def check_change(self, request: ChangeVariablesRequest, peer: Peer) -> DataWarnings:
+        def read(view: View) -> DataWarnings:
+            stack = request.stack
+            _require(access_of(view, peer, self.clock.now()), "operator", "change", stack)
+            stored, now = inputs_of(view, self.factory, stack), find_dependencies(view, self.factory, stack)
+            return DataWarnings(warnings=tuple(replacement_warnings(view, request, stored, now)))
+
+        return await self.controller.read_latest(read)
+
+    async def check_restore(self, request: CheckRestoreRequest, peer: Peer) -> DataWarnings:
+        def read(view: View) -> DataWarnings:
+            access = access_of(view, peer, self.clock.now())
+
+            def find_volume(name: str) -> Volume | None:
+                # Another team's volume counts as missing, so that the answer says nothing about its stack.
+                volume = view.by_name(Volume, name)
+                return volume if volume and access.may("operator", stack_of(volume)) else None
+
+            volumes, then = list(filter(None, map(find_volume, request.volumes))), None
+            if not volumes:
+                raise NoSuchObject("volume", min(request.volumes, default=""))
+            if (now := find_dependencies(view, self.factory, stack_of(volumes[0]))) is None:
+                return DataWarnings()
+            if source := find_volume(request.source):
+                last_write = source.meta.created_at if KEPT_OF in source.spec.labels else self.clock.now()
+                at = last_write if request.written_at is None else request.written_at
+                then = find_dependencies(view, self.factory, stack_of(source), at)
+            stored = inputs_of(view, self.factory, then.stack) if then else GitInputs()
+            return DataWarnings(warnings=tuple(restore_warnings(volumes, then, now, stored.variables)))
+
+        return await self.controller.read_latest(read)
 
     async def generate(self, request: GenerateVariablesRequest, peer: Peer) -> VariableValues:
         stack, random = request.stack, SystemRandom()

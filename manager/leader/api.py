@@ -92,6 +92,8 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.VARIABLES, variables.variables),
         bind(methods.GENERATE_VARIABLES, variables.generate),
         bind(methods.CHANGE_VARIABLES, variables.change),
+        bind(methods.CHECK_VARIABLES, variables.check_change),
+        bind(methods.CHECK_RESTORE, variables.check_restore),
         bind(methods.STACK_KEY, StackKeyService(controller, factory, clock).stack_key),
         bind(methods.PREVIEWS, previews.previews),
         bind(methods.OPEN_PREVIEW, previews.open),

@@ -116,6 +116,8 @@ from pyswarm.api.users import (
 )
 from pyswarm.api.variables import (
     ChangeVariablesRequest,
+    CheckRestoreRequest,
+    DataWarnings,
     GenerateVariablesRequest,
     StackKeyRequest,
     StackKeyResponse,
@@ -238,6 +240,8 @@ GIT_WEBHOOK = Unary("Control", "GitWebhook", GitWebhookRequest, Empty, _CONTROL)
 VARIABLES = Unary("Control", "Variables", VariablesRequest, VariableValues, _CONTROL)
 GENERATE_VARIABLES = Unary("Control", "GenerateVariables", GenerateVariablesRequest, VariableValues, _CONTROL)
 CHANGE_VARIABLES = Unary("Control", "ChangeVariables", ChangeVariablesRequest, Empty, _CONTROL)
+CHECK_VARIABLES = Unary("Control", "CheckVariables", ChangeVariablesRequest, DataWarnings, _CONTROL)
+CHECK_RESTORE = Unary("Control", "CheckRestore", CheckRestoreRequest, DataWarnings, _CONTROL)
 PREVIEWS = Unary("Control", "Previews", Empty, PreviewsResponse, _CONTROL)
 OPEN_PREVIEW = Unary("Control", "OpenPreview", PreviewRequest, Preview, _CONTROL)
 ALLOW_IN_PREVIEWS = Unary("Control", "AllowInPreviews", AllowInPreviewsRequest, Empty, _CONTROL)

@@ -66,3 +66,20 @@ class GenerateVariablesRequest(Message):
 
     stack: str
     recipes: tuple[VariableRecipe, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckRestoreRequest(Message):
+    """Asks which passwords and migrations differ from those with which restored or copied data was written."""
+
+    volumes: tuple[str, ...] = ()
+    """The names of the volumes that get the data together."""
+    source: str = ""
+    """The name of the volume from which the first of them gets it."""
+    written_at: float | None = None
+    """The time of the backup, or None for the source's current data."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DataWarnings(Message):
+    warnings: tuple[str, ...] = ()

@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from pyswarm.objects import Reason, Service, Task, Volume
+from pyswarm.objects import SLOT_OF_LABEL, Reason, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.rules.tasks import running, wanted
 from pyswarm.specs import Mount, ServiceSpec, with_replicas
@@ -61,6 +61,12 @@ def _identify_program(spec: ServiceSpec, mount: Mount) -> tuple[str, ...]:
     if words and (words[0].startswith("-") or posixpath.basename(words[0]) in _SERVERS):
         words = ()  # the image's own server, with other options
     return image, mount.target, *words, *(entry for entry in container.env if entry.startswith("PGDATA="))
+
+
+def mounts_volume(spec: ServiceSpec, volume: Volume) -> bool:
+    name = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
+    is_inherited = volume.owner is not None and volume.owner.service == spec.name
+    return is_inherited or any(mount.source == name for mount in spec.task.container.mounts)
 
 
 def lasting_specs(services: Iterable[Service]) -> list[ServiceSpec]:

@@ -856,6 +856,22 @@ class GenerateVariablesRequest(_message.Message):
     recipes: _containers.RepeatedCompositeFieldContainer[VariableRecipe]
     def __init__(self, stack: _Optional[str] = ..., recipes: _Optional[_Iterable[_Union[VariableRecipe, _Mapping]]] = ...) -> None: ...
 
+class CheckRestoreRequest(_message.Message):
+    __slots__ = ("volumes", "source", "written_at")
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    WRITTEN_AT_FIELD_NUMBER: _ClassVar[int]
+    volumes: _containers.RepeatedScalarFieldContainer[str]
+    source: str
+    written_at: float
+    def __init__(self, volumes: _Optional[_Iterable[str]] = ..., source: _Optional[str] = ..., written_at: _Optional[float] = ...) -> None: ...
+
+class DataWarnings(_message.Message):
+    __slots__ = ("warnings",)
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class RunningBuild(_message.Message):
     __slots__ = ("id", "image", "stack", "node_id", "started_at", "step", "last_line")
     ID_FIELD_NUMBER: _ClassVar[int]

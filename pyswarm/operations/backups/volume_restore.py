@@ -109,6 +109,9 @@ async def restore_volume(
             )
             raise Conflict(f"{error}. {remedy}") from error
         replaced = await replaced_data(client, started, volumes)
+    written_at = chosen.backup["time"] if chosen else 0.0  # an unknown backup may be older than any release
+    for text in await client.check_restore([started, *group], _source_name(started), written_at):
+        on_event(events.Notice(text))
     restored = await client.get(Volume, started.id)
     became_copy = is_copy(restored.backups.series) and restored.backups.series != started.backups.series
     return RestoredVolume(restored, chosen.backup if chosen else None, group, replaced, became_copy)

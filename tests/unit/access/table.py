@@ -102,6 +102,8 @@ RPCS = (
         api.GenerateVariablesRequest(stack="shop",
                                      recipes=(api.VariableRecipe(name="B", length=8, alphabet="hex"),))),
     Rpc("- + - + + - -", "Control.ChangeVariables", api.ChangeVariablesRequest(stack="shop", values={"A": "1"})),
+    Rpc("- + - + + - -", "Control.CheckVariables", api.ChangeVariablesRequest(stack="shop", values={"A": "1"})),
+    Rpc("- + ? + + - -", "Control.CheckRestore", api.CheckRestoreRequest(volumes=("shop_spare",), source="gone")),
     Rpc("- + - + + - -", "Control.StackKey", api.StackKeyRequest(stack="shop", create=True)),
     Rpc("- + - + + - -", "Control.StackKey", api.StackKeyRequest(stack="shop", wrapped_key="x")),
     Rpc("+ + 0 + + - -", "Control.Previews"),

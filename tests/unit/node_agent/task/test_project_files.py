@@ -85,5 +85,5 @@ async def test_a_database_is_reported_only_in_a_writable_volume(bench, monkeypat
     async with bench.agent() as worker:
         await worker.apply(full(writer))
         await bench.reaches("t1", TaskState.RUNNING)
-        await worker.apply(delta(replace(writer, desired_state=TaskState.SHUTDOWN)))
-        assert (await bench.reaches("t1", TaskState.SHUTDOWN)).database_paths == ("/db",)
+        await bench.until(lambda: bool(bench.last("t1").database_paths))
+        assert bench.last("t1").database_paths == ("/db",)

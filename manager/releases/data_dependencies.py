@@ -1,0 +1,146 @@
+"""Finds the passwords and migrations on which a volume's data depends, from its stack's history. Does no I/O.
+
+The warnings contain no stored or secret value."""
+
+from __future__ import annotations
+
+import math
+import re
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from manager.auth.rbac import stack_of
+from manager.changes.factory import ObjectFactory
+from manager.releases.content import unpack
+from manager.state import View
+from pyswarm.api import ChangeVariablesRequest, GitInputs, StackSources
+from pyswarm.generated_values import hide_values
+from pyswarm.objects import Config, Secret, Volume
+from pyswarm.risks.volume_writers import mounts_volume
+from pyswarm.rules.revisions import current, files_revision
+from pyswarm.specs import ServiceSpec
+from pyswarm.volume_owners import display_name
+
+_PASSWORD = re.compile(r"PASS|PWD|SECRET|SALT|(^|_)(KEY|PW)($|_)", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True)
+class Password:
+    value: str
+    is_generated: bool
+    volumes: Sequence[Volume]
+    """The stack's volumes whose services get the value."""
+
+
+@dataclass(frozen=True, slots=True)
+class Dependencies:
+    """The parts of a release that leave a mark in its data."""
+
+    stack: str
+    revision: int
+    passwords: Mapping[str, Password]
+    migrations: Mapping[str, ServiceSpec]
+    """The services with a `pre_deploy` command, by their key in the Compose file."""
+
+
+def find_dependencies(
+    view: View, factory: ObjectFactory, stack: str, at: float = math.inf
+) -> Dependencies | None:
+    """Return the dependencies of the release that ran at a time, or None if the history does not have it."""
+    history = [revision for revision in view.revisions(stack) if revision.applied_at <= at]
+    if (live := current(history)) is None:
+        return None
+    files = files_revision(history) or live
+    services, sources = (
+        unpack(factory, live.content).services,
+        unpack(factory, files.content).sources or StackSources(),
+    )
+
+    def read_file(id: str) -> str:
+        file = view.get(Secret, id) or view.get(Config, id)
+        return factory.content(file).decode(errors="replace") if file else ""
+
+    def read_inputs(spec: ServiceSpec) -> str:
+        container = spec.task.container
+        texts = (read_file(file.source_id) for file in (*container.secrets, *container.configs))
+        return "\0".join((*container.env, *(container.command or ()), *(container.args or ()), *texts))
+
+    inputs, volumes = [(spec, read_inputs(spec)) for spec in services], _list_volumes(view, stack)
+    secrets = {name: read_file(id) for name, id in sources.secret_variables.items()}
+    passwords: dict[str, Password] = {}
+    for name, value in sorted({**sources.variables, **secrets}.items()):
+        is_generated = name in (*sources.recipe_variables, *sources.generated_variables)
+        if value and (is_generated or name in secrets or _PASSWORD.search(name)):
+            users = [spec for spec, text in inputs if value in text]
+            written = [volume for volume in volumes if any(mounts_volume(spec, volume) for spec in users)]
+            passwords[name] = Password(value, is_generated, written)
+    migrations = {spec.name.removeprefix(f"{stack}_"): spec for spec in services if spec.pre_deploy}
+    return Dependencies(stack, files.number, passwords, migrations)
+
+
+def _list_volumes(view: View, stack: str) -> list[Volume]:
+    return [volume for volume in view.volumes() if stack_of(volume) == stack]
+
+
+def replacement_warnings(
+    view: View, change: ChangeVariablesRequest, stored: GitInputs, now: Dependencies | None
+) -> Iterator[str]:
+    """Yield a warning for each password that the change replaces or removes while a volume may need it."""
+    for name in sorted({*change.values, *change.unset}):
+        old, new, volumes = stored.variables.get(name), change.values.get(name), ()
+        if now and name in now.passwords:
+            old, volumes = now.passwords[name].value, now.passwords[name].volumes
+        elif now is None and old and (name in stored.generated or _PASSWORD.search(name)):
+            # `stack rm` keeps the volumes and deletes the history, so the stored value is the last copy.
+            volumes = _list_volumes(view, change.stack)
+        is_ignored = new == "" and name in stored.generated
+        if volumes and new != old and not is_ignored:
+            yield (
+                f"the data in volume {', '.join(sorted(map(display_name, volumes)))} may need the old value of {name}. "
+                "A database keeps its password until you change it there too, for example with `ALTER USER`"
+            )
+
+
+def restore_warnings(
+    volumes: Sequence[Volume], then: Dependencies | None, now: Dependencies, stored: Mapping[str, str]
+) -> Iterator[str]:
+    """Yield the differences between the running release and the one that wrote the volumes' new data.
+
+    `then` is None if that release is unknown, or hidden from the user. `stored` has the variables of its stack."""
+    subject = f"the new data of {', '.join(map(display_name, volumes))}"
+    for name, password in now.passwords.items():
+        old = then.passwords.get(name) if then else None
+        # An application without a volume may encrypt its rows in any database with a generated key.
+        matters = any(v in volumes for v in password.volumes) if password.volumes else password.is_generated
+        if not matters or (old and old.value == password.value):
+            continue
+        text = (
+            f"{subject} {'was' if old else 'may have been'} written with another value of {name}. If it needs that "
+            f"value, store it with `pyswarm stack env set {now.stack} --stdin {name}`, and deploy"
+        )
+        if then and old and stored.get(name) == old.value:
+            text += f". `pyswarm stack env ls {then.stack} --reveal` shows it"
+        elif then and old:
+            export = f"pyswarm stack export {then.stack} {then.revision} --secrets -o DIR"
+            text += f". An administrator finds it in DIR/variables.sh after `{export}`"
+        yield text
+    values = {name: password.value for name, password in now.passwords.items()}
+    for key, spec in now.migrations.items():
+        if then and _is_same_migration(then.migrations.get(key), spec):
+            continue
+        command = shlex.join(spec.pre_deploy)
+        command = command if hide_values(command, values) == command else "COMMAND"
+        yield (
+            f"{subject} may lack the `pre_deploy` migration of {spec.name}, which an unchanged deploy does not repeat. "
+            f"Once the data is in place, run `pyswarm stack run {now.stack} {key} -- {command}`"
+        )
+
+
+def _is_same_migration(old: ServiceSpec | None, new: ServiceSpec) -> bool:
+    if old is None or old.pre_deploy != new.pre_deploy:
+        return False
+    if old.name == new.name:
+        return old.task.container == new.task.container
+    # Two stacks always differ in names and labels, so only the image's digest can be compared.
+    return old.task.container.image.rpartition("@")[2] == new.task.container.image.rpartition("@")[2]

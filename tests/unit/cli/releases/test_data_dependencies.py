@@ -1,0 +1,83 @@
+"""A restore and a new password name what a volume's data depends on."""
+
+from __future__ import annotations
+
+import re
+import shlex
+
+import pytest
+
+from pyswarm.api import CheckRestoreRequest, SaveUserRequest
+from pyswarm.errors import NotFound
+from pyswarm.objects import Grant
+from pyswarm.transport.rpc import Peer
+from tests.unit.leader_parts import call
+from tests.unit.stack_releases import history, hooked, service, write
+
+ADMIN = Peer("admin")
+USES = [{"environment": ["URL=db://a:${KEY}@db", "MODE=${MODE:-a}"]}, {"secrets": ["key"]}]
+WARNING = "volume shop_data may need the old value of KEY"
+
+
+def deploy(swarm, project, stack="shop", version=1, use=USES[0], code=0):
+    write(
+        project,
+        {"db": service(volumes=["data:/db"], **use), "web": hooked(version, volumes=["files:/files"])},
+        volumes={"data": {}, "files": {}},
+        secrets={name: {"environment": "KEY"} for name in use.get("secrets", ())},
+        **{"x-pyswarm": {"generate": ["KEY"]}},
+    )
+    return swarm("stack", "deploy", "-p", stack, code=code)
+
+
+def read_key(swarm):
+    return swarm("stack", "env", "ls", "shop", "--reveal", "--format", "{{.Value}}").stdout.split()[0]
+
+
+def check(swarm, volume, source="shop_data", at=None, peer=ADMIN):
+    request = CheckRestoreRequest(volumes=(volume,), source=source, written_at=at)
+    return call(swarm, swarm.control.check_restore(request, peer)).warnings
+
+
+def run_last_command(swarm, warning):
+    return swarm(*shlex.split(re.findall("`pyswarm (.*?)`", warning)[-1]))
+
+
+@pytest.mark.parametrize("use", USES)
+def test_each_step_that_replaces_a_password_names_its_volume(swarm, project, use):
+    swarm("stack", "env", "set", "shop", "MODE=a")
+    deploy(swarm, project, use=use)
+    old = read_key(swarm)
+    assert WARNING in swarm("stack", "env", "unset", "shop", "KEY").stderr
+    assert "volume shop_data may hold" in deploy(swarm, project, use=use, code=1).stderr
+    assert WARNING in swarm("stack", "env", "generate", "shop", "KEY").stderr
+    assert WARNING in swarm("stack", "env", "set", "shop", "KEY=new").stderr
+    assert "volume" not in swarm("stack", "env", "set", "shop", f"KEY={old}", "MODE=b").stderr
+    swarm("stack", "rm", "shop")
+    assert "shop_data" in swarm("stack", "env", "unset", "shop", "--all").stderr
+
+
+@pytest.mark.parametrize("use", USES)
+def test_an_older_backup_has_an_older_password_and_schema(swarm, project, use):
+    deploy(swarm, project, use=use)
+    old, at = read_key(swarm), history(swarm)[0].applied_at
+    assert not check(swarm, "shop_data", at=at)
+    swarm("stack", "env", "set", "shop", "KEY=new")
+    deploy(swarm, project, version=2, use=use)
+    password, migration = check(swarm, "shop_data", at=at)
+    assert "`pyswarm stack run shop web -- migrate`" in migration and old not in password
+    run_last_command(swarm, password)
+    assert old in (project / "DIR/variables.sh").read_text()
+    assert "KEY" not in str(check(swarm, "shop_files", "shop_files", at))
+
+
+def test_only_its_operators_learn_about_the_source_stack(swarm, project):
+    deploy(swarm, project)
+    deploy(swarm, project, "trial")
+    (password,) = check(swarm, "trial_data")
+    assert read_key(swarm) in run_last_command(swarm, password).stdout
+    user = SaveUserRequest(name="ann", grants=(Grant(role="operator", stack="trial"),), create=True)
+    ann = Peer("user", call(swarm, swarm.control.save_user(user, ADMIN)).id)
+    assert check(swarm, "trial_data", peer=ann) == check(swarm, "trial_data", "missing", peer=ann) != ()
+    with pytest.raises(NotFound):
+        check(swarm, "shop_data", "trial_data", peer=ann)
