@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from node_agent.task_storage.database_files import holds_database
+from tests.unit.rest_client import rest_over
 from tests.unit.stack_releases import QUICK, service, specs, write
 from tests.unit.web_client import web_client_over
 
@@ -138,3 +139,13 @@ def test_a_node_recognizes_a_database(tmp_path, name, subpath, is_database):
     (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
     (tmp_path / name).touch()
     assert holds_database(tmp_path, subpath) == is_database
+
+
+async def test_a_docker_client_gets_a_warning(tmp_path):
+    mount = {"Type": "volume", "Source": "shop_data", "Target": "/db"}
+    body = {"Name": "db", "TaskTemplate": {"ContainerSpec": {"Image": "db", "Mounts": [mount]}}}
+    async with rest_over(tmp_path) as rest:
+        assert (await rest("POST", "/services/create", body))["Warnings"] is None
+        version = (await rest("GET", "/services/db"))["Version"]["Index"]
+        body["Mode"] = {"Replicated": {"Replicas": 2}}
+        assert WARNING in (await rest("POST", f"/services/db/update?version={version}", body))["Warnings"][0]
