@@ -62,6 +62,8 @@ READS = frozenset(
         methods.BUILDS,
         methods.GIT_SOURCES,
         methods.VARIABLES,
+        methods.CHECK_VARIABLES,
+        methods.CHECK_RESTORE,
         methods.PREVIEWS,
         methods.CHANNELS,
         methods.DOMAINS,
