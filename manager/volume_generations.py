@@ -11,7 +11,7 @@ from dataclasses import replace
 from manager.backup_series import after_restore, with_new_series
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import Generation, GenerationOrigin, Volume, VolumeCopy, VolumeMove
-from pyswarm.rules.generations import continues, generation_of
+from pyswarm.rules.generations import continues, generation_of, has_data
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 
 
@@ -21,7 +21,7 @@ def copy_on(volume: Volume, node_id: str) -> VolumeCopy | None:
 
 
 def replaced_copy_on(volume: Volume, node_id: str) -> VolumeCopy | None:
-    """Return the node's replica of data that the volume no longer has."""
+    """Return the node's record in `Volume.replaced_copies`."""
     return next((copy for copy in volume.replaced_copies if copy.node_id == node_id), None)
 
 
@@ -34,12 +34,13 @@ def has_other_data(volume: Volume, node_id: str) -> bool:
 def with_home(volume: Volume, node_id: str, now: float) -> Volume:
     """Return the volume with another home node, or none, to which no data is copied.
 
-    On a node with a replica, that is a failover. Any other node starts with what it has, which is usually nothing."""
+    On a node with a replica or the volume's earlier data, that is a failover. On any other, it starts empty."""
     if volume.node_id == node_id:
         return volume
     if not volume.node_id and not volume.replaced_copies:  # its first home
         return replace(volume, node_id=node_id, stored_on="")
     replica = copy_on(volume, node_id) or replaced_copy_on(volume, node_id)
+    volume = _with_former_home(volume, now)
     if replica is None:
         return started_anew(volume, node_id, now)
     generation = replace(
@@ -47,9 +48,13 @@ def with_home(volume: Volume, node_id: str, now: float) -> Volume:
         parent=replica.generation or volume.id,
         parent_at=replica.at,
     )
+    backups = volume.backups
+    if replica.series not in ("", backups.series):
+        backups = replace(backups, series=replica.series, provisional_until=0.0)
     return replace(
         with_generation(volume, generation, node_id),
-        started_from=replica.at,
+        backups=backups,
+        started_from=0.0 if replica.was_home else replica.at,
         failed_over_from=volume.node_id,
         other_data=None if has_other_data(volume, node_id) else volume.other_data,
         unchecked_nodes=volume.unchecked_nodes,
@@ -59,9 +64,19 @@ def with_home(volume: Volume, node_id: str, now: float) -> Volume:
 def started_anew(volume: Volume, node_id: str, now: float) -> Volume:
     """Return the volume after it has given up its data, so that the node may create it."""
     generation = _next_generation(volume, "empty", volume.node_id, now)
+    emptied = replace(
+        with_generation(volume, generation, node_id), stored_on="", other_data=volume.other_data
+    )
     # In the old series, backups of the empty volume would prune those of the lost data.
-    volume = with_new_series(volume, generation.id, now)
-    return replace(with_generation(volume, generation, node_id), stored_on="")
+    return with_new_series(emptied, generation.id, now)
+
+
+def _with_former_home(volume: Volume, now: float) -> Volume:
+    """Return the volume with the data of its home node, which it is about to leave, among the replaced copies."""
+    if not has_data(volume):
+        return volume
+    left = VolumeCopy(node_id=volume.node_id, at=now, generation=generation_of(volume).id, was_home=True)
+    return replace(volume, replaced_copies=(*volume.replaced_copies, left))
 
 
 def arriving_generation(volume: Volume, move: VolumeMove) -> Generation:
@@ -76,10 +91,12 @@ def arriving_generation(volume: Volume, move: VolumeMove) -> Generation:
 def arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
     """Return the volume after a completed move, restore or copy."""
     generation = arriving_generation(volume, move)
-    if move.snapshot:
-        volume = replace(volume, backups=after_restore(volume, move, generation.id, now))
     if move.snapshot or move.source:
-        return with_generation(volume, generation, move.to)
+        # The user has chosen this data, so its backups are not provisional.
+        backups = replace(volume.backups, provisional_until=0.0)
+        if move.snapshot:
+            backups = after_restore(volume, move, generation.id, now)
+        return replace(with_generation(_with_former_home(volume, now), generation, move.to), backups=backups)
     # The epoch rises only now, so the data that an aborted move leaves on its target never looks newer.
     moved = with_generation(volume, replace(generation, epoch=generation.epoch + 1), move.to)
     former_home = VolumeCopy(node_id=volume.node_id, at=now, generation=generation.id)
@@ -118,14 +135,18 @@ def with_generation(volume: Volume, generation: Generation, node_id: str) -> Vol
     replicas = [
         replace(c, known="") for c in (*volume.copies, *volume.replaced_copies) if c.node_id != node_id
     ]
-    current = tuple(c for c in replicas if continues(generation, c.generation or volume.id, c.at))
+    current = tuple(
+        c for c in replicas if not c.was_home and continues(generation, c.generation or volume.id, c.at)
+    )
     return replace(
         volume,
         generation=generation,
         node_id=node_id,
         stored_on=node_id,
         copies=current,
-        replaced_copies=tuple(copy for copy in replicas if copy not in current),
+        replaced_copies=tuple(
+            replace(c, series=c.series or volume.backups.series) for c in replicas if c not in current
+        ),
         move=None,
         trouble="",
         move_reason=None,
@@ -139,7 +160,14 @@ def _next_generation(volume: Volume, origin: GenerationOrigin, source: str, at: 
     previous = generation_of(volume)
     # Derived, so that a new leader gives an unfinished restore the same id.
     id = hashlib.sha256(f"{previous.id} {origin} {at}".encode()).hexdigest()[:25]
-    return Generation(id=id, epoch=previous.epoch + 1, origin=origin, source=source, parent=previous.id)
+    return Generation(
+        id=id,
+        epoch=previous.epoch + 1,
+        origin=origin,
+        source=source,
+        parent=previous.id,
+        volume_id=previous.volume_id,
+    )
 
 
 def with_kept_data(volume: Volume, name: str, node_id: str) -> Volume:

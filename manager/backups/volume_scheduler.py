@@ -18,6 +18,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.orchestrator.volume_replication import backups_due, is_untried, next_backup
 from manager.state import View
 from manager.volumes.copy import ask_node, backup_of, list_request
+from manager.volumes.stored_data import require_data
 from manager.volumes.work import ScheduledWork
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import (
@@ -107,6 +108,7 @@ class BackupScheduler(ScheduledWork):
         self, volumes: Sequence[Volume], status: Mapping[str, VolumeBackups], now: float
     ) -> GroupBackedUp:
         home = volumes[0].node_id
+        await require_data(self._broker, await self._controller.read(lambda view: view.node(home)), volumes)
 
         def request(view: View, volume: Volume) -> BackUpVolume:
             plain = backup_of(view, volume, self._unseal)

@@ -216,6 +216,10 @@ def _with_new_spec(
         autoscale_status=carried_status(service, spec, tx.now),
         job_status=_next_run(tx, service, spec, rolling_back=rollback is not None),
     )
+    if (
+        spec.task.container != service.spec.task.container
+    ):  # scaling or a restart does not excuse a canary's errors
+        changed = replace(changed, canary_requests=0, canary_errors=0)
     unfinished = service.update_status is not None and service.update_status.state in ("updating", "paused")
     if rollback is not None or not unfinished or service.previous_spec is None:
         changed = replace(changed, previous_spec=service.spec, previous_spec_version=service.spec_version)

@@ -29,7 +29,6 @@ from manager.scheduler.volume_affinity import (
 from manager.state import View
 from manager.volume_generations import (
     copy_on,
-    has_other_data,
     replaced_copy_on,
     started_anew,
     with_home,
@@ -44,6 +43,7 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, OtherData, Service, Volume, VolumeMove
 from pyswarm.risks.left_data import left_on, with_left_on
+from pyswarm.rules.generations import generation_of
 from pyswarm.rules.tasks import age_order, live
 from pyswarm.specs import Mount, VolumeSpec
 from pyswarm.status import reasons
@@ -104,15 +104,21 @@ def _is_data_missing(view: View, volume: Volume) -> bool:
 
 def _other_data(view: View, before: Volume, after: Volume) -> OtherData | None:
     """Return the data that a user has passed over, perhaps by mistake, in setting the volume's home node."""
-    is_return = has_other_data(before, after.node_id) or (
-        before.started_from and after.node_id == before.failed_over_from
-    )
-    if after.generation == before.generation or is_return:
-        return None  # the user has chosen
-    if after.started_from:
+    if after.generation == before.generation:
+        return None  # the user keeps the present data
+    if after.other_data or _has_replica(before, after.node_id) or left_on(before):
         return after.other_data
-    newest = max((c for c in before.copies if view.is_ready(c.node_id)), key=lambda c: c.at, default=None)
-    return before.other_data or (newest and OtherData(node_id=newest.node_id))
+    generation = generation_of(before).id
+    left = (
+        c
+        for c in after.replaced_copies
+        if (c.generation or before.id) == generation or copy_on(before, c.node_id)
+    )
+    # Data on a node that is down was given up knowingly.
+    newest = max(
+        (copy for copy in left if view.is_ready(copy.node_id)), key=lambda copy: copy.at, default=None
+    )
+    return newest and OtherData(node_id=newest.node_id)
 
 
 def _choose_for_replica(tx: Transaction, chosen: Volume, node_id: str) -> None:

@@ -187,8 +187,17 @@ _NO_CHANGES = Assignments(complete=False)
 
 def _newer(before: Mapping[str, _Stored], current: Mapping[str, _Stored]) -> tuple[_Stored, ...]:
     return tuple(
-        obj for id, obj in sorted(current.items()) if id not in before or before[id].spec != obj.spec
+        obj
+        for id, obj in sorted(current.items())
+        if id not in before or _agent_fields(before[id]) != _agent_fields(obj)
     )
+
+
+def _agent_fields(obj: Secret | Config | Volume) -> object:
+    """Return the part of an object that an agent acts on."""
+    if isinstance(obj, Volume):
+        return obj.spec, obj.node_id, obj.stored_on, obj.generation, obj.unchecked_nodes
+    return obj.spec
 
 
 def _removed_ids(before: Mapping[str, object], current: Mapping[str, object]) -> tuple[str, ...]:

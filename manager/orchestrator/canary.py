@@ -5,7 +5,7 @@ have measured.
 the old ones. This module ends the phase.
 
 The phase is timed from when the first new task reached RUNNING, and the proxies keep the request counters. Counts with
-errors are also stored in the update's status, because a proxy's counters are lost with its node or agent.
+errors are also stored with the service, because a proxy's counters are lost with its node or agent.
 """
 
 from __future__ import annotations
@@ -95,20 +95,23 @@ class CanaryReconciler:
             return None
         if not old and (previous.task, previous.domains) == (service.spec.task, service.spec.domains):
             return promoted(service, now)  # the new version was withdrawn
-        if not old and _leaves_no_old_task(view, service, settings.weight, status):
-            return promoted(service, now, reason(Code.CANARY_NO_OLD_TASKS))
-        if not new:
+        is_cut_short = not old and _leaves_no_old_task(view, service, settings.weight, status)
+        if not new and not is_cut_short:
             return None
         requests, errors = self._counts(view, {task.id for task in new})
-        requests, errors = max(requests, status.canary_requests), max(errors, status.canary_errors)
-        expired = now >= self._end_time(view, min(map(running_since, new)) + settings.duration)
+        requests, errors = max(requests, service.canary_requests), max(errors, service.canary_errors)
+        expired = is_cut_short or now >= self._end_time(
+            view, min(map(running_since, new)) + settings.duration
+        )
         limit = settings.max_error_rate
         if clearly_above(errors, requests, limit) or (expired and errors > requests * limit):
             cause = reason(Code.CANARY_FAILED, errors=errors, requests=requests, limit=canary.percent(limit))
             return rolled_back(service, cause, now)
+        if is_cut_short:
+            return promoted(service, now, reason(Code.CANARY_NO_OLD_TASKS))
         if not expired:
-            counted = replace(status, canary_requests=requests, canary_errors=errors)
-            return replace(service, update_status=counted) if errors and counted != status else None
+            counted = replace(service, canary_requests=requests, canary_errors=errors)
+            return counted if errors and counted != service else None
         return promoted(service, now, None if requests else reason(Code.CANARY_NO_REQUESTS))
 
     def _counts(self, view: View, task_ids: Collection[str]) -> tuple[int, int]:

@@ -195,7 +195,9 @@ def _begin_canary(context: ServiceContext, slots: Sequence[Slot]) -> None:
         return
     new, old = canary.versions(service, (task for slot in slots for task in slot.tasks))
     if old and not new and canary.current(with_canary := replace(service, in_canary=True)) is not None:
-        context.change_service(with_canary)
+        context.change_service(
+            with_canary if service.in_canary else replace(with_canary, canary_requests=0, canary_errors=0)
+        )
 
 
 def _canary_slots(

@@ -22,7 +22,7 @@ from manager.orchestrator.volume_users import eligible_targets, users
 from manager.scheduler.usage import volumes_of
 from manager.scheduler.volume_affinity import awaits_disk_check
 from manager.state import Changed, Key, Plan, View
-from manager.volume_generations import copy_on, is_swapping, replaced_copy_on, with_home, without_move
+from manager.volume_generations import copy_on, is_swapping, with_home, without_move
 from pyswarm.backups.volume_rules import backup_settings
 from pyswarm.objects import (
     Node,
@@ -35,7 +35,7 @@ from pyswarm.objects import (
     VolumeBackups,
     VolumeCopy,
 )
-from pyswarm.rules.generations import generation_of, has_data
+from pyswarm.rules.generations import generation_of, has_data, outdated_replicas
 from pyswarm.rules.tasks import holds_resources, lost
 from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
 from pyswarm.status.codes import Code
@@ -345,7 +345,8 @@ def _replica_nodes(view: View, group: Sequence[Volume]) -> Sequence[str] | None:
         if not any(_in_use(view, volume, node) for volume in group)
     ]
     # A node with a replaced replica comes next, so that its data becomes a kept volume, which a user can remove.
-    eligible.sort(key=lambda node_id: not any(replaced_copy_on(volume, node_id) for volume in group))
+    outdated = {copy.node_id for volume in group for copy in outdated_replicas(volume)}
+    eligible.sort(key=lambda node_id: node_id not in outdated)
     eligible.sort(key=lambda node_id: -sum(copy_on(volume, node_id) is not None for volume in group))
     return eligible[: max(volume.spec.copies for volume in group) - 1]
 

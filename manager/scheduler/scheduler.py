@@ -30,6 +30,7 @@ from manager.scheduler.volume_affinity import Homes, waiting_for_volume
 from manager.scheduler.volume_group import VolumeGroups
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Reason, Service, Task, TaskState, Volume
+from pyswarm.rules.generations import outdated_replicas
 from pyswarm.rules.node_paths import only_node, recorded_nodes
 from pyswarm.rules.tasks import holds_resources, lost, running, wanted
 from pyswarm.status.codes import Code
@@ -257,7 +258,7 @@ class Scheduler:
     ) -> Mapping[str, None]:
         """Return the nodes for a task that leaves its volumes' home: that of their newest replica, if the task fits."""
         # A node with a replica of replaced data would serve that data unasked.
-        outdated = {copy.node_id for volume in volumes for copy in volume.replaced_copies}
+        outdated = {copy.node_id for volume in volumes for copy in outdated_replicas(volume)}
         nodes = {node_id: None for node_id in eligible if node_id not in outdated}
         for copy in sorted((copy for volume in volumes for copy in volume.copies), key=lambda copy: -copy.at):
             if copy.node_id in nodes and not self._refusal(request, view.node(copy.node_id)):

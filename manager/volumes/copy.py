@@ -19,7 +19,6 @@ from manager.data_path.addressing import transfer_address
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.orchestrator.volume_replication import backup_secret
 from manager.state import View
-from manager.volume_generations import copy_on
 from pyswarm.api import AnswerInput, Demand, NodeCommand, NodeReply
 from pyswarm.api.node_commands import (
     Answer,
@@ -27,7 +26,6 @@ from pyswarm.api.node_commands import (
     DigestVolume,
     DiscardVolume,
     EnsureImage,
-    KeepReplica,
     ListBackups,
     MakeSpace,
     MeasureVolume,
@@ -52,8 +50,8 @@ from pyswarm.backups.volume_rules import (
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid, Unavailable
-from pyswarm.objects import Generation, Node, Secret, Task, Volume
-from pyswarm.rules.generations import continues, generation_of, to_json
+from pyswarm.objects import Generation, Secret, Task, Volume
+from pyswarm.rules.generations import generation_of, to_json
 from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
 
 CAUSE_WAIT = 2.0
@@ -311,16 +309,6 @@ class Copy:
             ),
         )
         return restored.get("series", "")  # agents before 0.3.0 report none
-
-
-async def protect_replica(broker: LogBroker, node: Node | None, volume: Volume, incoming: Generation) -> None:
-    """Judge a replica that an older release has stored without its generation: make the node keep it, unless the
-    record shows it to be an earlier state of the incoming data."""
-    if node is None or not supports(node, Feature.KEPT_REPLICAS):
-        return
-    replica = copy_on(volume, node.id)
-    if replica is None or not continues(incoming, replica.generation or volume.id, replica.at):
-        await ask_node(broker, node.id, KeepReplica(name=volume.spec.name, unless_marked=True))
 
 
 async def ask_node(broker: LogBroker, node: str, request: NodeRequest[Answer]) -> Answer:

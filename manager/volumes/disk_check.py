@@ -17,14 +17,12 @@ from manager.planner import Transaction
 from manager.scheduler.volume_affinity import awaits_disk_check
 from manager.state import View
 from manager.volume_generations import with_generation
-from manager.volumes.copy import ask_node
+from manager.volumes.stored_data import read_disk
 from manager.volumes.work import ScheduledWork
-from pyswarm.api.node_commands import VolumeCopies
 from pyswarm.compatibility import Feature, supports
-from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Generation, OtherData, Volume, VolumeCopy
-from pyswarm.rules.generations import StoredData, continues, from_json, generation_of, may_serve
+from pyswarm.rules.generations import StoredData, continues, generation_of, may_serve
 
 RETRY_DELAY = 1.0
 ANSWER_TIMEOUT = 15.0
@@ -41,8 +39,8 @@ class DiskCheck(ScheduledWork):
         volumes, node_ids = await self._controller.read(_due)
         if not volumes:
             return math.inf
-        request = VolumeCopies(names=tuple(volume.spec.name for volume in volumes))
-        results = await asyncio.gather(*(self._read_disk(node_id, request) for node_id in node_ids))
+        names = [volume.spec.name for volume in volumes]
+        results = await asyncio.gather(*(self._read_disk(node_id, names) for node_id in node_ids))
         answers = {id: disk for id, disk in zip(node_ids, results, strict=True) if disk is not None}
         for volume in volumes:
             disks = {node_id: disk.get(volume.spec.name) for node_id, disk in answers.items()}
@@ -50,17 +48,11 @@ class DiskCheck(ScheduledWork):
                 await self._controller.submit(partial(_record_check, volume=volume, disks=disks))
         return RETRY_DELAY
 
-    async def _read_disk(self, node_id: str, request: VolumeCopies) -> Mapping[str, StoredData] | None:
+    async def _read_disk(self, node_id: str, names: Sequence[str]) -> Mapping[str, StoredData] | None:
         """Return the node's data by volume name, or None without a valid answer."""
-        with suppress(PyswarmError, TimeoutError, KeyError, TypeError, ValueError):
+        with suppress(PyswarmError, TimeoutError):
             async with asyncio.timeout(ANSWER_TIMEOUT):
-                return {
-                    row["Name"]: StoredData(
-                        generation=from_json(row.get("Generation")),
-                        replica_time=parse_rfc3339(row["CopiedAt"]) if row.get("CopiedAt") else None,
-                    )
-                    for row in await ask_node(self._broker, node_id, request)
-                }
+                return await read_disk(self._broker, node_id, names)
         return None
 
 
@@ -105,18 +97,22 @@ def _newer_data(volume: Volume, disks: Disks) -> tuple[str, Generation] | None:
     """Return the node and generation of data that has taken over from what the record describes."""
     # Data of the record's own epoch is the leftover of an aborted move, unless the home node has given its data up.
     least_epoch = generation_of(volume).epoch + (0 if _lacks_data(volume, disks) else 1)
+    at_home = disks.get(volume.node_id) or StoredData()
+    # The home node's mark comes first, because the volume or its record may have been created again since.
+    volume_id = (at_home.generation or generation_of(volume)).volume_id
+    live = ((id, data.generation) for id, data in disks.items() if data and data.replica_time is None)
     candidates = [
-        (node_id, data.generation)
-        for node_id, data in disks.items()
-        if data and data.generation and data.replica_time is None and data.generation.epoch >= least_epoch
+        (node_id, generation)
+        for node_id, generation in live
+        if generation and generation.volume_id == volume_id and generation.epoch >= least_epoch
     ]
     return max(candidates, key=lambda pair: (pair[1].epoch, pair[0] == volume.node_id), default=None)
 
 
 def _with_found_data(volume: Volume, node_id: str, generation: Generation, now: float) -> Volume:
-    if generation.origin == "empty" and generation.id != generation_of(volume).id:
-        volume = with_new_series(volume, generation.id, now)
     corrected = with_generation(volume, generation, node_id)
+    if generation.origin == "empty" and generation.id != generation_of(volume).id:
+        corrected = with_new_series(corrected, generation.id, now)
     # The command that waits for an aborted restore must still see its failure.
     corrected = replace(corrected, trouble=volume.trouble, move_reason=volume.move_reason, anywhere=False)
     return replace(corrected, move=volume.move) if node_id == volume.node_id else corrected

@@ -17,9 +17,9 @@ from manager.volumes.copy import (
     first_data,
     freeze_hooks_of,
     open_command,
-    protect_replica,
     result_of,
 )
+from manager.volumes.stored_data import protect_replica, require_data
 from pyswarm.api import AnswerInput, NodeCommand
 from pyswarm.api.node_commands import SettleVolumes, SnapshotVolumes
 from pyswarm.clock import Clock, IdSource
@@ -66,6 +66,7 @@ class GroupCopy:
 
         If this fails, the partly received data is discarded, and the node keeps the replicas that it had before.
         """
+        await require_data(self._broker, self._source_node, list(self._volumes.values()))
         try:
             known = await self._live_passes(clock, ids)
             at, number = clock.now(), ids.new_id()

@@ -22,7 +22,8 @@ from manager.planner import Transaction
 from manager.scheduler.volume_affinity import awaits_disk_check
 from manager.state import Changed, View
 from manager.volume_generations import arriving_generation, copy_on
-from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, list_request, protect_replica
+from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, list_request
+from manager.volumes.stored_data import protect_replica, require_data
 from manager.volumes.work import VolumeWork, record_kept
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.backups.reference import LATEST, BackupReference
@@ -176,6 +177,9 @@ class VolumeMover(VolumeWork):
             move = replace(move, backup=await self._choose_backup(volume, move))
             await self._fetch(copy, volume, move)
             return replace(move, phase="copied")
+        await require_data(
+            self._broker, await self._controller.read(lambda view: view.node(copy.source)), [volume]
+        )
         replica = copy_on(volume, move.to)
         known = replica.known if replica is not None else ""
         before = math.inf

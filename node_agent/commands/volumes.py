@@ -88,7 +88,7 @@ class VolumeCommands:
             selected = [each.name for each in found if each.name in request.names]
         else:
             selected = [each.name for each in found if not (each.anonymous or ANONYMOUS in each.labels)]
-        rows = await self._storage.copies.rows(selected)
+        rows = await self._storage.copies.rows(selected, sizes=request.sizes)
         writing = {id for id, task in self._tasks().items() if running(task)}
         return [{**row, "Open": row["WriterId"] in writing} for row in rows]
 

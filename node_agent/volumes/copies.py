@@ -12,6 +12,7 @@ from typing import Any
 
 from node_agent.interfaces import VolumeDataMissing
 from node_agent.threads import in_thread
+from node_agent.volumes.store import is_empty
 from pyswarm.clock import Clock, rfc3339
 from pyswarm.concurrency import Background
 from pyswarm.host import durable, json_records
@@ -46,7 +47,9 @@ class Writer:
 
 def stored_data(directory: Path) -> StoredData | None:
     """Describe the data in a volume's directory, or return None if there is none."""
-    if not (directory / "_data").exists():
+    data = directory / "_data"
+    # An empty directory with nothing beside it was made by hand or by a bind mount, in place of a lost volume.
+    if not data.exists() or (list(directory.iterdir()) == [data] and is_empty(data)):
         return None
     generation = from_json(json_records.read(directory / GENERATION, dict[str, Any]))
     if generation is None and (directory / GENERATION).exists():
@@ -118,9 +121,9 @@ class VolumeCopies:
         """Return the task that last mounted the volume for writing, or an empty `Writer` if that is unknown."""
         return json_records.read(self._root / name / WRITER, Writer) or Writer()
 
-    async def rows(self, names: Sequence[str]) -> Sequence[Mapping[str, Any]]:
+    async def rows(self, names: Sequence[str], *, sizes: bool = True) -> Sequence[Mapping[str, Any]]:
         """Return a report on each volume for the managers. `Size` is None if it has not been measured yet."""
-        await self._measure(names)
+        await self._measure(names if sizes else ())
         return await in_thread(lambda: [self._row(name, self.writer(name)) for name in names])
 
     def _row(self, name: str, writer: Writer) -> Mapping[str, Any]:

@@ -54,7 +54,7 @@ from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.host import durable
 from pyswarm.objects import Generation
-from pyswarm.rules.generations import may_overwrite
+from pyswarm.rules.generations import from_json, may_overwrite, to_json
 
 log = logging.getLogger(__name__)
 
@@ -363,9 +363,12 @@ class VolumeMoves:
                 raise Conflict(f"volume {name}: its data has not arrived on this node")
             else:  # the request is repeated, or turns the data that a move has left here into a replica
                 remove_tree(home / "arriving")
-            # Marked first: new data under the old generation would be replicated over the old data's replicas.
-            mark_generation(home, generations.get(name))
-            entries[name] = {"labels": labels[name], "inode": inode}
+            generation = generations.get(name)
+            entries[name] = {
+                "labels": labels[name],
+                "inode": inode,
+                "generation": generation and to_json(generation),
+            }
         journal = self._root / f".settling-{RandomIds().new_id()}"
         durable.write(journal, json.dumps({"copied": copied, "volumes": entries}).encode())
         return self._settle_journal(journal)
@@ -374,6 +377,9 @@ class VolumeMoves:
         try:
             plan = json.loads(journal.read_bytes())
             volumes = plan["volumes"]
+            # Marked first: new data under the old generation would be replicated over the old data's replicas.
+            for name, volume in volumes.items():
+                mark_generation(self._root / name, from_json(volume.get("generation")))
             earlier = {name: self._swap(name, volume["inode"]) for name, volume in volumes.items()}
             kept = {
                 name: self._settle(name, volume["labels"], plan["copied"]) for name, volume in volumes.items()

@@ -50,7 +50,7 @@ from pyswarm.risks.data_loss import removal_warnings, unused_inherited_volume
 from pyswarm.risks.ignored_limits import limit_warnings
 from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
 from pyswarm.risks.volume_writers import shared_database
-from pyswarm.rules.generations import has_current_backup
+from pyswarm.rules.generations import has_current_backup, outdated_replicas
 from pyswarm.rules.pending_reasons import end_reason
 from pyswarm.rules.restarts import STABLE
 from pyswarm.rules.tasks import PAUSED_UPDATE, WENT_WRONG, is_job, lost, running, running_since, wanted
@@ -667,8 +667,8 @@ def _failover(found: Volume, cluster: Snapshot) -> Iterable[str]:
                 else "Failover waits for a node with a copy that can run its services"
             )
         yield f"The volume {name} has a copy from {cluster.ago(copied_at(found))}. {when}."
-    elif found.replaced_copies and lost(home):
-        host = cluster.host(max(found.replaced_copies, key=lambda copy: copy.at).node_id)
+    elif outdated_replicas(found) and lost(home):
+        host = cluster.host(max(outdated_replicas(found), key=lambda copy: copy.at).node_id)
         yield (
             f"The volume {name} does not fail over, because its copy on {host} is from before its data was replaced. "
             f"`pyswarm volume update --node {host} {name}` starts from that older data."

@@ -62,9 +62,6 @@ class UpdateStatus(Message):
     """Why the rollback began. It is kept after the rollback has completed."""
     canary_untested: Reason | None = None
     """Why the canary phase ended without having tested the new version. It is kept after the update has completed."""
-    canary_requests: int = 0
-    canary_errors: int = 0
-    """The highest counts that the proxies have reported for the canary. Both are 0 until its first error."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -143,6 +140,9 @@ class Service(Message):
     """For each node path that ties the service to a node, the id of the node on which it last used that path."""
     preview_of: str = ""
     """If the service belongs to a preview: the stack that the preview is a copy of."""
+    canary_requests: int = 0
+    canary_errors: int = 0
+    """The highest counts that the proxies have reported for the canary. Both are 0 until its first error."""
 
     @property
     def schedule_paused(self) -> bool:

@@ -23,13 +23,15 @@ class Generation(Message):
     epoch: int = 0
     """Rises with each new generation and each move, so that nodes' data can be ordered without their clocks."""
     origin: GenerationOrigin = "first"
-    """`empty` is any start on a node without a replica, even if that node has data from an earlier time."""
+    """`empty` is a start on a node that has no data as far as the record knows."""
     source: str = ""
     """The restored backup, the copied volume, or the id of the previous home node."""
     parent: str = ""
     """The id of the generation that this one replaced or continued."""
     parent_at: float = 0.0
     """After a failover: the time of the parent's state that this generation continues."""
+    volume_id: str = ""
+    """Tells the data apart from that of a removed volume with the same name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -77,6 +79,10 @@ class VolumeCopy(Message):
     """Seconds for which the volume's containers were paused to make this replica; 0 if unknown."""
     generation: str = ""
     """The id of the replica's generation. Older releases leave it out, which means the volume's first."""
+    was_home: bool = False
+    """In `Volume.replaced_copies`: whether this is the live data that a former home node was left with."""
+    series: str = ""
+    """In `Volume.replaced_copies`: the series of that data's backups, which continues if the volume returns to it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -247,7 +253,7 @@ class Volume(Message):
     stored_on: str = ""
     """The home node's id, once that node is known to have the data. It then never creates the volume again."""
     replaced_copies: tuple[VolumeCopy, ...] = ()
-    """The replicas of data that was replaced. Only a user can return to one; a new replica makes it a kept volume."""
+    """The replaced data on other nodes. A user can return to it, until incoming data makes it a kept volume."""
     unchecked_nodes: tuple[str, ...] = ()
     """The ids of the nodes whose disks may contradict this record. See `manager.volumes.disk_check`."""
     other_data: OtherData | None = None

@@ -11,7 +11,7 @@ from typing import Any
 
 from pyswarm.host import json_records
 from pyswarm.message import own_fields
-from pyswarm.objects import Generation, Volume
+from pyswarm.objects import Generation, Volume, VolumeCopy
 
 _MAX_EPOCH = 2**31
 _MAX_JSON = 2048
@@ -29,7 +29,7 @@ class StoredData:
 
 def generation_of(volume: Volume) -> Generation:
     """Return the current generation. The first has the volume's id, so older releases' volumes need no migration."""
-    return volume.generation or Generation(id=volume.id)
+    return volume.generation or Generation(id=volume.id, volume_id=volume.id)
 
 
 def continues(generation: Generation, earlier_id: str, at: float) -> bool:
@@ -53,15 +53,24 @@ def has_data(volume: Volume) -> bool:
 
 
 def may_serve(volume: Volume, stored: StoredData | None) -> bool:
-    """Return whether the home node may give its data to a task, or create the volume if it has none."""
+    """Return whether the home node may mount, send and back up its data, or create the volume if it has none."""
     if not has_data(volume):
         return True
     if stored is None:
         return False
-    if stored.replica_time is None or stored.generation is None:
+    if stored.generation is None:
         return True
-    # A replica lacks the last writes, so it takes over only by a decision that is newer than the replica.
-    return stored.generation.epoch < generation_of(volume).epoch
+    current = generation_of(volume)
+    is_earlier = stored.generation.epoch < current.epoch
+    if stored.replica_time is not None and not is_earlier:
+        return False  # a replica lacks the last writes, so it takes over only by a later decision
+    # Otherwise the disk has gone back to replaced data, as when a machine is restored from a snapshot.
+    return stored.generation.id == current.id or current.origin == "failover" or not is_earlier
+
+
+def outdated_replicas(volume: Volume) -> list[VolumeCopy]:
+    """Return the replicas from before the volume's data was replaced."""
+    return [copy for copy in volume.replaced_copies if not copy.was_home]
 
 
 def has_current_backup(volume: Volume) -> bool:

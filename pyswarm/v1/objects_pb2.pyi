@@ -1342,7 +1342,7 @@ class Endpoint(_message.Message):
     def __init__(self, spec: _Optional[_Union[EndpointSpec, _Mapping]] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIP, _Mapping]]] = ...) -> None: ...
 
 class UpdateStatus(_message.Message):
-    __slots__ = ("state", "started_at", "completed_at", "message", "progressed_at", "next_at", "total", "reason", "stop_first", "rollback_reason", "canary_untested", "canary_requests", "canary_errors")
+    __slots__ = ("state", "started_at", "completed_at", "message", "progressed_at", "next_at", "total", "reason", "stop_first", "rollback_reason", "canary_untested")
     STATE_FIELD_NUMBER: _ClassVar[int]
     STARTED_AT_FIELD_NUMBER: _ClassVar[int]
     COMPLETED_AT_FIELD_NUMBER: _ClassVar[int]
@@ -1354,8 +1354,6 @@ class UpdateStatus(_message.Message):
     STOP_FIRST_FIELD_NUMBER: _ClassVar[int]
     ROLLBACK_REASON_FIELD_NUMBER: _ClassVar[int]
     CANARY_UNTESTED_FIELD_NUMBER: _ClassVar[int]
-    CANARY_REQUESTS_FIELD_NUMBER: _ClassVar[int]
-    CANARY_ERRORS_FIELD_NUMBER: _ClassVar[int]
     state: str
     started_at: float
     completed_at: float
@@ -1367,9 +1365,7 @@ class UpdateStatus(_message.Message):
     stop_first: Reason
     rollback_reason: Reason
     canary_untested: Reason
-    canary_requests: int
-    canary_errors: int
-    def __init__(self, state: _Optional[str] = ..., started_at: _Optional[float] = ..., completed_at: _Optional[float] = ..., message: _Optional[str] = ..., progressed_at: _Optional[float] = ..., next_at: _Optional[float] = ..., total: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., stop_first: _Optional[_Union[Reason, _Mapping]] = ..., rollback_reason: _Optional[_Union[Reason, _Mapping]] = ..., canary_untested: _Optional[_Union[Reason, _Mapping]] = ..., canary_requests: _Optional[int] = ..., canary_errors: _Optional[int] = ...) -> None: ...
+    def __init__(self, state: _Optional[str] = ..., started_at: _Optional[float] = ..., completed_at: _Optional[float] = ..., message: _Optional[str] = ..., progressed_at: _Optional[float] = ..., next_at: _Optional[float] = ..., total: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., stop_first: _Optional[_Union[Reason, _Mapping]] = ..., rollback_reason: _Optional[_Union[Reason, _Mapping]] = ..., canary_untested: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
 
 class JobStatus(_message.Message):
     __slots__ = ("iteration", "last_execution", "scheduled_since", "failure", "missed", "timed_out", "ended_iteration", "ended_at", "interrupted_slot", "paused_at")
@@ -1408,7 +1404,7 @@ class AutoscaleStatus(_message.Message):
     def __init__(self, at: _Optional[_Iterable[float]] = ..., replicas: _Optional[_Iterable[int]] = ..., desired: _Optional[int] = ..., by_hand: _Optional[bool] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring", "path_nodes", "preview_of")
+    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring", "path_nodes", "preview_of", "canary_requests", "canary_errors")
     class PathNodesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1434,6 +1430,8 @@ class Service(_message.Message):
     RETIRING_FIELD_NUMBER: _ClassVar[int]
     PATH_NODES_FIELD_NUMBER: _ClassVar[int]
     PREVIEW_OF_FIELD_NUMBER: _ClassVar[int]
+    CANARY_REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    CANARY_ERRORS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ServiceSpec
@@ -1452,7 +1450,9 @@ class Service(_message.Message):
     retiring: bool
     path_nodes: _containers.ScalarMap[str, str]
     preview_of: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ..., replaces: _Optional[_Iterable[str]] = ..., outgoing_routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., retiring: _Optional[bool] = ..., path_nodes: _Optional[_Mapping[str, str]] = ..., preview_of: _Optional[str] = ...) -> None: ...
+    canary_requests: int
+    canary_errors: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ..., replaces: _Optional[_Iterable[str]] = ..., outgoing_routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., retiring: _Optional[bool] = ..., path_nodes: _Optional[_Mapping[str, str]] = ..., preview_of: _Optional[str] = ..., canary_requests: _Optional[int] = ..., canary_errors: _Optional[int] = ...) -> None: ...
 
 class NetworkAttachment(_message.Message):
     __slots__ = ("network_id", "addresses", "aliases", "mac_address")
@@ -1941,20 +1941,22 @@ class PathReport(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., paths: _Optional[_Iterable[_Union[PeerPath, _Mapping]]] = ..., applied: _Optional[int] = ..., implementation: _Optional[str] = ...) -> None: ...
 
 class Generation(_message.Message):
-    __slots__ = ("id", "epoch", "origin", "source", "parent", "parent_at")
+    __slots__ = ("id", "epoch", "origin", "source", "parent", "parent_at", "volume_id")
     ID_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     PARENT_FIELD_NUMBER: _ClassVar[int]
     PARENT_AT_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     id: str
     epoch: int
     origin: str
     source: str
     parent: str
     parent_at: float
-    def __init__(self, id: _Optional[str] = ..., epoch: _Optional[int] = ..., origin: _Optional[str] = ..., source: _Optional[str] = ..., parent: _Optional[str] = ..., parent_at: _Optional[float] = ...) -> None: ...
+    volume_id: str
+    def __init__(self, id: _Optional[str] = ..., epoch: _Optional[int] = ..., origin: _Optional[str] = ..., source: _Optional[str] = ..., parent: _Optional[str] = ..., parent_at: _Optional[float] = ..., volume_id: _Optional[str] = ...) -> None: ...
 
 class VolumeMove(_message.Message):
     __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "backup", "series", "any_stack", "source")
@@ -1983,18 +1985,22 @@ class VolumeMove(_message.Message):
     def __init__(self, to: _Optional[str] = ..., group: _Optional[str] = ..., phase: _Optional[str] = ..., since: _Optional[float] = ..., known: _Optional[str] = ..., error: _Optional[str] = ..., snapshot: _Optional[str] = ..., backup: _Optional[str] = ..., series: _Optional[str] = ..., any_stack: _Optional[bool] = ..., source: _Optional[str] = ...) -> None: ...
 
 class VolumeCopy(_message.Message):
-    __slots__ = ("node_id", "at", "known", "freeze", "generation")
+    __slots__ = ("node_id", "at", "known", "freeze", "generation", "was_home", "series")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     AT_FIELD_NUMBER: _ClassVar[int]
     KNOWN_FIELD_NUMBER: _ClassVar[int]
     FREEZE_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
+    WAS_HOME_FIELD_NUMBER: _ClassVar[int]
+    SERIES_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     at: float
     known: str
     freeze: float
     generation: str
-    def __init__(self, node_id: _Optional[str] = ..., at: _Optional[float] = ..., known: _Optional[str] = ..., freeze: _Optional[float] = ..., generation: _Optional[str] = ...) -> None: ...
+    was_home: bool
+    series: str
+    def __init__(self, node_id: _Optional[str] = ..., at: _Optional[float] = ..., known: _Optional[str] = ..., freeze: _Optional[float] = ..., generation: _Optional[str] = ..., was_home: _Optional[bool] = ..., series: _Optional[str] = ...) -> None: ...
 
 class OtherData(_message.Message):
     __slots__ = ("node_id", "is_newer", "kept_in")

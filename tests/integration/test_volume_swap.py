@@ -118,7 +118,7 @@ async def test_a_home_node_serves_neither_nothing_nor_a_replica_in_place_of_the_
     with pytest.raises(VolumeDataMissing):
         other.copies.require_data(record)
 
-    failed_over = replace(record, generation=NEXT)
+    failed_over = replace(record, generation=replace(NEXT, origin="failover"))
     other.copies.require_data(failed_over)
     other.copies.record_home(failed_over)
     (row,) = await other.copies.rows(["data"])

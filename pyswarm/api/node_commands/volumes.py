@@ -24,6 +24,8 @@ class VolumeCopies(NodeRequest[Sequence[Struct]]):
 
     verb = "volume.copies"
     names: tuple[str, ...] = ()
+    sizes: bool = True
+    """Whether to measure the volumes, which walks all their files."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

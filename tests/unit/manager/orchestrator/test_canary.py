@@ -164,3 +164,11 @@ def test_a_leader_that_takes_over_after_the_canarys_time_waits_for_the_counters(
     for line in ("outage 5m", "traffic web.1 requests=3 errors=3", "tick 9s"):
         stage.do(line)
     assert next(stage.view.services()).spec.task.container.image == "a:1"
+
+
+@pytest.mark.parametrize("command", ["scale web 0", "force web"])
+def test_a_canarys_errors_outlast_its_tasks(command) -> None:
+    stage = beside_one_old_task()
+    for line in ("traffic web.1 requests=3 errors=3", "tick 3s", command, "tick 120s"):
+        stage.do(line)
+    assert next(stage.view.services()).spec.task.container.image == "a:1"

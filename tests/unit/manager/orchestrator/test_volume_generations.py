@@ -8,12 +8,14 @@ from manager import query
 from manager.changes.removal import remove
 from manager.changes.volume_copy import copy_volume
 from manager.changes.volumes import move_volume
+from manager.dispatcher.assignments import _newer
 from manager.orchestrator.volume_replication import backups_due, due, next_backup, replica_shortfall
 from manager.volume_generations import from_backup
 from manager.volumes.disk_check import with_disks
+from manager.volumes.stored_data import require_data
 from manager.volumes.work import record_kept
 from pyswarm.backups.protection import Status, protection
-from pyswarm.errors import InUse
+from pyswarm.errors import InUse, Invalid
 from pyswarm.objects import Cluster, Generation, OtherData, TaskState, Volume
 from pyswarm.risks.left_data import notices
 from pyswarm.rules.generations import StoredData, from_json, generation_of, has_data, to_json
@@ -105,7 +107,7 @@ def test_a_move_keeps_the_generation_and_its_replicas():
     stage = staged(*REPLICATED)
     stage._change(lambda tx: move_volume(tx, record(stage), "n3"))
     stage.do("tick 10s")
-    assert record(stage).generation == Generation(id=record(stage).id, epoch=1)
+    assert record(stage).generation == replace(FIRST, epoch=1)
     assert [copy.node_id for copy in record(stage).copies] == ["n1"]
 
 
@@ -116,6 +118,41 @@ def test_an_empty_start_says_where_the_replica_is_until_the_user_chooses():
     assert "`pyswarm volume copy data.kept-1 data`" in advice(stage)
     stage.do("bind data n3")
     assert not advice(stage)
+
+
+@pytest.mark.parametrize("wrong_node", ["n3", "''"])
+def test_a_volume_returns_to_its_former_home_with_its_replicas_and_backups(wrong_node):
+    stage = staged(*REPLICATED, "tick 5s", "new-leader", "freeze")
+    stage._put(replace(record(stage), backups=replace(record(stage).backups, series="own")))
+    stage.do(f"bind data {wrong_node}")
+    assert record(stage).other_data == OtherData(node_id="n1")
+    assert record(stage).backups.series != "own"
+    stage.do("bind data n1")
+    volume = record(stage)
+    assert (volume.other_data, volume.started_from, [copy.node_id for copy in volume.copies]) == (
+        None,
+        0,
+        ["n2"],
+    )
+    assert (volume.backups.series, volume.backups.provisional_until) == ("own", 0)
+
+
+def test_an_agent_learns_that_its_volume_has_data():
+    volume = Volume(id="v", node_id="n1")
+    stored = replace(volume, stored_on="n1")
+    assert _newer({"v": volume}, {"v": stored}) == (stored,)
+
+
+async def test_a_disk_that_went_back_to_replaced_data_is_no_source(monkeypatch):
+    async def ask_node(broker, node_id, request):
+        return [{"Name": "data", "Generation": to_json(FIRST)}]
+
+    monkeypatch.setattr("manager.volumes.stored_data.ask_node", ask_node)
+    stage = staged(*REPLICATED, "new-leader")
+    await require_data(None, stage.view.node("n1"), [record(stage)])
+    run(stage, "restore data", "tick 10s")
+    with pytest.raises(Invalid, match="no longer on its home node"):
+        await require_data(None, stage.view.node("n1"), [record(stage)])
 
 
 @pytest.mark.parametrize("replica", ["n2", "n3", None])
@@ -162,10 +199,10 @@ def test_missing_data_is_given_up_only_after_the_node_has_refused_a_task():
     assert (has_data(record(stage)), record(stage).copies) == (False, ())
 
 
-FIRST = Generation(id="volume-data")
+FIRST = Generation(id="volume-data", volume_id="volume-data")
 LIVE, REPLICA = StoredData(generation=FIRST), StoredData(generation=FIRST, replica_time=1.0)
 MOVED = StoredData(generation=replace(FIRST, epoch=1))
-RESTORED = StoredData(generation=Generation(id="new", epoch=1, origin="restore", parent=FIRST.id))
+RESTORED = StoredData(generation=replace(FIRST, id="new", epoch=1, origin="restore", parent=FIRST.id))
 
 
 @pytest.mark.parametrize(
@@ -177,6 +214,12 @@ RESTORED = StoredData(generation=Generation(id="new", epoch=1, origin="restore",
         pytest.param((REPLICA, MOVED, None), "n2", [], id="moved to its replica's node"),
         pytest.param((LIVE, REPLICA, RESTORED), "n3", [], id="restored elsewhere"),
         pytest.param((RESTORED, REPLICA, None), "n1", [], id="restored in place"),
+        pytest.param(
+            (LIVE, REPLICA, StoredData(generation=Generation(id="x", epoch=9))),
+            "n1",
+            ["n2"],
+            id="a removed volume",
+        ),
         pytest.param((None, None, StoredData()), "n1", [], id="only a global service's volume"),
     ],
 )
