@@ -11,7 +11,7 @@ from pyswarm.backups.reference import BackupReference
 from pyswarm.backups.series import copy_of, descends_from, is_copy, same_writer, taken_over
 from pyswarm.backups.volume_rules import backup_settings, in_data_repository
 from pyswarm.errors import Conflict
-from pyswarm.objects import Cluster, Object, Verification, Volume, VolumeBackups, VolumeMove
+from pyswarm.objects import Cluster, Object, Verification, Volume, VolumeBackups, VolumeCopy, VolumeMove
 
 PROVISIONAL_PERIOD = 48 * 3600.0
 """Seconds after a volume's creation during which its scheduled backups are marked as provisional.
@@ -57,6 +57,19 @@ def after_restore(volume: Volume, move: VolumeMove, writer: str, now: float) -> 
         series = copy_of(move.series, writer)
     destination = volume.spec.backup.to if volume.spec.backup is not None else backups.destination
     return replace(backups, series=series, provisional_until=0.0, destination=destination)
+
+
+def after_failover(volume: Volume, start: VolumeCopy, writer: str) -> VolumeBackups:
+    """Return the backup status of a volume that continues from the data on another node."""
+    backups = replace(volume.backups, ahead_of_failover="")
+    is_related = same_writer(backups.series, start.series) or descends_from(backups.series, start.series)
+    if start.series and not is_related:  # it returns from an empty start
+        return replace(backups, series=start.series, provisional_until=0.0)
+    if start.was_home or backups.at <= start.at:
+        return backups
+    # The last backup may be the only copy of the writes since the replica, and a new series never prunes it.
+    series = series_of(volume) if is_copy(backups.series) else taken_over(copy_of(series_of(volume), writer))
+    return replace(backups, series=series, provisional_until=0.0, ahead_of_failover=backups.snapshot)
 
 
 def with_new_series(volume: Volume, series: str, now: float) -> Volume:

@@ -8,7 +8,7 @@ import hashlib
 from collections.abc import Iterable
 from dataclasses import replace
 
-from manager.backup_series import after_restore, with_new_series
+from manager.backup_series import after_failover, after_restore, with_new_series
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import Generation, GenerationOrigin, Volume, VolumeCopy, VolumeMove
 from pyswarm.rules.generations import continues, generation_of, has_data
@@ -48,12 +48,9 @@ def with_home(volume: Volume, node_id: str, now: float) -> Volume:
         parent=replica.generation or volume.id,
         parent_at=replica.at,
     )
-    backups = volume.backups
-    if replica.series not in ("", backups.series):
-        backups = replace(backups, series=replica.series, provisional_until=0.0)
     return replace(
         with_generation(volume, generation, node_id),
-        backups=backups,
+        backups=after_failover(volume, replica, generation.id),
         started_from=0.0 if replica.was_home else replica.at,
         failed_over_from=volume.node_id,
         other_data=None if has_other_data(volume, node_id) else volume.other_data,

@@ -685,9 +685,11 @@ def lost_writes(volume: Volume, cluster: Snapshot) -> str:
         "that time are missing."
     )
     previous = cluster.known.node(volume.failed_over_from)
-    return (
-        f"{text} That data stays on {previous.hostname_or_id}: see `pyswarm volume ls`." if previous else text
-    )
+    if previous:
+        text += f" That data stays on {previous.hostname_or_id}: see `pyswarm volume ls`."
+    if backup := volume.backups.ahead_of_failover[:8]:
+        text += f" A backup is newer than the copy: `pyswarm volume restore --snapshot {backup} {volume.spec.name}`."
+    return text
 
 
 def _restore_advice(found: Volume, cluster: Snapshot) -> str:

@@ -130,6 +130,8 @@ class VolumeBackups(Message):
     """The id of the last backup's generation. Older releases leave it out, which means the volume's first."""
     tried_generation: str = ""
     """The same for the last attempt, whatever its outcome."""
+    ahead_of_failover: str = ""
+    """The id of a backup that has later writes than the replica from which the last failover started."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -26,6 +26,10 @@ async def check_writers(client: Client, *specs: ServiceSpec | None) -> list[Reas
     if not any(writer.tasks for spec in changed.values() for writer in writers_of(spec)):
         return []
     before = {spec.name: spec for spec in lasting_specs(await client.services())}
+    if all(
+        spec.standalone for spec in changed.values()
+    ):  # among themselves, containers share volumes as in Docker
+        before = {name: spec for name, spec in before.items() if not spec.standalone}
     return added_writers(before.values(), (before | changed).values(), await client.volumes())
 
 

@@ -2013,7 +2013,7 @@ class OtherData(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., is_newer: _Optional[bool] = ..., kept_in: _Optional[str] = ...) -> None: ...
 
 class VolumeBackups(_message.Message):
-    __slots__ = ("at", "snapshot", "asked", "tried", "trouble", "reason", "series", "provisional_until", "freeze", "destination", "new_repository", "generation", "tried_generation")
+    __slots__ = ("at", "snapshot", "asked", "tried", "trouble", "reason", "series", "provisional_until", "freeze", "destination", "new_repository", "generation", "tried_generation", "ahead_of_failover")
     AT_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     ASKED_FIELD_NUMBER: _ClassVar[int]
@@ -2027,6 +2027,7 @@ class VolumeBackups(_message.Message):
     NEW_REPOSITORY_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
     TRIED_GENERATION_FIELD_NUMBER: _ClassVar[int]
+    AHEAD_OF_FAILOVER_FIELD_NUMBER: _ClassVar[int]
     at: float
     snapshot: str
     asked: float
@@ -2040,7 +2041,8 @@ class VolumeBackups(_message.Message):
     new_repository: bool
     generation: str
     tried_generation: str
-    def __init__(self, at: _Optional[float] = ..., snapshot: _Optional[str] = ..., asked: _Optional[float] = ..., tried: _Optional[float] = ..., trouble: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., series: _Optional[str] = ..., provisional_until: _Optional[float] = ..., freeze: _Optional[float] = ..., destination: _Optional[str] = ..., new_repository: _Optional[bool] = ..., generation: _Optional[str] = ..., tried_generation: _Optional[str] = ...) -> None: ...
+    ahead_of_failover: str
+    def __init__(self, at: _Optional[float] = ..., snapshot: _Optional[str] = ..., asked: _Optional[float] = ..., tried: _Optional[float] = ..., trouble: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., series: _Optional[str] = ..., provisional_until: _Optional[float] = ..., freeze: _Optional[float] = ..., destination: _Optional[str] = ..., new_repository: _Optional[bool] = ..., generation: _Optional[str] = ..., tried_generation: _Optional[str] = ..., ahead_of_failover: _Optional[str] = ...) -> None: ...
 
 class Verification(_message.Message):
     __slots__ = ("at", "tried", "reason")

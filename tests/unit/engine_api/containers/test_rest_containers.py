@@ -261,3 +261,13 @@ async def test_an_image_lookup_is_cached_per_user(tmp_path: Path, monkeypatch: p
             )
             await rest("GET", "/containers/json")
             assert ask.call_count == asked
+
+
+async def test_a_container_that_joins_a_services_volume_gets_a_warning(tmp_path: Path) -> None:
+    mount = {"Type": "volume", "Source": "rows", "Target": "/db"}
+    service = {"Name": "rows-db", "TaskTemplate": {"ContainerSpec": {"Image": "db", "Mounts": [mount]}}}
+    async with rest_over(tmp_path, *world(0.0)) as rest:
+        _answers(rest, image_inspect=IMAGE)
+        await rest("POST", "/services/create", service)
+        created = await rest("POST", "/containers/create", {**WEB, "HostConfig": {"Binds": ["rows:/db"]}})
+        assert "several tasks can write to volume rows" in created["Warnings"][0]

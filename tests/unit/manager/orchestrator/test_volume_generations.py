@@ -15,8 +15,9 @@ from manager.volumes.disk_check import with_disks
 from manager.volumes.stored_data import require_data
 from manager.volumes.work import record_kept
 from pyswarm.backups.protection import Status, protection
+from pyswarm.backups.series import latest_series, own_ids
 from pyswarm.errors import InUse, Invalid
-from pyswarm.objects import Cluster, Generation, OtherData, TaskState, Volume
+from pyswarm.objects import Cluster, Generation, OtherData, TaskState, Volume, VolumeBackups
 from pyswarm.risks.left_data import notices
 from pyswarm.rules.generations import StoredData, from_json, generation_of, has_data, to_json
 from pyswarm.specs import BackupSpec
@@ -135,6 +136,15 @@ def test_a_volume_returns_to_its_former_home_with_its_replicas_and_backups(wrong
         ["n2"],
     )
     assert (volume.backups.series, volume.backups.provisional_until) == ("own", 0)
+
+
+def test_a_backup_that_is_newer_than_the_failovers_replica_is_named_and_never_pruned():
+    stage = staged(*REPLICATED, "tick 1m")
+    stage._put(replace(record(stage), backups=VolumeBackups(at=stage.now, snapshot="1a", series="own")))
+    run(stage, "down n1", "tick 20m")
+    backups = record(stage).backups
+    assert (backups.ahead_of_failover, "own" in own_ids(backups.series)) == ("1a", False)
+    assert latest_series({"own": [1], backups.series: [2]}) == [backups.series]
 
 
 def test_an_agent_learns_that_its_volume_has_data():

@@ -80,6 +80,8 @@ RELEASED = {
 TEXT = st.text(min_size=1, max_size=5)
 LISTS = st.dictionaries(TEXT, st.lists(TEXT, max_size=2), max_size=2)
 VALUES: dict[str, st.SearchStrategy[Any]] = {
+    "Struct | None": st.sampled_from([None, {"id": "a", "epoch": 1}]),
+    "Mapping[str, Struct]": st.just({"data": {"id": "a"}}),
     "str": TEXT,
     "bool": st.booleans(),
     "int": st.integers(0, 99),
