@@ -9,6 +9,7 @@ from functools import cache
 from manager import query
 from manager.backup_series import destination_of, take_over_volume
 from manager.changes.restore_sources import source_named, sources
+from manager.changes.retry import retry_failed
 from manager.orchestrator.volume_migration import with_new_move
 from manager.orchestrator.volume_replication import (
     consistency_group,
@@ -87,6 +88,7 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
         _choose_for_replica(tx, volume, node_id)
     if changed != volume:
         tx.put(changed)
+    _retry_if_data_was_missing(tx, volume)
     return changed
 
 
@@ -100,6 +102,13 @@ def _is_data_missing(view: View, volume: Volume) -> bool:
     tasks = (task for task in view.tasks_of_node(volume.node_id) if volume.spec.name in volumes_of(task))
     last = max((t for t in tasks if t.status.reason or t.status.started_at), key=age_order, default=None)
     return last is not None and reasons.same(last.status.reason, missing)
+
+
+def _retry_if_data_was_missing(tx: Transaction, volume: Volume) -> None:
+    """Start the services whose tasks were rejected, without their restart delay, and even if they have given up."""
+    if _is_data_missing(tx.view, volume):
+        for service in query.services_with_volume(tx.view, volume):
+            retry_failed(tx, service)
 
 
 def _other_data(view: View, before: Volume, after: Volume) -> OtherData | None:
@@ -249,6 +258,7 @@ def restore_volume(
                 each, node_id=each.node_id or to.id, move=move, trouble="", move_reason=None, anywhere=False
             )
         )
+    _retry_if_data_was_missing(tx, volume)
     return tx.view.get(Volume, volume.id) or volume
 
 

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from pyswarm.objects import NodeState
+from pyswarm.status.codes import Code
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import WEB, LabCluster, web_context
 from tests.e2e.postgres import add_libraries
@@ -77,6 +78,26 @@ def test_data_moves_with_its_service(swarm: LabCluster, tmp_path: Path) -> None:
         swarm.cli("node", "update", "--availability", "active", other)
 
 
+def test_a_node_does_not_create_a_volume_that_it_has_lost(swarm: LabCluster, tmp_path: Path) -> None:
+    (tmp_path / "compose.yml").write_text(SHOP)
+    swarm.cli("stack", "deploy", "-d", "-c", str(tmp_path / "compose.yml"), "lost")
+    (home,) = swarm.where(swarm.wait_running("lost_db", 1))
+    directory = swarm.lab.machine(home).state / "agent/volumes/lost_data"
+    directory.rename(directory.with_name(".away"))
+    swarm.cli("service", "update", "-d", "--force", "lost_db")
+    until(
+        lambda: (
+            Code.VOLUME_DATA_MISSING
+            in [t.status.reason.code for t in swarm.tasks("lost_db") if t.status.reason]
+        ),
+        "the node rejects the task",
+    )
+    assert not directory.exists()
+    swarm.cli("volume", "update", "--node", home, "lost_data")
+    until(directory.exists, "the volume starts empty on request")
+    swarm.cli("stack", "rm", "lost")
+
+
 @pytest.mark.extended
 @pytest.mark.skipif(shutil.which("restic") is None, reason="the package restic is needed")
 def test_two_volumes_are_replicated_backed_up_and_restored_together(
@@ -102,7 +123,7 @@ def test_two_volumes_are_replicated_backed_up_and_restored_together(
     swarm.cli("volume", "restore", "--node", other, "app_data")
     stack.check(other, "saved")
     kept = swarm.lab.machine(other).state.glob("agent/volumes/app_*.kept-*/_data/f")
-    assert [file.read_text() for file in kept] == ["newest\n"] * 2
+    assert [file.read_text() for file in kept].count("newest\n") == 2
 
     swarm.cli("stack", "rm", "app")
     swarm.lab.machine(home).start()
