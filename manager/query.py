@@ -13,7 +13,7 @@ from manager import replica_volumes, shared_volumes
 from manager.state import View
 from pyswarm.api import Filter, StackSize, TaskCounts
 from pyswarm.backups.volume_state import move_outcome
-from pyswarm.docker.labels import carries
+from pyswarm.docker.labels import KEPT_OF, carries
 from pyswarm.docker.names import did_you_mean, part_of
 from pyswarm.errors import Conflict, Invalid, NoSuchObject
 from pyswarm.objects import (
@@ -262,7 +262,10 @@ def in_use(obj: Object, view: View) -> bool:
     if isinstance(obj, Network):
         return bool(view.services_on_network(obj.id) or view.tasks_of_network(obj.id))
     if isinstance(obj, Volume):
-        return bool(services_with_volume(view, obj) or operation_on(view, obj))
+        # A prune must not make the user's choice between a kept volume and the data that replaced it.
+        original = view.by_name(Volume, obj.spec.labels.get(KEPT_OF, ""))
+        is_offered = original and original.other_data and original.other_data.kept_in == obj.spec.name
+        return bool(services_with_volume(view, obj) or operation_on(view, obj) or is_offered)
     if isinstance(obj, Secret):
         return any(not s.pending_delete for s in view.services_with_secret(obj.id))
     return any(not s.pending_delete for s in view.services_with_config(obj.id))

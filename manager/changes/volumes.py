@@ -404,6 +404,8 @@ def _protection_notes(view: View, volume: Volume) -> Iterable[str]:
                 )
     home = view.get(Node, volume.node_id)
     nodes = [home] if home is not None else _eligible_nodes(view, [volume])
+    if home is None and 0 < len(nodes) < spec.copies:
+        yield f"volume {spec.name}: {reasons.reason(Code.COPIES_MISSING, count=spec.copies - len(nodes))}"
     slow = sorted({node.description.volume_filesystem for node in nodes if lacks_reflinks(node)})
     if slow:
         names = ", ".join(

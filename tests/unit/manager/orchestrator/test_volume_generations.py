@@ -7,7 +7,7 @@ import pytest
 from manager import query
 from manager.changes.removal import remove
 from manager.changes.volume_copy import copy_volume
-from manager.changes.volumes import move_volume
+from manager.changes.volumes import move_volume, notes_on_protection
 from manager.dispatcher.assignments import _newer
 from manager.orchestrator.volume_replication import backups_due, due, next_backup, replica_shortfall
 from manager.volume_generations import from_backup
@@ -117,6 +117,7 @@ def test_an_empty_start_says_where_the_replica_is_until_the_user_chooses():
     assert "`pyswarm volume update --node n2 data`" in advice(stage)
     stage._change(lambda tx: record_kept(tx, record(stage), "data.kept-1", "n2"))
     assert "`pyswarm volume copy data.kept-1 data`" in advice(stage)
+    assert query.in_use(record(stage, "data.kept-1"), stage.view)
     stage.do("bind data n3")
     assert not advice(stage)
 
@@ -187,6 +188,16 @@ def test_no_failover_to_a_node_that_may_not_run_the_service():
     assert home(stage) == "n1"
     run(stage, "update db constraint=node.id!=n3", "tick 1m")
     assert running_on(stage) == ["n2"]
+
+
+def test_the_first_deploy_of_a_pinned_service_warns_that_it_gets_no_replica():
+    stage = staged(
+        "volume data copies=2",
+        "node n1 n2",
+        "nobody-leads",
+        "create db image=a:1 volume=data constraint=node.id==n1",
+    )
+    assert "no other node can take" in notes_on_protection(stage.view, [record(stage).spec])[0]
 
 
 def test_the_source_of_a_copy_is_in_use():
