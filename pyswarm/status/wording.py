@@ -556,8 +556,9 @@ def _expiry_advice(fields: Fields) -> str:
 
 
 ADVICE: Mapping[str, Template] = {
-    Code.DATABASE_SHARED: "Keep one server: remove a second service, or run `pyswarm service scale {name}=1` and end any "
-    "autoscaling. Then check the data. `x-pyswarm: {{volumes_per_slot: true}}` gives each replica its own, empty volume.",
+    Code.DATABASE_SHARED: "Keep one server: remove a second service, or run `pyswarm service scale {name}=1` and "
+    "end any autoscaling. Then check the data. `x-pyswarm: {{volumes_per_slot: true}}` gives each replica its own, "
+    "empty volume.",
     Code.WAITING_FOR_PATH_NODE: "A bind mount's data does not move. Make {node} available again, or copy {source} "
     "to another node and deploy with a placement constraint for that node. If it is shared storage, deploy with "
     "`x-pyswarm: {{shared_binds: true}}` on the service.",
