@@ -20,6 +20,7 @@ PREVIOUS_CODE = max((ROOT / "tests/fixtures").glob("code-*.tar.xz"))
 CODE_0_2 = ROOT / "tests/fixtures/code-0.2.0.tar.xz"
 CODE_0_3 = ROOT / "tests/fixtures/code-0.3.0.tar.xz"
 CODE_0_5 = ROOT / "tests/fixtures/code-0.5.0.tar.xz"
+CODE_0_6 = ROOT / "tests/fixtures/code-0.6.0.tar.xz"
 _PACKAGES = ("cli", "deployer", "engine_api", "pyswarm", "manager", "node_agent", "compose", "web")
 
 
