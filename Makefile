@@ -214,7 +214,7 @@ chaos: deps-dev .venv/installed-dev ## Inject faults into a real cluster and che
 
 # Run commands and faults against PostgreSQL, SQLite and an mmap writer (SEED=7, ROUNDS=200; as root)
 chaos-data: deps-dev .venv/installed-dev
-	$(BIN)/python -m tests.chaos.storm --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),200)
+	$(BIN)/python -m tests.chaos.storm --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),200) $(ARGS)
 
 # Drain, kill, partition and fill the disk of a node that runs PostgreSQL under load (SEED=7, ROUNDS=20; as root)
 chaos-postgres: deps-dev .venv/installed-dev

@@ -9,5 +9,5 @@ pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(900)]
 
 def test_no_command_loses_acknowledged_data() -> None:
     with storm("n", seed=1) as running:
-        for event in ("update", "scale to 0 and prune", "down", "leave and join"):
+        for event in ("update", "scale to 0 and prune", "down", "prune during a copy", "leave and join"):
             print(running.play(event))

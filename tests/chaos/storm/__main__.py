@@ -1,4 +1,4 @@
-"""`python -m tests.chaos.storm --seed N --rounds 200 [EVENT...]`."""
+"""`python -m tests.chaos.storm --seed N --rounds 200 [EVENT[:SERVICE]...]`."""
 
 import argparse
 
@@ -13,7 +13,9 @@ def main() -> None:
     options = parser.parse_args()
     with storm("p", options.seed) as running:
         for number, event in enumerate(options.events or [""] * options.rounds, 1):
-            print(f"seed {options.seed}, round {number}: {running.play(event)}", flush=True)
+            print(f"seed {options.seed}, round {number}: {running.play(*event.split(':'))}", flush=True)
+        for outcome, count in sorted(running.totals.items()):
+            print(f"{outcome}: {count}")
 
 
 if __name__ == "__main__":

@@ -1,11 +1,9 @@
-"""Checks the storm's results independently of pyswarm, from the services' responses and the machines' processes and
-disks."""
+"""Checks the storm's results independently of pyswarm, from the services' responses and the machines' processes."""
 
 from __future__ import annotations
 
 import hashlib
 import itertools
-import re
 import socket
 import subprocess
 import threading
@@ -64,6 +62,8 @@ class Ledger:
     def __init__(self, name: str, request: Request) -> None:
         self.name = name
         self.acknowledged: dict[int, float] = {}
+        self.pause = threading.Lock()
+        """Hold it to stop the writes."""
         self._request = request
 
     def text(self, number: int) -> str:
@@ -71,8 +71,9 @@ class Ledger:
 
     def write_until(self, over: threading.Event) -> None:
         for number in itertools.count(1):
-            if self._request(f"put {number} {self.text(number)}") is not None:
-                self.acknowledged[number] = time.time()
+            with self.pause:
+                if self._request(f"put {number} {self.text(number)}") is not None:
+                    self.acknowledged[number] = time.time()
             if over.wait(PAUSE):
                 return
 
@@ -93,13 +94,6 @@ class Ledger:
     def forget(self, numbers: Sequence[int]) -> None:
         for number in numbers:
             del self.acknowledged[number]
-
-
-def texts_in_kept_volumes(machines: Sequence[Machine]) -> set[str]:
-    """Return the records' texts that occur in any file of a `.kept-DATE` volume."""
-    volumes = (path for machine in machines for path in machine.state.glob("agent/volumes/*.kept-*/_data"))
-    files = (path for volume in volumes for path in volume.rglob("*") if path.is_file())
-    return {text.decode() for path in files for text in re.findall(rb"<[0-9a-f]{64}>", path.read_bytes())}
 
 
 def concurrent_writers(machines: Sequence[Machine], markers: Sequence[str]) -> list[str]:

@@ -1,18 +1,20 @@
 """The storm's rounds: each runs one user command or fault, and then has the oracle compare content.
 
-Every acknowledged record has to be there afterwards, with two exceptions. After a failover, records newer than the
-copy's stated time may be missing. After a restore, records newer than the backup must be in a `.kept-DATE` volume.
+A client has to read every acknowledged record afterwards. If a restore or copy has replaced it, the command that
+`pyswarm why` gives has to bring it back. Only a failover may lose records: those newer than the replica's stated time.
 """
 
 from __future__ import annotations
 
 import os
 import random
+import re
 import signal
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -22,7 +24,7 @@ from pyswarm.objects import NodeState, Volume
 from tests.chaos import disks
 from tests.chaos.storm import oracle, stack
 from tests.e2e.cluster import until
-from tests.e2e.lab_cluster import LabCluster
+from tests.e2e.lab_cluster import LabCluster, containers_of
 
 DISK_MIB = 2000
 """The size of each worker's disk."""
@@ -62,8 +64,10 @@ class Storm:
         self._workers = swarm.lab.machines[1:]
         self._version = 0
         self._concurrent: list[str] = []
-        self._backed_up: dict[str, float] = {}
-        """By service: when its last backup was requested."""
+        self._saved: set[int] = set()
+        """The records from before the last restored backup. Both the restored and the kept data have them."""
+        self.totals: Counter[str] = Counter()
+        """Counts what happened to records, and the outcomes that depend on timing."""
         protocols = {
             "pg": oracle.postgres_protocol,
             "sqlite": oracle.line_protocol,
@@ -85,6 +89,11 @@ class Storm:
             "full disk": self._fill_disk,
             "backup": self._back_up,
             "restore": self._restore,
+            "restore and power cut": self._restore_and_cut_power,
+            "restore and failover": self._restore_and_fail_over,
+            "copy": self._copy,
+            "prune": self._prune,
+            "prune during a copy": self._prune_during_copy,
         }
 
     @contextmanager
@@ -107,10 +116,10 @@ class Storm:
             for thread in threads:
                 thread.join()
 
-    def play(self, event: str = "") -> str:
+    def play(self, event: str = "", service: str = "") -> str:
         """Play one round, by default a random one, and return a summary."""
         event = event or self._rng.choice(sorted(self.events))
-        service, started = self._rng.choice(sorted(self._ledgers)), time.monotonic()
+        service, started = service or self._rng.choice(sorted(self._ledgers)), time.monotonic()
         self.events[event](service)
         self._wait_for_writes()
         for ledger in self._ledgers.values():
@@ -146,7 +155,7 @@ class Storm:
     def _scale_and_prune(self, service: str) -> None:
         services = [f"storm_{name}" for name in self._ledgers]
         self._swarm.cli("service", "scale", *(f"{name}=0" for name in services))
-        self._swarm.cli("volume", "prune", "--all", "--force")
+        self._prune(service)
         self._swarm.cli("service", "scale", "--detach", *(f"{name}=1" for name in services))
 
     def _down(self, service: str) -> None:
@@ -180,20 +189,124 @@ class Storm:
         for machine in (first, second):
             self._swarm.cli("node", "update", "--availability", "active", machine.name)
 
+    def _prune(self, service: str) -> None:
+        self._swarm.cli("volume", "prune", "--all", "--force")
+
     def _back_up(self, service: str) -> None:
-        self._backed_up[service] = time.time()
         self._swarm.cli("volume", "backup", *stack.VOLUMES[service])
 
     def _restore(self, service: str) -> None:
-        if service not in self._backed_up:
-            self._back_up(service)
-        self._swarm.cli("volume", "restore", stack.VOLUMES[service][0])
+        with self._restoring(service) as kept:
+            self._wait_for_writes()
+        with self._bringing_back(service):
+            self._follow_advice(service, kept)
+
+    def _copy(self, service: str) -> None:
+        """Undo a restore with a copy from another node while clients write, and then undo that copy."""
+        with self._restoring(service) as kept:
+            self._wait_for_writes()
+        other = self._rng.choice([worker for worker in self._workers if worker != self._home(kept[0])])
+        self._swarm.cli("volume", "move", kept[0], other.name)
+        replaced = self._missing(self._ledgers[service])
+        kept = self._follow_advice(service, kept)
+        self._check_brought_back(service, replaced)
+        with self._bringing_back(service):
+            self._follow_advice(service, kept)
+
+    def _prune_during_copy(self, service: str) -> None:
+        """Prune while the only volumes that have some records are the sources of copies."""
+        with self._restoring(service) as kept:
+            self._wait_for_writes()
+        names = stack.VOLUMES[service]
+        with self._bringing_back(service):
+            commands = self._read_advice(service, kept)
+            (task,) = self._swarm.wait_running(f"storm_{service}", 1, TIMEOUT)
+            # A hung server makes the copy wait for the whole grace period.
+            os.kill(containers_of(self._home(names[0]))[task.id], signal.SIGSTOP)
+            for command in commands:
+                self._swarm.cli(*command, "--detach")
+            self._prune(service)
+            self.totals["prunes that ended during a copy"] += any(self._volume(name).move for name in names)
+            until(lambda: not any(self._volume(name).move for name in names), "the copies end", TIMEOUT)
+
+    # ------------------------------------------------------------------------------ replaced data
+
+    @contextmanager
+    def _restoring(self, service: str) -> Iterator[list[str]]:
+        """Restore a new backup, and yield the kept volumes. After the block, the restore must still be in effect."""
+        ledger = self._ledgers[service]
+        self._saved = set(ledger.acknowledged)
+        self._back_up(service)
+        with ledger.pause:
+            perhaps_saved = set(ledger.acknowledged)
         self._wait_for_writes()
-        ledger, kept = self._ledgers[service], oracle.texts_in_kept_volumes(self._workers)
-        newer = (number for number, at in self._missing(ledger).items() if at >= self._backed_up[service])
-        ledger.forget([number for number in newer if ledger.text(number) in kept])
+        unsaved = set(ledger.acknowledged) - perhaps_saved
+        yield self._replace_data("volume", "restore", stack.VOLUMES[service][0])
+        missing = self._missing(ledger)
+        assert self._saved.isdisjoint(missing), f"{service} lacks records that are older than its backup"
+        assert unsaved <= missing.keys(), f"{service} has the data from before its restore"
+
+    @contextmanager
+    def _bringing_back(self, service: str) -> Iterator[None]:
+        """Require the block to bring back every record that the service lacks.
+
+        Two histories cannot be merged, so this gives up the records that only the present data has. The writes pause,
+        so that a client has read all of those first."""
+        ledger = self._ledgers[service]
+        with ledger.pause:
+            replaced = self._missing(ledger)
+            assert replaced, f"{service} has nothing to bring back"
+            yield
+            self._check_brought_back(service, replaced)
+            given_up = [number for number in self._missing(ledger) if number not in self._saved]
+            self.totals["records read, and then replaced on purpose"] += len(given_up)
+            ledger.forget(given_up)
+
+    def _check_brought_back(self, service: str, replaced: dict[int, float]) -> None:
+        lost = replaced.keys() & self._missing(self._ledgers[service])
+        assert not lost, f"{service}: the advice did not bring back {sorted(lost)[:10]}"
+        self.totals["records brought back"] += len(replaced)
+
+    def _replace_data(self, *command: str) -> list[str]:
+        """Run a restore or copy, and return the kept volumes that it names."""
+        done = self._swarm.run_cli(*command)
+        kept = re.findall(r"is kept in volume ([\w.-]*\w)", done.stderr)
+        assert done.returncode == 0, done.stderr
+        assert kept, done.stderr
+        return kept
+
+    def _read_advice(self, service: str, kept: Sequence[str]) -> list[list[str]]:
+        """Return the commands that `pyswarm why` gives to bring back these kept volumes."""
+        answers = " ".join(self._swarm.cli("why", name, ok=False) for name in kept)
+        advised = [command.split() for command in re.findall(r"`pyswarm\s+(volume\s+copy[^`]+)`", answers)]
+        assert sorted(command[-1] for command in advised) == sorted(stack.VOLUMES[service]), answers
+        return advised
+
+    def _follow_advice(self, service: str, kept: Sequence[str]) -> list[str]:
+        """Bring back kept volumes, and return those that this leaves in turn."""
+        return [name for command in self._read_advice(service, kept) for name in self._replace_data(*command)]
 
     # ------------------------------------------------------------------------------ faults
+
+    def _restore_and_cut_power(self, service: str) -> None:
+        """Keep the node off for longer than `failover`. Its service may fail over only to the restored data."""
+        with self._restoring(service) as kept, self._losing_node(service, wait_for_copies=False) as home:
+            home.kill()
+            self._swarm.wait_node(home.name, NodeState.DOWN, TIMEOUT)
+            time.sleep(stack.FAILOVER + 5.0)
+            has_waited = self._home(stack.VOLUMES[service][0]) == home
+            self.totals["power cuts between a restore and its replica"] += has_waited
+            home.start()
+        with self._bringing_back(service):
+            self._follow_advice(service, kept)
+
+    def _restore_and_fail_over(self, service: str) -> None:
+        with self._restoring(service) as kept, self._losing_node(service) as home:
+            home.kill()
+            self._wait_for_failover(service, home)
+            home.start()
+        with self._bringing_back(service):
+            self._follow_advice(service, kept)
 
     def _leave_and_join(self, service: str) -> None:
         with self._losing_node(service, wait_for_copies=False) as home:
@@ -262,7 +375,9 @@ class Storm:
             (previous, promised), stated = before[name], self._volume(name).started_from
             if stated and stated != previous:
                 assert stated >= promised, f"{name} failed over to an older copy than the one reported"
-                ledger.forget([number for number, at in self._missing(ledger).items() if at >= stated])
+                newer = [number for number, at in self._missing(ledger).items() if at >= stated]
+                self.totals["records newer than a failover's replica"] += len(newer)
+                ledger.forget(newer)
 
     # ------------------------------------------------------------------------------ inspecting and waiting
 

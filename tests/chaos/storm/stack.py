@@ -13,6 +13,8 @@ from tests.e2e.cluster import busybox_context
 
 PORTS = {"pg": 15432, "sqlite": 15433, "mmap": 15434}
 VOLUMES = {"pg": ("storm_pgdata", "storm_pgwal"), "sqlite": ("storm_sqlite.1",), "mmap": ("storm_mmap",)}
+FAILOVER = 30
+"""Seconds."""
 MARKERS = ("postgres -D", "server.py sqlite", "server.py mmap")
 """Parts of the command lines of the services' main processes."""
 _START_POSTGRES = """#!/bin/sh
@@ -75,7 +77,7 @@ def compose_file(backups: Path, version: int) -> str:
     protection = {
         "copies": 2,
         "every": "10s",
-        "failover": "30s",
+        "failover": f"{FAILOVER}s",
         "backup": {"to": str(backups), "secret": "key"},
     }
     services = {
