@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import click
@@ -23,6 +24,7 @@ from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Node, Service, Task, TaskState, Volume
 from pyswarm.remote.failures import by_cause, describe, describe_group, past_failure, past_failures
+from pyswarm.remote.volumes import copies_of
 from pyswarm.risks.encryption import plain_text_warnings
 from pyswarm.specs import STACK_LABEL
 
@@ -95,7 +97,8 @@ async def _diagnose(client: Client, name: str, cluster: Snapshot) -> Sequence[An
         return [explanations.task(await client.get(Task, name), cluster)]
     with suppress(NotFound):
         volume = await client.get(Volume, name)
-        return [explanations.volume(with_settings(volume, (await client.info()).cluster), cluster)]
+        answer = explanations.volume(with_settings(volume, (await client.info()).cluster), cluster)
+        return [replace(answer, said=(*answer.said, *await _describe_unused_data(client, volume)))]
     if found := [
         domain for domain in cluster.domains if name.rstrip("/") in (domain.host, domain.address, domain.url)
     ]:
@@ -109,6 +112,18 @@ async def _diagnose(client: Client, name: str, cluster: Snapshot) -> Sequence[An
     names += map(cluster.host, cluster.known.nodes)
     names += (domain.host for domain in cluster.domains)
     raise NoSuchObject("service, task, node, volume or stack", name, did_you_mean(name, names))
+
+
+async def _describe_unused_data(client: Client, volume: Volume) -> list[str]:
+    """Say how to return to the volume's data on other nodes, which `volume ls` shows as not in use."""
+    if not volume.node_id or volume.move:
+        return []
+    name = volume.spec.name
+    unused = (copy for copy in await copies_of(client, [name]) if not (copy.copied_at or copy.open))
+    return [
+        f"Other data of this volume is on {host}: `pyswarm volume update --node {host} {name}` switches to it."
+        for host in (copy.node.hostname_or_id for copy in unused if copy.node.id != volume.node_id)
+    ]
 
 
 async def _show(client: Client, answer: Answer) -> None:

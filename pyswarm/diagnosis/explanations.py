@@ -53,7 +53,16 @@ from pyswarm.risks.volume_writers import shared_database
 from pyswarm.rules.generations import has_current_backup, outdated_replicas
 from pyswarm.rules.pending_reasons import end_reason
 from pyswarm.rules.restarts import STABLE
-from pyswarm.rules.tasks import PAUSED_UPDATE, WENT_WRONG, is_job, lost, running, running_since, wanted
+from pyswarm.rules.tasks import (
+    PAUSED_UPDATE,
+    WENT_WRONG,
+    is_job,
+    lost,
+    may_be_cut_off,
+    running,
+    running_since,
+    wanted,
+)
 from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status.codes import Code
@@ -589,6 +598,7 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
     data = tuple(_failover(found, cluster))
     left = (*left_data.notices(found, cluster.known.nodes), *left_data.in_volumes([found]))
     sentences += [*_freeze_cost(found, cluster), *data, *map(_sentence, left), *_kept_data(found, cluster)]
+    sentences += _describe_successors(found, cluster)
     retry = {
         "backup": f"To try again, run `pyswarm volume backup {name}`.",
         "verification": f"Fix the cause, then run `pyswarm volume backup {name}` and `pyswarm volume verify {name}`.",
@@ -629,6 +639,19 @@ def _kept_data(volume: Volume, cluster: Snapshot) -> Iterable[str]:
                 f"Replaced data is kept in volume {name} on {cluster.host(kept.node_id)}: `pyswarm volume copy "
                 f"{name} {original}` brings it back, and `pyswarm volume rm {name}` deletes it."
             )
+
+
+def _describe_successors(volume: Volume, cluster: Snapshot) -> Iterable[str]:
+    """Yield the way back to a volume that a service has left without a notice: after a copy, or by renewing it."""
+    for use in volume.uses:
+        for other in cluster.volumes:
+            is_renewed = volume.owner and other.owner and volume.owner.renewed < other.owner.renewed
+            places = ((u.service, u.slot, u.path) for u in other.uses if not (u.left or u.settled))
+            if (use.settled or is_renewed) and (use.service, use.slot, use.path) in places:
+                yield (
+                    f"{use.service} has had another volume at {use.path} since: `pyswarm volume copy "
+                    f"{volume.spec.name} {other.spec.name}` brings this one's data back."
+                )
 
 
 def _freeze_cost(found: Volume, cluster: Snapshot) -> Iterable[str]:
@@ -687,6 +710,10 @@ def lost_writes(volume: Volume, cluster: Snapshot) -> str:
     previous = cluster.known.node(volume.failed_over_from)
     if previous:
         text += f" That data stays on {previous.hostname_or_id}: see `pyswarm volume ls`."
+        # `volumes_move_after` and `volume update` do not wait for the node to fence itself.
+        is_fenced = volume.spec.failover and previous.status.since + volume.spec.failover <= cluster.now
+        if may_be_cut_off(previous) and not is_fenced:
+            text += " That node is unreachable, and may still be writing."
     if backup := volume.backups.ahead_of_failover[:8]:
         text += f" A backup is newer than the copy: `pyswarm volume restore --snapshot {backup} {volume.spec.name}`."
     return text

@@ -15,6 +15,7 @@ from pyswarm.objects.anonymous_volumes import (
     unwritten_paths,
 )
 from pyswarm.rules.node_paths import file_binds
+from pyswarm.rules.tasks import may_be_cut_off
 from pyswarm.specs import Mount, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -40,7 +41,8 @@ def notices(volume: Volume, nodes: Mapping[str, Node]) -> list[Reason]:
     if (other := volume.other_data) and home is not None and other.node_id in nodes:
         code = Code.VOLUME_DIVERGED if other.is_newer else Code.VOLUME_STARTED_EMPTY
         hosts = {"node": nodes[other.node_id].hostname_or_id, "home": home.hostname_or_id}
-        return [reason(code, volume=volume.spec.name, kept=other.kept_in, **hosts)]
+        cut_off = "yes" if may_be_cut_off(nodes[other.node_id]) and not other.kept_in else ""
+        return [reason(code, volume=volume.spec.name, kept=other.kept_in, cut_off=cut_off, **hosts)]
     return [
         reason(
             Code.REPLICA_STARTED_EMPTY,
@@ -49,6 +51,7 @@ def notices(volume: Volume, nodes: Mapping[str, Node]) -> list[Reason]:
             volume=volume.spec.name,
             node=nodes[node_id].description.hostname,
             home=home.description.hostname,
+            cut_off="yes" if may_be_cut_off(nodes[node_id]) else "",
         )
         for node_id in left_on(volume)
         if owner is not None and home is not None and node_id in nodes

@@ -49,6 +49,9 @@ def _with(text: str, name: str, suffix: str) -> Template:
     return lambda fields: (text + suffix if fields[name] else text).format_map(fields)
 
 
+_CUT_OFF = ". {node} is unreachable, and may still be writing"
+
+
 def _other_data(problem: str) -> Template:
     """Return a template that lets the user choose between a volume's present data and that of another node."""
     on_node = (
@@ -57,9 +60,9 @@ def _other_data(problem: str) -> Template:
     )
     in_kept = "is kept in volume {kept}. To use that data, run `pyswarm volume copy {kept} {volume}`"
     keep = "To keep the present data, run `pyswarm volume update --node {home} {volume}`"
-    return lambda fields: f"{problem}, which {in_kept if fields['kept'] else on_node}. {keep}".format_map(
-        fields
-    )
+    return lambda fields: (
+        f"{problem}, which {in_kept if fields['kept'] else on_node}. {keep}{fields['cut_off'] and _CUT_OFF}"
+    ).format_map(fields)
 
 
 def _data_left_in_volume(fields: Fields) -> str:
@@ -267,10 +270,12 @@ TEXT: dict[str, Template] = {
     ),
     Code.ROLLBACK_REQUESTED: "manually requested rollback",  # Docker
     Code.ROLLING_BACK: "rollback in progress",
-    Code.REPLICA_STARTED_EMPTY: (
+    Code.REPLICA_STARTED_EMPTY: _with(
         "replica {replica} started with an empty volume at {path} while {node} was down, and its earlier data is "
         "on {node}. To return to that data once {node} is up, run `pyswarm volume update --node {node} {volume}`. "
-        "To keep the new data, run `pyswarm volume update --node {home} {volume}`"
+        "To keep the new data, run `pyswarm volume update --node {home} {volume}`",
+        "cut_off",
+        _CUT_OFF,
     ),
     Code.VOLUME_STARTED_EMPTY: _other_data("volume {volume} started without its earlier data"),
     Code.VOLUME_DIVERGED: _other_data("volume {volume} lacks newer data that a node has reported"),
