@@ -199,6 +199,7 @@ readme-picture: deps-dev .venv/installed-dev
 sim: .venv/installed-dev ## Simulate clusters, stacks, releases and DNS records under random commands and faults (SEEDS=100000 for a long run)
 	$(BIN)/python -m tests.sim --seeds $(or $(SEEDS),2000)
 	$(BIN)/python -m tests.sim.stacks --seeds $(or $(SEEDS),300)
+	$(BIN)/python -m tests.sim.stacks --first 1000000 --seeds $(or $(SEEDS),300)
 	$(BIN)/python -m tests.sim.releases --seeds $(or $(SEEDS),2000)
 	$(BIN)/python -m tests.sim.dns --seeds $(or $(SEEDS),2000)
 

@@ -51,6 +51,8 @@ class World:
     networks: dict[str, Network] = field(default_factory=dict[str, Network])
     volumes: dict[str, Volume] = field(default_factory=dict[str, Volume])
     cluster: Cluster | None = None
+    reassigning: bool = False
+    """Whether a user is running `volume update`, which sets no `MOVED_LABEL`."""
 
     @staticmethod
     def of(objects: Iterable[Object]) -> World:
@@ -194,7 +196,7 @@ def check_step(
         if isinstance(new, Task):
             _check_placement(old if isinstance(old, Task) else None, new, after)
             _check_volume_affinity(old if isinstance(old, Task) else None, new, before, after)
-        if isinstance(old, Volume) and isinstance(new, Volume):
+        if isinstance(old, Volume) and isinstance(new, Volume) and not after.reassigning:
             _check_home_during_move(old, new)
     by_service = after.by_service()
     for service in _affected_services(after, changed):
@@ -396,7 +398,7 @@ def _check_volume_affinity(old: Task | None, new: Task, before: World, after: Wo
     )
     require(set(now.values()) == {new.node_id}, f"{show(new)}, but its volumes are on {now}")
     service = after.services.get(new.service_id)
-    if service is not None and service.spec.volumes_move_after is None:
+    if service is not None and service.spec.volumes_move_after is None and not after.reassigning:
         previous = {name: node_id for name, node_id in _own_volumes(new, before).items() if node_id}
         moved = {name for name, node_id in previous.items() if node_id != new.node_id}
         moved_by_user = {
@@ -414,7 +416,9 @@ def _check_volume_affinity(old: Task | None, new: Task, before: World, after: Wo
             for volume in before.volumes.values()
             if lost(before, volume.node_id) and any(copy.node_id == new.node_id for copy in volume.copies)
         }
-        left = moved - moved_by_user - migrated - failed_over
+        # A record from a backup follows the data that the node reports.
+        corrected = {v.spec.name for v in before.volumes.values() if new.node_id in v.unchecked_nodes}
+        left = moved - moved_by_user - migrated - failed_over - corrected
         require(not left, f"{show(new)} left its volumes {sorted(left)}")
 
 

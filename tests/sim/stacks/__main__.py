@@ -1,4 +1,6 @@
-"""`python -m tests.sim.stacks` takes the same options as `python -m tests.sim`, and shrinks a failing history."""
+"""`python -m tests.sim.stacks` takes the same options as `python -m tests.sim`, and shrinks a failing history.
+
+The seeds from `FIRST_DATA_SEED` on give the histories that are biased to data."""
 
 import sys
 from collections import Counter
@@ -6,7 +8,7 @@ from collections import Counter
 from tests.sim.__main__ import count_situations, main
 from tests.sim.history import Outcome
 from tests.sim.stacks.coverage import pair_table
-from tests.sim.stacks.history import STEPS_PER_HISTORY, History, play
+from tests.sim.stacks.history import EVENTS, STEPS_PER_HISTORY, History, play
 
 
 def _explain(failure: Outcome, steps: int) -> str:
@@ -17,7 +19,7 @@ def _explain(failure: Outcome, steps: int) -> str:
 
 def _summarize(exercised: Counter[str]) -> str:
     situations = Counter({name: count for name, count in exercised.items() if not name.startswith("pair: ")})
-    return f"{count_situations(situations)}\n{pair_table(exercised)}"
+    return f"{count_situations(situations)}\n{pair_table(exercised, [action.__name__ for action in EVENTS])}"
 
 
 if __name__ == "__main__":

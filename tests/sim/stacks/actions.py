@@ -6,14 +6,11 @@ import re
 from dataclasses import replace
 from random import Random
 
-from cli.backups import recovery, volumes
-from cli.backups.survivors import Survey
-from pyswarm.objects import Node, VolumeBackups
 from tests import sops_files
 from tests.sim import faults
 from tests.sim.stacks import storm
 from tests.sim.stacks.cluster import ADMIN
-from tests.sim.stacks.model import NOTICE_DELAY, REPORT, WEB, require
+from tests.sim.stacks.model import REPORT, WEB, require
 from tests.sim.stacks.project import AUTOSCALE, FILE_FEATURES, POLL, STACK, image
 from tests.sim.stacks.team import Team
 from tests.sim.stacks.terminal import Result
@@ -32,14 +29,12 @@ def set_up(team: Team) -> None:
         team.must("secret create offsite -", input="RESTIC_PASSWORD=cluster")
         team.must("backup --to sftp:offsite.invalid:/b --secret offsite")
     if "encrypted env file" in features:
-        key = re.findall(r"age1\w+", team.terminal.run(f"stack key {STACK}", ADMIN, "").text)[0]
+        key = re.findall(r"age1\w+", team.run(f"stack key {STACK}").text)[0]
         team.project = replace(team.project, encrypted_env=sops_files.encrypted_to(key, "app.env"))
         if "previews" in features:
-            key = re.findall(r"age1\w+", team.terminal.run(f"stack key --previews {STACK}", ADMIN, "").text)[
-                0
-            ]
+            key = re.findall(r"age1\w+", team.run(f"stack key --previews {STACK}").text)[0]
             team.previews.encrypted_env = sops_files.encrypted_to(key, "app.env")
-    _deploy(team, "")
+    deploy_files(team)
     assert team.web_versions(), "the first deploy fails"
     if "operator" in features:
         team.user = team.peer("olga")
@@ -74,14 +69,14 @@ def _release(team: Team, command: str) -> Result:
     return result
 
 
-def _deploy(team: Team, flags: str) -> Result:
+def deploy_files(team: Team, flags: str = "") -> Result:
     project, before, whole = team.project, team.web_versions(), team.is_whole()
     old_web = team.spec(WEB)
     command = _deploy_command(team, flags)
     result = _release(team, command)
-    works = project.web.startswith("good") and project.migration == "pass"
+    works = project.web.startswith("good") and project.migration != "fail"
     if result.code != 0:
-        all_worked = whole and before and team.model.database() is not None and old_web.mode.replicas <= 3
+        all_worked = whole and before and team.outside.database() is not None and old_web.mode.replicas <= 3
         began = re.search(r"revision \d+ .*failed", result.text)
         require("failure", not (works and all_worked and began), f"a working change fails: {result.text}")
         if "--atomic" in command and project.web not in before and before and whole:
@@ -98,18 +93,18 @@ def _deploy(team: Team, flags: str) -> Result:
 
 def _promise_replicas(team: Team, command: str, count: int) -> None:
     def holds() -> bool:
-        running, is_up = len(team.web_versions()), team.model.database() is not None
+        running, is_up = len(team.web_versions()), team.outside.database() is not None
         return running == count or (running < count and not (team.is_whole() and is_up))
 
     team.promise(REPLICAS, command, holds)
 
 
-def _edit(team: Team, rng: Random, **changes: object) -> None:
+def edit(team: Team, rng: Random, **changes: object) -> None:
     team.project = replace(team.project, **changes)
     team.record(
         f"edit {changes}" if "features" not in changes else f"features {sorted(team.project.features)}"
     )
-    _deploy(team, rng.choice(("", "--atomic")))
+    deploy_files(team, rng.choice(("", "--atomic")))
 
 
 def _version(rng: Random, *kinds: str) -> str:
@@ -118,41 +113,70 @@ def _version(rng: Random, *kinds: str) -> str:
 
 def deploy(team: Team, rng: Random):
     other = rng.choice(({}, {"db": _version(rng, "good")}, {"replicas": rng.randint(1, 3)}))
-    _edit(team, rng, web=_version(rng, "good"), **other)
+    edit(team, rng, web=_version(rng, "good"), **other)
 
 
 def deploy_broken(team: Team, rng: Random):
     """Deploy a fault, and take it out of the files again."""
     working = team.project
-    _edit(team, rng, web=_version(rng, "crash", "crash", "errors"), migration=rng.choice(("pass", "fail")))
+    edit(team, rng, web=_version(rng, "crash"), migration=rng.choice(("pass", "fail")))
     team.project = working
 
 
+def deploy_bad_canary(team: Team, rng: Random):
+    """Deploy a version that answers only 500, where the manual promises a canary: beside old tasks, and with room."""
+    working, web = team.project, team.spec(WEB)
+    has_room = len(team.web_versions()) == 1 and not (team.cluster.lost_nodes() or team.drained_nodes())
+    if "canary" not in working.features or not has_room or web.autoscale or "autoscale" in working.features:
+        return False
+    edit(team, rng, web=_version(rng, "errors"), replicas=1)
+    team.project = working
+    return True
+
+
+def deploy_slow_migration(team: Team, rng: Random):
+    """Like a pipeline, repeat the deploy if it fails."""
+    if "pre_deploy" not in team.project.features:
+        return False
+    team.project = replace(team.project, web=_version(rng, "good"), migration="slow")
+    if deploy_files(team, rng.choice(("", "--timeout 10m"))).code != 0:
+        deploy_files(team)
+    team.project = replace(team.project, migration="pass")
+    return True
+
+
+def renew_volumes(team: Team, rng: Random):
+    if "git" in team.project.features:
+        return False
+    deploy_files(team, "--renew-anon-volumes")
+    return True
+
+
 def toggle_feature(team: Team, rng: Random):
-    _edit(team, rng, features=team.project.features ^ {rng.choice(FILE_FEATURES)})
+    edit(team, rng, features=team.project.features ^ {rng.choice(FILE_FEATURES)})
 
 
 def toggle_autoscale(team: Team, rng: Random):
-    _edit(team, rng, features=team.project.features ^ {"autoscale"})
+    edit(team, rng, features=team.project.features ^ {"autoscale"})
 
 
 def name_volume(team: Team, rng: Random):
     """Give the database's volume a name, or take it away."""
-    _edit(team, rng, features=team.project.features ^ {"named volume"})
+    edit(team, rng, features=team.project.features ^ {"named volume"})
 
 
 def rename(team: Team, rng: Random):
     if "second volume" in team.project.features and rng.random() < 0.5:
-        _edit(team, rng, log_volume={"log": "wal", "wal": "log"}[team.project.log_volume])
+        edit(team, rng, log_volume={"log": "wal", "wal": "log"}[team.project.log_volume])
     else:
-        _edit(team, rng, db_name={"db": "store", "store": "db"}[team.project.db_name])
+        edit(team, rng, db_name={"db": "store", "store": "db"}[team.project.db_name])
 
 
 def cancel(team: Team, rng: Random):
     team.project = replace(team.project, web=_version(rng, "good"))
-    _deploy(team, "--detach")
+    deploy_files(team, "--detach")
     team.terminal.wait(rng.uniform(0.0, 10.0))
-    _release(team, f"stack cancel {STACK}")
+    _release(team, f"stack cancel {rng.choice(('', '--detach'))} {STACK}")
 
 
 def roll_back(team: Team, rng: Random):
@@ -169,9 +193,45 @@ def edit_outside_files(team: Team, rng: Random):
         team.promise(VERSION, command, lambda: set(team.web_versions()) <= {version})
 
 
+def stop_waiting(team: Team, rng: Random):
+    """Run a command that does not wait for its result, or only briefly."""
+    commands = (
+        f"stack rollback {STACK}",
+        f"stack restart {STACK}",
+        f"service rollback {WEB}",
+        f"service update --rollback {WEB}",
+        f"service scale {WEB}=1",
+    )
+    _release(team, f"{rng.choice(commands)} {rng.choice(('--detach', '--timeout 2s'))}")
+
+
+def promote_canary(team: Team, rng: Random):
+    team.project = replace(team.project, web=_version(rng, "good"))
+    flags = rng.choice(("", "--detach", "--timeout 2s"))
+    deploy_files(team, "--detach")
+    team.terminal.wait(5.0)
+    _release(team, f"service promote {flags} {WEB}")
+
+
+def pause_git(team: Team, rng: Random):
+    """Push a commit while the stack does not follow its repository."""
+    if "git" not in team.project.features or team.is_releasing():
+        return False
+    is_paused = team.run(f"stack git pause {STACK}").code == 0
+    team.release_promises(VERSION, REPLICAS)
+    team.project = replace(team.project, web=_version(rng, "good"))
+    team.repository.push(team.project)
+    team.terminal.wait(2 * POLL)
+    require("effect", not is_paused or team.project.web not in team.web_versions(), "a paused stack deploys")
+    _release(team, f"stack git resume {STACK}")
+    _release(team, f"stack git deploy --detach {STACK}")
+    team.model.job_changed_at = team.now()
+    return True
+
+
 def set_variable(team: Team, rng: Random):
     team.run(f"stack env set {STACK} GREETING={rng.randrange(100)}")
-    deployed, features = _deploy(team, "").code == 0, team.project.features
+    deployed, features = deploy_files(team).code == 0, team.project.features
     if deployed and "git" in features and "autoscale" not in features and not team.disturbed:
         count, command = team.project.replicas + 1, f"stack env set --deploy {STACK} GREETING=again"
         if _release(team, f"service scale {WEB}={count}").code == 0 and _release(team, command).code == 0:
@@ -201,7 +261,7 @@ def remove_stack(team: Team, rng: Random):
             team.promise("stack", "stack rm", lambda: not any(c.serves for c in team.outside.containers))
             require("effect", not team.previews.active(), "`stack rm` leaves a preview")
     team.check()
-    _deploy(team, "")
+    deploy_files(team)
 
 
 def exceed_role(team: Team, rng: Random):
@@ -231,7 +291,7 @@ def change_load(team: Team, rng: Random):
 
 def change_job(team: Team, rng: Random):
     concurrency, version = rng.choice(("forbid", "forbid", "replace")), _version(rng, "good", "crash", "hang")
-    _edit(team, rng, job=version, concurrency=concurrency, job_replicas=rng.choice((1, 1, 1, 0)))
+    edit(team, rng, job=version, concurrency=concurrency, job_replicas=rng.choice((1, 1, 1, 0)))
 
 
 def run_job(team: Team, rng: Random):
@@ -267,96 +327,6 @@ def pause_or_resume(team: Team, rng: Random):
     return True
 
 
-# -------------------------------------------------------------------------------------------- volumes
-
-
-def _volume(team: Team, rng: Random) -> str:
-    """Choose a volume of the database's newest container."""
-    volumes = next((c.volumes for c in reversed(team.outside.containers) if c.volumes), {"": "none"})
-    return rng.choice(list(volumes.values()))
-
-
-def back_up(team: Team, rng: Random):
-    storage, volume, began = team.outside.storage, _volume(team, rng), team.now()
-    storage.reachable = rng.random() < 0.8
-    result = team.run(f"volume backup {volume}")
-    storage.reachable = True
-    if result.code == 0:
-        made = (snapshot for snapshot in storage.snapshots if snapshot.time >= began)
-        require("effect", any(s.volume == volume and s.rows for s in made), f"{volume} has no new backup")
-
-
-def restore(team: Team, rng: Random):
-    volume, snapshots = _volume(team, rng), team.outside.storage.snapshots
-    if not snapshots:
-        return False
-    node = rng.choice(("", "", f"--node {rng.choice(sorted(team.cluster.agents))}"))
-    result = team.run(f"volume restore {node} {volume}")
-    if result.code == 0 and (chosen := re.search(r"backup ([0-9a-f]{8})", result.text)):
-        moment = next(snapshot.time for snapshot in snapshots if snapshot.id.startswith(chosen[1]))
-        _check_restored(team, {s.volume: s.rows for s in snapshots if s.time == moment})
-    return True
-
-
-def recover(team: Team, rng: Random):
-    """Lose the database's node, and fetch its volumes to the leader's, as `restore --from` does on a new machine."""
-    database, storage = team.model.database(), team.outside.storage
-    if database is None or not storage.snapshots or not team.is_whole():
-        return False
-    team.terminal.loop.call_soon(lambda: team.cluster.lose(database.node.node_id, power=True))
-    team.terminal.wait(NOTICE_DELAY)
-
-    async def fetch() -> tuple[str, list[str]]:
-        async with team.cluster.client() as client:
-            local = await client.get(Node, "self")
-            lost = [
-                group for group in await volumes.groups(client) if group[0].node_id == database.node.node_id
-            ]
-            # On a new machine, the existing backups are not those of the volumes' own series.
-            lost = [[replace(volume, backups=VolumeBackups()) for volume in group] for group in lost]
-            plan = recovery.plan(lost, local, Survey(), {}, ())
-            await recovery.Downloads(client, None, lambda _: None, lambda _: None).fetch(plan, lost)
-            return local.id, list(plan.restored)
-
-    node, restored = team.terminal.loop.run_until_complete(fetch())
-    team.record(f"a recovery has restored {restored} to {node}")
-    for volume in restored:
-        saved = {snapshot.rows or (0,) for snapshot in storage.snapshots if snapshot.volume == volume}
-        rows = storage.disks[node].get(volume)
-        require("restore", rows == () or rows in saved, f"{volume} is reported as restored, but has {rows}")
-    team.model.give_up(path for path, volume in database.volumes.items() if volume in restored)
-    return True
-
-
-def _check_restored(team: Team, expected: dict[str, tuple]) -> None:
-    team.terminal.wait(30.0)
-    if (database := team.model.database()) is not None and not team.disturbed:
-        for volume in expected.keys() & database.volumes.values():
-            rows = database.node.volumes.disk[volume]
-            require(
-                "restore", rows == (expected[volume] or (0,)), f"{volume} has {rows}, not {expected[volume]}"
-            )
-
-
-def copy_left_data(team: Team, rng: Random):
-    """Follow the advice of `why`."""
-    advice = re.search(
-        r"pyswarm (volume copy [^`]+)`", " ".join(report.why for report in team.reports.values())
-    )
-    if advice is None:
-        return False
-    could_run = team.is_whole() and team.model.database() is not None
-    result = team.run(advice[1])
-    require("advice", result.code == 0 or not could_run, f"`why` advises what fails: {result.text}")
-    return True
-
-
-def move_volume(team: Team, rng: Random):
-    volume, node = _volume(team, rng), rng.choice(sorted(team.cluster.agents))
-    if team.run(f"volume move {volume} {node}").code == 0:
-        require("effect", team.outside.storage.disks[node].get(volume), f"{volume} is not on {node}")
-
-
 # -------------------------------------------------------------------------------------------- machines
 
 
@@ -390,10 +360,17 @@ def partition(team: Team, rng: Random):
 def _lose(team: Team, rng: Random, power: bool) -> bool:
     if team.cluster.lost_nodes():  # a second loss would end the managers' quorum
         return False
-    runs = team.outside.serving(REPORT)
+    serving = [container for container in team.outside.containers if container.serves]
+    has_canary = any(container.version.startswith("errors") for container in serving)
+    runs = [c for c in serving if c.service == REPORT or c.is_migration or (has_canary and c.service == WEB)]
     node = runs[0].node.node_id if runs else _busy_node(team, rng)
     team.terminal.loop.call_soon(lambda: team.cluster.lose(node, power=power))
     return True
+
+
+def interrupt(team: Team, rng: Random):
+    """Press Ctrl-C."""
+    return team.terminal.interrupt()
 
 
 def change_leader(team: Team, rng: Random):
@@ -427,6 +404,9 @@ COMMANDS = {
     cancel: 1,
     roll_back: 3,
     edit_outside_files: 2,
+    stop_waiting: 1,
+    promote_canary: 0.5,
+    pause_git: 0.5,
     set_variable: 1,
     restart: 1,
     remove_stack: 1,
@@ -435,13 +415,12 @@ COMMANDS = {
     change_job: 2,
     run_job: 4,
     pause_or_resume: 2,
-    copy_left_data: 3,
-    back_up: 2,
-    restore: 4,
-    move_volume: 2,
+    deploy_bad_canary: 1,
+    deploy_slow_migration: 1,
+    renew_volumes: 0.5,
     drain: 3,
 }
 FAULTS = {cut_power: 3, partition: 2, change_leader: 2, kill_container: 1}
 """They also strike while a command runs."""
-ACTIONS = COMMANDS | FAULTS | {change_load: 3, publish_image: 1, repair: 5, recover: 2, suffer_storm: 0.5}
+ACTIONS = COMMANDS | FAULTS | {change_load: 3, publish_image: 1, repair: 5, suffer_storm: 0.5}
 """The weight of each action."""

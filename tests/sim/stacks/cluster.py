@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from types import SimpleNamespace
 
+from manager import bootstrap
 from manager.allocator import check_network
 from manager.changes.factory import ObjectFactory
 from manager.control.authorization import Authorizer
@@ -18,14 +21,18 @@ from manager.leader.workers import workers
 from manager.leader_proxy import LeaderProxy
 from manager.orchestrator.autoscale import Meter
 from manager.state import State
-from manager.store import Fence
+from manager.store import Delete, Fence, Put
 from pyswarm import __version__
 from pyswarm.client import Client
 from pyswarm.errors import Unavailable
-from pyswarm.objects import NodeDescription
+from pyswarm.objects import Cluster, NodeDescription, Object
+from pyswarm.transport.call_observer import CALL_OBSERVER
 from pyswarm.transport.rpc import Peer
+from tests.memory_store import MemoryServer
 from tests.servicers import call
+from tests.sim.agent import cancel_all
 from tests.sim.cluster import Manager, SimCluster
+from tests.sim.invariants import World
 from tests.sim.stacks.node import Node, Outside
 from tests.sim.stacks.rules import Rules
 from tests.sim.stacks.storage import Storage
@@ -33,6 +40,7 @@ from tests.unit.leader import FACTS
 
 WORKERS = (
     "volume moves",
+    "disk check",
     "volume replicas",
     "volume backups",
     "releases",
@@ -90,9 +98,7 @@ class StackCluster(SimCluster):
         self.directory = directory
         self.api = LeaderProxy(None)
         self.serving: LeaderParts | None = None
-        self.called: set[str] = set()
-        """The names of the methods that clients have called."""
-        self.outside = Outside(Storage(self.copied))
+        self.outside = Outside(Storage(self.copied, self.lost_nodes))
         self.rules = Rules(lambda: self.server.world, self.clock.now)
         self.server.checks.append(self.rules.check_commit)
 
@@ -123,6 +129,21 @@ class StackCluster(SimCluster):
         else:
             self.agents[node_id].partitioned = True
 
+    async def restore_state(self, objects: Sequence[Object]) -> None:
+        """Stop the managers, and start them on the records that a restore makes of these saved objects."""
+        server, loop = self.server, asyncio.get_running_loop()
+        await cancel_all(self._running)
+        cluster = next(obj for obj in objects if isinstance(obj, Cluster))
+        node = next(obj for obj in objects if obj.id == "n1")
+        records = bootstrap._restored_records(
+            SimpleNamespace(objects=objects), cluster, node, self.clock.now()
+        )
+        for change in (*map(Delete, server.read(None).objects), *map(Put, records)):
+            MemoryServer.apply(server, [change], None)  # no invariant holds between the two states
+        server.world = World.of(server.read(None).objects)
+        server.compact(server.revision)
+        self._running = [loop.create_task(manager.run()) for manager in self.managers]
+
     def lost_nodes(self) -> list[str]:
         return [id for id, agent in self.agents.items() if agent.partitioned or not agent.up]
 
@@ -140,8 +161,14 @@ class _Stub:
     async def close(self) -> None:
         """There is no channel to close."""
 
-    def unary(self, method, request, timeout=None):
-        self.cluster.called.add(method.name)
+    async def unary(self, method, request, timeout=None):
+        observe = CALL_OBSERVER.get()
+        observe(method.name, request, None)
+        response = await call(self.cluster.api, method, request, self.peer)
+        observe(method.name, request, response)
+        return response
+
+    def stream(self, method, request, timeout=None):
         return call(self.cluster.api, method, request, self.peer)
 
-    stream = duplex = unary
+    duplex = stream

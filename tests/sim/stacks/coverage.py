@@ -1,22 +1,21 @@
-"""What the histories cover, and the reason for each Compose key and API method that they leave out."""
+"""What the histories cover, and the reason for each Compose key and command that they leave out."""
 
 from __future__ import annotations
 
+import fnmatch
 import re
 from collections.abc import Collection, Iterator
 from pathlib import Path
 
-from tests.sim.stacks import actions, previews
+import click
+
+from cli.main import cli
 from tests.sim.stacks.project import FEATURES
 
 _PROXY = "it changes only the proxy's configuration, and the simulated nodes run no proxy"
 _METRIC = "it is another input of the rule that `autoscale.cpu` exercises"
 _HOOK = "the agent runs it around a snapshot, which is simulated"
 _TRUST = "the simulation has no certificates or encryption"
-_SESSIONS = "it changes who may sign in, and no stack; see tests/unit/access"
-_DNS = "`tests.sim.dns` has the provider"
-_RESTIC = "it needs restic, and etcd or real images"
-_READS = "it changes nothing"
 
 KEYS_LEFT_OUT = {
     **dict.fromkeys(
@@ -47,28 +46,119 @@ KEYS_LEFT_OUT = {
     **dict.fromkeys(("before", "after"), _HOOK),
     "schedule.schedule": "it is another name for `schedule.cron`",
     "backup.keep": "restic applies it",
-    "volumes_move_after": "it gives up data on purpose; `tests.sim` generates it",
-    "keep_anonymous_volumes": "it gives up data on purpose, as Swarm's rules do",
     "per_node": "each node then has its own data, which nothing moves, copies or backs up",
     "shared_binds": "the simulated nodes have no directories",
     "on_conflict": "the agent applies it to files, and simulated volumes have none",
 }
-METHODS_LEFT_OUT = {
-    **dict.fromkeys(("JoinTokens", "RotateCA", "UnlockKey", "IssueClient", "RenewCertificate"), _TRUST),
-    **dict.fromkeys(("RemoveUser", "SetPassword", "SignIn", "SignOut", "RenewSession"), _SESSIONS),
-    **dict.fromkeys(("SetUpSso", "FinishSso"), "the provider needs real HTTP; see `test_sso.py`"),
-    **dict.fromkeys(("SetUpDns", "TakeOverDnsName"), _DNS),
-    **dict.fromkeys(("BackUpImages", "SendState"), _RESTIC),
-    **dict.fromkeys(("GitWebhook", "GitWebhookKey"), "a webhook only hastens the next poll"),
-    **dict.fromkeys(
-        ("RemoveChannel", "TestChannel"), "the model needs its channel, and nothing is delivered"
+READING = (
+    "ls, ps, inspect, logs, status, why, info, version, events, history, images, stats, top, df, diff, plan, "
+    "config, export, services, backups, deploy-log, extract, save, completion, port-forward, ui"
+)
+"""The last words of the commands that change nothing in the cluster."""
+NEUTRAL_FLAGS = ("--quiet", "--format", "--project-name", "--dry-run", "--list", "--status", "--message")
+"""They change a command's output or how it reads names, or make it change nothing."""
+COMMANDS_LEFT_OUT = {
+    "it sets up or changes a real machine and its daemons": (
+        "init, join, leave, rejoin, setup, start, upgrade, doctor, migrate, lab, node add, swarm init, swarm join, "
+        "swarm leave"
     ),
-    **dict.fromkeys(("PlanGit", "Figures"), _READS),
-    "AllowInPreviews": "it lifts, on purpose, the isolation that the model checks; see tests/unit/access",
-    "DomainCA": _TRUST,
-    "AbandonDeploy": "it follows a failed build; `tests.sim.releases` generates those",
-    "Exec": "the simulated containers have no processes",
+    "it restarts a real manager; `recover` and `restore_older_state` call its code for records and volumes": (
+        "restore, swarm restore"
+    ),
+    "the three simulated machines are all managers for good; `tests.sim` removes nodes": (
+        "node rm, node promote, node demote"
+    ),
+    "it is another name for a command that is generated": "deploy, swarm backup",
+    _TRUST: "ca, unlock, unlock-key, join-token, swarm ca, swarm unlock, swarm unlock-key, swarm join-token",
+    "it needs a proxy, an ACME server or a DNS provider; `tests.sim.dns` has the last": "domain",
+    "it needs a container's real processes and files": "exec, task exec, cp, kill, run, container",
+    "it works through the local agent's socket and real images": "compose",
+    "it needs a node's real image store": "image, build, import, load, pull, push, rmi, tag, system prune",
+    "it changes only files on the client": "context, login, logout",
+    "it changes who may sign in, and no stack; see tests/unit/access": "user sso, user password, user rm, user update",
+    "it lifts the isolation that the model checks; see tests/unit/access": "preview allow",
+    "the model needs its channel, and nothing is delivered": "notification rm, notification test",
+    "the application has no configs, secrets or networks of its own": "config, secret rm, network rm, network prune",
+    "the model knows only the services of the project's files; `tests.sim` creates others": (
+        "service create, stack import"
+    ),
+    "it needs real restic": "volume verify",
+    "a webhook only hastens the next poll": "stack git webhook",
+    "a history keeps the source, the generated value and the cluster settings that it began with": (
+        "stack git disconnect, stack env generate, swarm update"
+    ),
 }
+"""The changing commands, or whole groups, that no history runs, by reason."""
+FLAGS_LEFT_OUT = {
+    "the history only sets it up, and nothing that the model checks depends on how": {
+        "network create": "attachable aux-address gateway internal ip-range ipam-* ipv? label opt scope subnet",
+        "notification add": "on stack heartbeat",
+        "secret create": "label *driver",
+    },
+    "it is another way to supply the same files or values": {
+        "stack deploy": "env-file profile project-directory strict ref path git-secret watch",
+        "stack env set": "env-file stdin",
+        "backup": "secret-file",
+    },
+    "it skips a question that is asked only on a terminal": {"*": "yes"},
+    "it concerns processes, files, networks or resources, which simulated containers lack": {
+        "service update": (
+            "config-* secret-* container-label-* label-* dns-* env-* generic-resource-* group-* host-* network-* "
+            "publish-* sysctl-* ulimit-* cap-* args endpoint-mode entrypoint health-* no-healthcheck hostname init "
+            "limit-* reserve-* log-* oom-score-adj read-only stop-* tty user workdir"
+        ),
+        "stack run": "entrypoint env no-tty user workdir",
+        "stack deploy": "bind",
+        "stack rollback": "keep-secrets",
+        "volume create": "driver opt",
+    },
+    "the project's files, a storm or `tests.sim` set the same part of the spec": {
+        "service update": "constraint-* domain-* max-concurrent replicas-max-* restart-* update-* rollback-*",
+        "node update": "label-*",
+    },
+    "the simulated registry and builder need no login, and have every image": {
+        "stack deploy": "resolve-image with-registry-auth no-build",
+        "service update": "no-resolve-image with-registry-auth",
+    },
+    "it configures a real machine's daemons": {
+        "node update": "role *-addr *registry-* *-proxy* generic-resource-* engine-label-* log-format",
+    },
+    "it needs real restic, etcd or archive files": {
+        "backup": "keep now encrypt passphrase-file images volumes take-over new-repository",
+        "volume backup": "new-repository",
+    },
+    "no step has been written for it": {
+        "backup": "every off",
+        "stack env set": "previews",
+        "stack env unset": "deploy previews",
+        "preview rm": "detach",
+        "service update": "placement-pref-*",
+    },
+}
+"""The flags of the other commands that no history gives, by reason and command. They may have wildcards."""
+
+
+def list_changes() -> set[str]:
+    """Return each changing command, alone and with each of its flags."""
+    changes = set()
+    for name, command in list_commands():
+        if name.split()[-1] not in READING.split(", "):
+            flags = set(list_flags(command).values()).difference(NEUTRAL_FLAGS)
+            changes |= {name, *(f"{name} {flag}" for flag in flags)}
+    return changes
+
+
+def match_reasons(changes: Collection[str]) -> dict[str, set[str]]:
+    """Return the changes that each entry in the tables of reasons leaves out."""
+    names = [name for names in COMMANDS_LEFT_OUT.values() for name in names.split(", ")]
+    flags = [
+        f"{command} --{flag}"
+        for commands in FLAGS_LEFT_OUT.values()
+        for command, flags in commands.items()
+        for flag in flags.split()
+    ]
+    by_name = {name: {c for c in changes if f"{c} ".startswith(f"{name} ")} for name in names}
+    return by_name | {flag: set(fnmatch.filter(changes, flag)) for flag in flags}
 
 
 def documented_keys() -> set[str]:
@@ -88,13 +178,39 @@ def keys_in(value: object, prefix: str | None = None) -> Iterator[str]:
             yield from (prefix + key, *keys_in(inner, f"{prefix}{key}."))
 
 
+def list_commands(command: click.Command = cli, name: str = "") -> Iterator[tuple[str, click.Command]]:
+    """Yield each command that `--help` shows, with its full name."""
+    if not isinstance(command, click.Group):
+        yield name, command
+        return
+    context = click.Context(command)
+    for word in command.list_commands(context):
+        if not (inner := command.get_command(context, word)).hidden:
+            yield from list_commands(inner, f"{name} {word}".strip())
+
+
+def list_flags(command: click.Command) -> dict[str, str]:
+    """Return the long name of each of a command's flags, by each of its spellings."""
+    options = (option for option in command.params if isinstance(option, click.Option) and not option.hidden)
+    return {spelling: max(option.opts, key=len) for option in options for spelling in option.opts}
+
+
+def parse_usage(line: str) -> set[str]:
+    """Return the command and the flags that a command line exercises."""
+    command, words, name = cli, line.split(), "command:"
+    while isinstance(command, click.Group):
+        name += f" {words[0]}"
+        command = command.get_command(click.Context(command), words.pop(0))
+    flags, given = list_flags(command), {word.partition("=")[0] for word in words}
+    return {name, *(f"{name} {flags[flag]}" for flag in given & flags.keys())}
+
+
 def pair(feature: str, event: str) -> str:
     return f"pair: {feature} + {event}"
 
 
-def pair_table(exercised: Collection[str]) -> str:
+def pair_table(exercised: Collection[str], events: Collection[str]) -> str:
     """Return which events have happened while which features were on."""
-    events = [action.__name__ for action in actions.ACTIONS | previews.ACTIONS]
     missing = {event: [f for f in FEATURES if pair(f, event) not in exercised] for event in events}
     total = len(events) * len(FEATURES)
     count = total - sum(map(len, missing.values()))

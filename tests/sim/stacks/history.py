@@ -7,8 +7,10 @@ import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from random import Random
+from types import SimpleNamespace
 from unittest.mock import AsyncMock, patch
 
 from deployer import git_job
@@ -18,14 +20,18 @@ from pyswarm.transport.wire import from_bytes, to_bytes
 from tests.sim import process
 from tests.sim.clock import VirtualLoop
 from tests.sim.history import Outcome
-from tests.sim.stacks import actions, previews
+from tests.sim.stacks import actions, previews, volume_actions
+from tests.sim.stacks.advice import bring_back_rows
 from tests.sim.stacks.cluster import StackCluster
 from tests.sim.stacks.coverage import pair
-from tests.sim.stacks.project import FILE_FEATURES, FIXED_FEATURES, VARIABLE_FEATURES
+from tests.sim.stacks.node import LARGE_COPY
+from tests.sim.stacks.project import FILE_FEATURES, FIXED_FEATURES, RARE_FEATURES, VARIABLE_FEATURES
 from tests.sim.stacks.team import Team
 from tests.sim.stacks.terminal import Terminal
 
 STEPS_PER_HISTORY = 8
+FIRST_DATA_SEED = 1_000_000
+"""From this seed on, histories are half as long, and biased to the features and steps that put data at risk."""
 PREVIEW_SHARE = 0.25
 """Of the histories."""
 TIMINGS = {
@@ -42,6 +48,32 @@ TIMINGS = {
 """Rarer polls than in production, where waiting would take most of a history's CPU time."""
 
 Action = Callable[[Team, Random], bool | None]
+COMMANDS = actions.COMMANDS | volume_actions.COMMANDS
+ACTIONS = actions.ACTIONS | volume_actions.ACTIONS
+OVERLAPPING = {
+    volume_actions.prune_volumes: 1,
+    volume_actions.move_volume: 1,
+    volume_actions.remove_volume: 0.5,
+    volume_actions.restore: 0.5,
+    volume_actions.back_up: 0.5,
+    actions.scale: 0.5,
+    actions.restart: 0.5,
+}
+"""The commands that a colleague runs during another command."""
+DISTURBANCES = actions.FAULTS | OVERLAPPING | {actions.interrupt: 3}
+EVENTS = ACTIONS | DISTURBANCES | previews.ACTIONS
+DATA_FEATURES = ("named volume", "cluster backups", "copies", "failover", "pre_deploy", "canary")
+DATA_ACTIONS = volume_actions.ACTIONS | {
+    actions.cut_power: 4,
+    actions.partition: 4,
+    actions.repair: 2,
+    actions.name_volume: 2,
+    actions.rename: 3,
+    actions.deploy_slow_migration: 2,
+    actions.deploy_bad_canary: 1,
+    actions.roll_back: 1,
+    actions.drain: 1,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +82,7 @@ class Step:
     seed: int = 0
     """Each step has its own, so that it makes the same choices when other steps are taken out."""
     fault: Action | None = None
-    """Strikes while the action runs."""
+    """A fault, Ctrl-C or another command, which strikes while the action runs."""
 
     def __repr__(self) -> str:
         return f"Step({self.action.__name__}, {self.seed}{f', {self.fault.__name__}' if self.fault else ''})"
@@ -65,23 +97,28 @@ class History:
 
     @staticmethod
     def generate(seed: int, length: int = STEPS_PER_HISTORY) -> History:
+        if seed >= FIRST_DATA_SEED:
+            return History._generate_for_data(seed, length // 2)
         rng = Random(seed)
         share = rng.choice((0.3, 0.5, 0.8))
         features = tuple(feature for feature in (*FIXED_FEATURES, *FILE_FEATURES) if rng.random() < share)
         features += tuple(
             feature for feature in VARIABLE_FEATURES if Random(f"{seed} {feature}").random() < share
         )
-
-        def choose(weights: dict[Action, float]) -> Action:
-            return rng.choices(list(weights), list(weights.values()))[0]
-
-        def step(action: Action) -> Step:
-            is_struck = action in actions.COMMANDS and rng.random() < 0.25
-            return Step(action, rng.randrange(100), choose(actions.FAULTS) if is_struck else None)
-
-        history = History(features, tuple(step(choose(actions.ACTIONS)) for _ in range(length)), seed)
+        history = History(features, tuple(_choose_step(rng, ACTIONS, 0.35) for _ in range(length)), seed)
         own = Random(f"{seed} previews")
         return history.with_previews(own) if own.random() < PREVIEW_SHARE else history
+
+    @staticmethod
+    def _generate_for_data(seed: int, length: int) -> History:
+        rng = Random(seed)
+        shares = (
+            dict.fromkeys((*FIXED_FEATURES, *FILE_FEATURES, *RARE_FEATURES), 0.08)
+            | dict.fromkeys((*VARIABLE_FEATURES, "second volume", "per-slot volumes"), 0.4)
+            | dict.fromkeys(DATA_FEATURES, 0.6)
+        )
+        features = tuple(feature for feature, share in shares.items() if rng.random() < share)
+        return History(features, tuple(_choose_step(rng, DATA_ACTIONS, 0.4) for _ in range(length)), seed)
 
     def with_previews(self, rng: Random) -> History:
         """Turn the feature on, and give it the first step and a third of the others."""
@@ -115,7 +152,17 @@ class History:
             team = Team(Terminal(cluster, loop), frozenset(self.features))
             for target, value in (TIMINGS | _fakes(team)).items():
                 patches.enter_context(patch(target, value))
-            cluster.server.checks += (team.read_notifications, team.previews.check_commit)
+            cluster.server.checks += (
+                team.read_notifications,
+                team.previews.check_commit,
+                team.data.check_commit,
+            )
+            cluster.outside.on_start.append(team.data.note_start)
+            if "quiet site" in self.features:
+                cluster.outside.request_rate = 0.05  # a bad canary then lasts until its time is up
+            if "large volumes" in self.features:
+                cluster.outside.copy_seconds = LARGE_COPY
+            patches.enter_context(patch.dict("os.environ", HOME=str(cluster.directory), COLUMNS="400"))
             team.record(f"features {sorted(self.features)}")
             loop.run_until_complete(cluster.start())
             browser = loop.create_task(team.views.browse())
@@ -125,9 +172,9 @@ class History:
                 team.check()
                 for step in self.steps:
                     _take(step, team, outcome.exercised)
+                bring_back_rows(team, Random(self.seed))
             finally:
                 outcome.commits, outcome.seconds = cluster.server.commits, loop.time()
-                outcome.exercised |= {f"method: {name}" for name in cluster.called}
                 browser.cancel()
                 loop.run_until_complete(cluster.stop())
 
@@ -148,6 +195,13 @@ class History:
             yield replace(self, steps=tuple(replace(s, fault=None) if s is struck else s for s in self.steps))
 
 
+def _choose_step(rng: Random, weights: dict[Action, float], struck_share: float) -> Step:
+    action, fault = (rng.choices(list(table), list(table.values()))[0] for table in (weights, DISTURBANCES))
+    return Step(
+        action, rng.randrange(100), fault if action in COMMANDS and rng.random() < struck_share else None
+    )
+
+
 def _violated_rule(history: History) -> str:
     return str(history.play().error).partition(":")[0]
 
@@ -158,11 +212,17 @@ def _take(step: Step, team: Team, exercised: set[str]) -> None:
         if action(team, Random(step.seed)) is not False:
             exercised.update(pair(feature, action.__name__) for feature in features)
 
-    team.disturbed = step.fault is not None
-    if step.fault is not None:
-        team.terminal.loop.call_later((0.02, 0.5, 1.5, 4.0, 12.0)[step.seed % 5], act, step.fault)
+    team.disturbed, team.overlapped = step.fault is not None, step.fault in OVERLAPPING
+    strikes_at = team.terminal.loop.time() + (0.02, 0.5, 1.5, 4.0, 12.0)[step.seed % 5]
+    if team.overlapped:
+        team.terminal.loop.call_at(strikes_at, team.terminal.overlap, partial(act, step.fault))
+    elif step.fault is not None:
+        team.terminal.loop.call_at(strikes_at, act, step.fault)
     act(step.action)
+    if team.overlapped:
+        team.terminal.wait(strikes_at + 0.1 - team.terminal.loop.time())
     team.check()
+    team.disturbed = team.overlapped = False
 
 
 def _fakes(team: Team) -> dict[str, object]:
@@ -174,6 +234,10 @@ def _fakes(team: Team) -> dict[str, object]:
         "manager.control.backups.prepare_destination": AsyncMock(return_value=True),
         "manager.notifications.delivery.send": AsyncMock(return_value="JSON"),
         "manager.control.variables.SystemRandom": lambda: random,
+        "cli.releases.run.has_input": lambda: False,
+        "cli.releases.run.terminals": lambda: False,
+        "cli.releases.run.RandomIds": lambda: team.cluster.ids,
+        "cli.compose.run.time": SimpleNamespace(monotonic=team.terminal.loop.time),
         "manager.auth.passwords.digest": str.encode,
     }
 

@@ -1,19 +1,17 @@
-"""What a user checks: pyswarm's reports, against what the containers really do and what the disks really hold.
+"""What a user checks: pyswarm's reports, against what the containers really do.
 
 The rules come from the manual. This module sees only the output of commands, the notifications and the simulated
 machines, and imports nothing from the product."""
 
 from __future__ import annotations
 
-import itertools
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
 from tests.sim.invariants import Violated
-from tests.sim.stacks.node import Container, Outside
+from tests.sim.stacks.node import Outside
 from tests.sim.stacks.project import JOB_PERIOD, STACK
-from tests.sim.stacks.storage import Rows
 from tests.sim.stacks.views import Report
 
 WEB, REPORT = f"{STACK}_web", f"{STACK}_report"
@@ -37,26 +35,12 @@ class Model:
         self._outside, self._now = outside, now
         self.promises: dict[str, Promise] = {}
         """The effects that commands have stated, by subject, until another command changes that subject."""
-        self.rows: dict[str, Rows] = {}
-        """What the database has written, by path."""
         self.job_changed_at = 0.0
-        self._row_numbers = itertools.count(1)
-        self._messages: list[str] = []
-        """What the user has been told since the last row was written."""
-        self._disposable: set[str] = set()
-        """The paths whose data was said not to outlast a task."""
         self._open_problems: dict[str, str] = {}
         self._failed_deploys = ""
         self._idle_since: dict[str, float] = {}
 
-    def hear(self, text: str) -> None:
-        self._messages += text.split("warning:")
-        self._disposable.update(
-            re.findall(r"every new task starts with an empty anonymous volume at (/\w+)", text)
-        )
-
     def notified(self, topic: str, title: str, body: str) -> None:
-        self.hear(f"{title} {body}")
         if title.startswith("Resolved: "):
             opened = self._open_problems.pop(title.removeprefix("Resolved: "), None)
             require("notified once", opened is not None, f"{title!r} ends a problem that was never sent")
@@ -77,7 +61,6 @@ class Model:
     def check_reports(self, reports: Mapping[str, Report], scheduled_often: bool) -> None:
         self._idle_since = {name: since for name, since in self._idle_since.items() if name in reports}
         for name, report in reports.items():
-            self.hear(report.why)
             serving = len(self._outside.serving(name))
             counts = {*report.running.values(), serving}
             require("agreement", len(counts) == 1, f"{name} has {serving} running, but {report.running}")
@@ -92,7 +75,7 @@ class Model:
 
     def _lack(self, name: str, report: Report) -> str:
         """Return how a service fails to do its work, or ""."""
-        working = [c for c in self._outside.serving(name) if not c.version.startswith("crash")]
+        working = [c for c in self._outside.serving(name) if not c.version.startswith(("crash", "errors"))]
         return f"runs {len(working)} of {report.desired}" if len(working) < report.desired else ""
 
     def _job_lack(self, report: Report, scheduled_often: bool) -> str:
@@ -126,45 +109,3 @@ class Model:
 
     def forget_idle_services(self) -> None:
         self._idle_since.clear()
-
-    # ------------------------------------------------------------------------------------ data
-
-    def database(self) -> Container | None:
-        serving = (c for c in reversed(self._outside.containers) if c.volumes and c.serves)
-        return next(serving, None)
-
-    def give_up(self, paths: Iterable[str]) -> None:
-        """Note that the user has declared the rows at these paths lost."""
-        for path in paths:
-            self.rows.pop(path, None)
-
-    def is_data_unchanged(self) -> bool:
-        database = self.database()
-        return database is None or self.rows.items() <= database.content().items()
-
-    def check_data(self) -> None:
-        """Read the database's rows, and write another."""
-        if (database := self.database()) is None:
-            return
-        for path, rows in self.rows.items():
-            present = database.content().get(path)
-            if present != rows and path not in self._disposable:
-                places = self._outside.storage.places_of(rows)
-                problem = f"{path} has {present} in place of {rows}, which is in {places}"
-                require("data", any(self._was_named(*place, path) for place in places), problem)
-        for volume in database.volumes.values():
-            database.node.append(volume, next(self._row_numbers))
-        self.rows = database.content()
-        self._messages.clear()
-        for reader in self._outside.serving(f"{STACK}_dump"):
-            shared = {path: rows for path, rows in self.rows.items() if path not in self._disposable}
-            is_shared = shared.items() <= reader.content().items()
-            require("data", is_shared, f"`volumes_from` gives {reader.content()} in place of {shared}")
-
-    def _was_named(self, node: str, volume: str, path: str) -> bool:
-        """Whether a message has said that data is in this volume. An anonymous one goes by its path too, and data that
-        was left on a node may since have become a kept volume."""
-        original = volume.partition(".kept-")[0]
-        names = [original] if original.startswith(STACK) else [original[:12], path]
-        place = rf"(stays|is kept) (on {node}|in volume|in the)"
-        return any(name in text and re.search(place, text) for text in self._messages for name in names)

@@ -6,14 +6,20 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Iterable
-from dataclasses import dataclass
-from unittest.mock import patch
+from collections.abc import Mapping
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from itertools import islice
+from unittest.mock import AsyncMock, patch
 
 from cli.backups import recovery
-from manager import replica_volumes
+from cli.compose.run import Foreground
+from cli.interrupts import StartedWork
+from manager import bootstrap, query, replica_volumes, volume_generations
 from manager.changes import desired, scaling
+from manager.control import variables
 from manager.orchestrator import (
+    canary,
     left_data,
     preview_volumes,
     slots,
@@ -22,28 +28,48 @@ from manager.orchestrator import (
     update,
     volume_replication,
 )
-from manager.releases import preview_cleanup
+from manager.releases import deploys, preview_cleanup
 from manager.scheduler.scheduler import Scheduler
+from pyswarm.backups import protection
 from pyswarm.diagnosis.convergence import progress
 from pyswarm.docker import container_state
 from pyswarm.objects import Node, Preview
+from pyswarm.operations.backups import volume_restore
 from pyswarm.remote.volumes import arrived
-from pyswarm.rules import jobs, restarts, startup
+from pyswarm.risks import volume_writers
+from pyswarm.rules import generations, jobs, restarts, startup
+from pyswarm.rules.canary import versions
 from tests.sim.stacks.actions import (
     change_load,
     cut_power,
     deploy,
+    deploy_bad_canary,
+    deploy_slow_migration,
+    interrupt,
     name_volume,
-    recover,
-    restore,
+    partition,
+    rename,
     run_job,
     scale,
     suffer_storm,
     toggle_autoscale,
 )
 from tests.sim.stacks.agent import StackAgent
-from tests.sim.stacks.history import History, Step
+from tests.sim.stacks.history import FIRST_DATA_SEED, History, Step
 from tests.sim.stacks.previews import deploy_preview, let_previews_expire, remove_preview
+from tests.sim.stacks.volume_actions import (
+    copy_left_data,
+    fill_staging,
+    move_volume,
+    pin_database,
+    prune_volumes,
+    reassign_volumes,
+    recover,
+    restore,
+    restore_older_state,
+    run_command,
+    scale_database,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,25 +81,31 @@ class Mutant:
     """Part of the violated invariant's message."""
     shortest: History | None = None
     """A history of a few steps that finds it. Without one, it takes a storm."""
+    also: Mapping[str, object] = field(default_factory=dict)
+    """Further replacements by dotted name, for a fix that has several parts."""
 
     def is_found_by(self, history: History) -> bool:
-        with patch.object(self.target, self.attribute, self.value):
+        with patch.object(self.target, self.attribute, self.value), ExitStack() as patches:
+            for name, value in self.also.items():
+                patches.enter_context(patch(name, value))
             return self.violation in str(history.play().error)
 
-    def find_seed(self, seeds: Iterable[int]) -> int | None:
-        """Return the first seed whose history has the violation with this fault, and passes without it."""
-        histories = (
-            filter(self._is_promising, map(History.generate, seeds)) if self.shortest else map(storm, seeds)
-        )
-        return next((h.seed for h in histories if self.is_found_by(h) and h.play().error is None), None)
+    def find_history(self) -> History | None:
+        """Return the first generated history that has the violation with this fault, and passes without it."""
+        if self.shortest is None:
+            histories = map(storm, range(1000))
+        else:
+            first = FIRST_DATA_SEED if self in DATA_MUTANTS.values() else 0
+            generated = map(History.generate, range(first, first + FIRST_DATA_SEED))
+            histories = islice(filter(self._is_promising, generated), 100)
+        return next((h for h in histories if self.is_found_by(h) and h.play().error is None), None)
 
     def _is_promising(self, history: History) -> bool:
-        """Whether the history has the features and the actions of the shortest one. Playing all would take long."""
-
-        def parts(of: History) -> set[object]:
-            return {*of.features, *((step.action, step.fault) for step in of.steps)}
-
-        return parts(self.shortest) <= parts(history)
+        """Whether the history has the features of the shortest one, and its actions in their order. Playing all would
+        take long."""
+        steps = ((step.action, step.fault) for step in history.steps)
+        has_steps = all((step.action, step.fault) in steps for step in self.shortest.steps)
+        return has_steps and set(self.shortest.features) <= set(history.features)
 
 
 def storm(seed: int) -> History:
@@ -94,17 +126,158 @@ async def _report_group_of_first(downloads, plan, first, group, moment, *, only)
     plan.restored.update({volume.spec.name: moment for volume in group})
 
 
+def _promote_without_old_tasks(reconciler, view, service, now, judge=canary.CanaryReconciler._verdict):
+    _, old = versions(service, view.tasks_of_service(service.id))
+    return judge(reconciler, view, service, now) if old else canary.promoted(service, now)
+
+
+def _is_replica(stored, incoming):
+    return stored.replica_time is not None
+
+
+def _nodes_without_replica(scheduler, view, request, volumes, eligible):
+    return {id: None for id in eligible if all(copy.node_id != id for v in volumes for copy in v.copies)}
+
+
+def _any_replica_node(view, volumes):
+    return next((copy.node_id for copy in volumes[0].copies if view.is_ready(copy.node_id)), None)
+
+
+DATA_MUTANTS = {
+    "an empty start overwrites the last replica": Mutant(
+        generations,
+        "may_overwrite",
+        _is_replica,
+        "overwritten:",
+        History(("named volume", "copies"), (Step(cut_power), Step(reassign_volumes))),
+    ),
+    "volumes_move_after overwrites the last replica": Mutant(
+        generations,
+        "may_overwrite",
+        _is_replica,
+        "overwritten:",
+        History(("named volume", "copies", "per-slot volumes", "volumes_move_after"), (Step(cut_power),)),
+        {"manager.scheduler.scheduler.Scheduler._new_homes": _nodes_without_replica},
+    ),
+    "a prune deletes the source of a copy": Mutant(
+        query,
+        "operation_on",
+        _always(None),
+        "in use:",
+        History(("large volumes",), (Step(rename), Step(copy_left_data, 0, prune_volumes))),
+    ),
+    "a failover undoes a restore": Mutant(
+        volume_generations,
+        "continues",
+        _always(True),
+        "undone:",
+        History(
+            ("cluster backups", "named volume", "failover", "rare copies"),
+            (Step(restore, 3), Step(cut_power)),
+        ),
+        {"manager.orchestrator.volume_replication._has_current_generation": volume_generations.copy_on},
+    ),
+    "a copied volume is protected by an empty backup": Mutant(
+        protection,
+        "has_current_backup",
+        _always(True),
+        "protected:",
+        History(("cluster backups",), (Step(rename), Step(copy_left_data))),
+        {"manager.orchestrator.volume_replication.is_untried": _always(False)},
+    ),
+    "older state starts a moved volume empty": Mutant(
+        bootstrap,
+        "from_backup",
+        lambda volume, _: volume,
+        "silent loss:",
+        History(("named volume",), (Step(restore_older_state),)),
+        {"pyswarm.rules.generations.may_serve": _always(True)},
+    ),
+    "a failover ignores constraints": Mutant(
+        volume_replication,
+        "_failover_target",
+        _any_replica_node,
+        "failover:",
+        History(("named volume", "failover"), (Step(pin_database), Step(cut_power))),
+    ),
+    "a node's loss promotes a canary": Mutant(
+        canary.CanaryReconciler,
+        "_verdict",
+        _promote_without_old_tasks,
+        "health:",
+        History(("canary", "quiet site"), (Step(deploy_bad_canary, 4, cut_power),)),
+    ),
+    "a cut-off migration runs twice in silence": Mutant(
+        deploys,
+        "overlap_warnings",
+        _always([]),
+        "migrations:",
+        History(("pre_deploy",), (Step(deploy_slow_migration, 4, partition),)),
+        {"pyswarm.rules.jobs.may_be_cut_off": _always(False)},
+    ),
+    "a restore ignores a cut-off writer": Mutant(
+        volume_restore,
+        "second_writer_warning",
+        _always(None),
+        "cut-off writer:",
+        History(("cluster backups",), (Step(partition), Step(restore))),
+    ),
+    "restored data needs another password": Mutant(
+        variables,
+        "restore_warnings",
+        _always(()),
+        "password:",
+        History(("cluster backups", "generated value"), (Step(fill_staging),)),
+    ),
+    "a restore goes on after Ctrl-C in silence": Mutant(
+        StartedWork,
+        "describe",
+        _always(None),
+        "interrupt:",
+        History(("cluster backups",), (Step(restore, 7, interrupt),)),
+    ),
+    "a command that a move has stopped succeeds": Mutant(
+        Foreground,
+        "_was_stopped",
+        AsyncMock(return_value=False),
+        "cut short",
+        History(("named volume",), (Step(run_command, 0, move_volume),)),
+    ),
+    "a restore undoes a migration in silence": Mutant(
+        variables,
+        "restore_warnings",
+        _always(()),
+        "schema:",
+        History(("cluster backups", "pre_deploy"), (Step(deploy_slow_migration), Step(restore, 3))),
+    ),
+    "a deploy fails while it waits for its own copy": Mutant(
+        progress,
+        "awaits_data",
+        _always(False),
+        "a working change fails",
+        History(("large volumes",), (Step(name_volume),)),
+        {"pyswarm.rules.tasks.awaits_data": _always(False)},
+    ),
+    "a second database starts in silence": Mutant(
+        volume_writers,
+        "writers_of",
+        _always(()),
+        "second writer:",
+        History(("named volume",), (Step(scale_database),)),
+    ),
+}
+"""The faults that the histories for data must find."""
 EMPTY = "starts without the data"
-MUTANTS = {
+MUTANTS = DATA_MUTANTS | {
     "naming a volume empties the database": Mutant(
-        left_data.LeftData, "keys", _always(()), "data:", History((), (Step(name_volume),))
+        left_data.LeftData, "keys", _always(()), "silent loss:", History((), (Step(name_volume),))
     ),
     "an anonymous volume is restored alone": Mutant(
         volume_replication,
         "_services_with",
         lambda view, name: [s.spec for s in view.services_with_volume(name)],
         "restore:",
-        History(("cluster backups", "second volume"), (Step(restore, 1),)),
+        History(("cluster backups", "second volume"), (Step(restore, 3),)),
     ),
     "a recovery reports a volume that it left out": Mutant(
         recovery.Downloads,
@@ -199,9 +372,9 @@ def main() -> int:
     survivors = 0
     for name, mutant in MUTANTS.items():
         if all(part in name for part in sys.argv[1:]):
-            seed = mutant.find_seed(range(1000))
-            survivors += seed is None
-            print(f"{name:45}  {'SURVIVES' if seed is None else seed}", flush=True)
+            history = mutant.find_history()
+            survivors += history is None
+            print(f"{name:50}  {'SURVIVES' if history is None else history.seed}", flush=True)
     return 1 if survivors else 0
 
 

@@ -8,28 +8,45 @@ from __future__ import annotations
 import asyncio
 import json
 from collections import Counter
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
+from node_agent import fence
+from node_agent.interfaces import VolumeDataMissing
 from node_agent.task import written_volumes
-from pyswarm.api import AnswerMessage, Demand, ListenRequest, NodeCommand, NodeReply, UpdateStatusRequest
+from node_agent.task.lifecycle import start_error
+from pyswarm.api import (
+    AnswerMessage,
+    Demand,
+    ExecOutputMessage,
+    ListenRequest,
+    NodeCommand,
+    NodeReply,
+    UpdateStatusRequest,
+)
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import ContainerStats, ProxyReport, Task, TaskState, TaskTraffic
+from pyswarm.objects import Assignments, ContainerStats, ProxyReport, Task, TaskState, TaskTraffic, Volume
 from pyswarm.specs import STACK_LABEL
 from tests.sim.agent import LocalTask, cancel_all
 from tests.sim.invariants import anonymous_volume, volume_name
 from tests.sim.releases.outside import Images
 from tests.sim.releases.project import image_name
 from tests.sim.stacks.agent import Assigned, StackAgent
-from tests.sim.stacks.project import DATA, PREVIEW_PREFIX, STACK
-from tests.sim.stacks.storage import Rows, Storage, VolumeCommands
+from tests.sim.stacks.ledger import Rows, Write
+from tests.sim.stacks.project import DATA, PREVIEW_PREFIX, STACK, STAGING
+from tests.sim.stacks.storage import Storage, VolumeCommands
 
 REPORT_PERIOD = 10.0
 JOB_SECONDS = 20.0
+COMMAND_SECONDS = {"pass": JOB_SECONDS, "work": 70.0, "slow": 150.0}
+"""How long a migration or a one-off command takes, by its argument."""
+WRITE_PERIOD = 7.0
+SMALL_COPY, LARGE_COPY, INCREMENT = 3.0, 45.0, 0.7
+"""Seconds that it takes to copy or download a whole volume, and to send its changes."""
 
 
-@dataclass
+@dataclass(eq=False)
 class Container:
     """What has really happened to one of the application's containers, whatever the managers know."""
 
@@ -37,7 +54,7 @@ class Container:
     local: LocalTask
     version: str
     volumes: dict[str, str]
-    """The volumes' names, by path."""
+    """The names of a database server's volumes, by path."""
     started_at: float
 
     @property
@@ -57,6 +74,10 @@ class Container:
     @property
     def serves(self) -> bool:
         return self.runs and not self.node.partitioned
+
+    @property
+    def is_migration(self) -> bool:
+        return "-pre-deploy-" in self.service
 
     @property
     def is_stopping(self) -> bool:
@@ -86,6 +107,21 @@ class Outside:
     load: float = 1.0
     """The usage of each `web` container, relative to the autoscaler's target."""
 
+    request_rate: float = 5.0
+    """Of each `web` container, per second."""
+    copy_seconds: float = SMALL_COPY
+    on_start: list[Callable[[Container], None]] = field(default_factory=list)
+
+    def _databases(self) -> Iterator[Container]:
+        """Yield the containers of the first replica, which clients use, newest first."""
+        return (c for c in reversed(self.containers) if c.volumes and c.local.task.slot == 1)
+
+    def database(self) -> Container | None:
+        return next((container for container in self._databases() if container.serves), None)
+
+    def newest_volumes(self) -> dict[str, str]:
+        return next(self._databases()).volumes
+
     def serving(self, service: str) -> list[Container]:
         return [
             container for container in self.containers if container.service == service and container.serves
@@ -96,7 +132,7 @@ def _role(task: Task) -> str:
     """Return the image's short name, such as `db`, or "" outside the application and its previews."""
     stack = task.service_labels.get(STACK_LABEL, "")
     name = task.spec.container.image.partition(":")[0].rpartition("/")[2]
-    is_ours = stack == STACK or stack.startswith(PREVIEW_PREFIX)
+    is_ours = stack in (STACK, STAGING) or stack.startswith(PREVIEW_PREFIX)
     return name.removeprefix(f"{stack}_").removeprefix(f"{STACK}-") if is_ours else ""
 
 
@@ -115,6 +151,15 @@ class Node(StackAgent):
         self._outside = outside
         self.volumes = VolumeCommands(self.node_id, outside.storage, self._is_mounted)
         self._cpu_seconds, self._requests = Counter[str](), Counter[str]()
+        self._records: dict[str, Volume] = {}
+        """The volumes that the managers have sent."""
+        self._last_contact = 0.0
+
+    def apply(self, assignments: Assignments) -> None:
+        known = {} if assignments.complete else self._records
+        self._records = {id: volume for id, volume in known.items() if id not in assignments.removed_volumes}
+        self._records |= {volume.id: volume for volume in assignments.volumes}
+        super().apply(assignments)
 
     def _is_mounted(self, volume: str) -> bool:
         return any(volume in _volumes(task).values() for task in self.running())
@@ -129,29 +174,74 @@ class Node(StackAgent):
     async def _start(self, local: LocalTask, image: str) -> None:
         task, now = local.task, self._clock.now()
         if not _role(task):
+            if local.status.image_volumes or task.inherited_volumes:  # `rules.py` keeps track of its content
+                self.volumes.create(anonymous_volume(task, DATA))
             await super()._start(local, image)
             return
-        container = Container(self, local, version_of(task.spec.container.image), _volumes(task), now)
-        is_preview = container.stack != STACK
-        (self._outside.preview_containers if is_preview else self._outside.containers).append(container)
+        records = {volume.spec.name: volume for volume in self._records.values()}
+        for name in _volumes(task).values():
+            if not self.volumes.mount(name, records.get(name)):
+                await self._end(local, TaskState.REJECTED, start_error(VolumeDataMissing(name)))
+                return
+        args = task.spec.container.args
+        container = Container(
+            self, local, version_of(task.spec.container.image), {} if args else _volumes(task), now
+        )
         local.container = "started"
-        if container.version.startswith("crash") or task.spec.container.args == ("fail",):
+        if container.version.startswith("crash") or args == ("fail",):
             local.dies_at, local.exit_code = now + 1.0, 1
-        elif task.spec.container.args or (_role(task) == "job" and not container.version.startswith("hang")):
+        elif args:
+            local.dies_at = now + COMMAND_SECONDS[args[0]]
+        elif _role(task) == "job" and not container.version.startswith("hang"):
             local.dies_at = now + JOB_SECONDS
         self._update_status(local, state=TaskState.RUNNING, started_at=now, container_id=task.id)
-        for volume in container.volumes.values():
-            if is_preview:
-                if volume not in self.volumes.disk:
+        if container.stack == STACK:
+            self._start_in_production(container)
+        elif container.stack != STAGING:
+            self._outside.preview_containers.append(container)
+            for volume in container.volumes.values():
+                if not self.volumes.disk.get(volume):
                     self.volumes.stacks[volume] = container.stack
-                self.append(volume, container.stack)
-            elif not self.volumes.disk.get(volume):
-                self.append(volume, 0)  # a database initializes an empty directory
+                self._append(volume, container.stack)
         await written_volumes.check(Assigned(self, local), self)
 
-    def append(self, volume: str, row: int | str) -> None:
+    def _start_in_production(self, container: Container) -> None:
+        self._outside.containers.append(container)
+        for observe in self._outside.on_start:
+            observe(container)
+        for volume in container.volumes.values():
+            if not self.volumes.disk.get(volume):
+                self._append(volume, f"initialized by {container.local.task.id}")
+        if container.volumes:
+            self._spawn(self._serve_writes(container))
+        elif container.is_migration and not container.local.exit_code:
+            self._spawn(self._migrate(container))
+
+    async def _serve_writes(self, database: Container) -> None:
+        """Write until the container ends. On a node that is cut off, only the agent's fencing ends it."""
+        await asyncio.sleep(1.0)
+        while database.runs:
+            task, now = database.local.task, self._clock.now()
+            if task.slot == 1:
+                for path in database.volumes:
+                    self.write(database, path)
+            if not self.partitioned:
+                self._last_contact = now
+            elif fence.to_stop([task], self._records.values(), now - self._last_contact):
+                self.kill_container(task.id)
+            await asyncio.sleep(WRITE_PERIOD)
+
+    async def _migrate(self, migration: Container) -> None:
+        await asyncio.sleep(JOB_SECONDS / 2)
+        if migration.serves and (database := self._outside.database()):
+            database.node.write(database, DATA, migration.version)
+
+    def write(self, database: Container, path: str, schema: str | None = None) -> None:
+        write = Write(path, database.volumes[path], self.node_id, self._clock.now(), schema)
+        self._append(write.volume, self._outside.storage.ledger.acknowledge(write))
+
+    def _append(self, volume: str, row: int | str) -> None:
         self.volumes.disk[volume] = (*self.volumes.disk.get(volume, ()), row)
-        self.volumes.replicas.discard(volume)
 
     async def keep_if_written(self, task: Task, path: str) -> bool:
         return bool(_role(task)) or await super().keep_if_written(task, path)
@@ -160,9 +250,7 @@ class Node(StackAgent):
 
     async def _serve(self, dispatcher) -> None:
         named = (name for name in self.volumes.disk if name.startswith(STACK))
-        self.description = replace(
-            self.description, volumes=tuple(sorted(set(named) - self.volumes.replicas))
-        )
+        self.description = replace(self.description, volumes=tuple(sorted(named)))
         await super()._serve(dispatcher)
 
     def _session_parts(self, dispatcher, first, peer) -> list[Coroutine]:
@@ -179,8 +267,8 @@ class Node(StackAgent):
                 if container.node is self:
                     id = container.local.task.id
                     self._cpu_seconds[id] += self._outside.load * REPORT_PERIOD / 2
-                    self._requests[id] += 50
-                    nanos, requests = int(self._cpu_seconds[id] * 1e9), self._requests[id]
+                    self._requests[id] += self._outside.request_rate * REPORT_PERIOD
+                    nanos, requests = int(self._cpu_seconds[id] * 1e9), int(self._requests[id])
                     stats.append(ContainerStats(task_id=id, timestamp=self._clock.now(), cpu_nanos=nanos))
                     errors = requests if container.version.startswith("errors") else 0
                     traffic.append(TaskTraffic(task_id=id, requests=requests, errors=errors))
@@ -208,6 +296,8 @@ class Node(StackAgent):
                 if demand.command is not None:
                     async for reply in self._run_command(demand.command, input_ended):
                         yield AnswerMessage(reply=reply)
+                elif demand.exec is not None:
+                    yield AnswerMessage(exec=await self._attach(demand.exec.task))
             except PyswarmError as error:
                 yield AnswerMessage(reply=NodeReply.of_error(error))
             except Exception as error:
@@ -218,18 +308,43 @@ class Node(StackAgent):
                 if message.command is not None and message.command.eof:
                     input_ended.set()
 
+    async def _attach(self, task_id: str) -> ExecOutputMessage:
+        """Wait for a one-off command. Like a script with a trap, it exits with 0 when it is stopped."""
+        local = self.tasks_by_id[task_id]
+        while local.container == "started":
+            await self._work(0.5)
+        return ExecOutputMessage(kind="exit", data=b"%d" % local.exit_code)
+
+    def _duration(self, verb: str, arguments: dict) -> float:
+        if verb not in ("send", "clone", "restore", "backup-group"):
+            return 0.01
+        is_fetched = verb == "restore" and arguments["name"] in self.volumes.arriving
+        is_whole = not (verb == "backup-group" or is_fetched or arguments.get("since"))
+        return self._outside.copy_seconds if is_whole else INCREMENT
+
+    async def _work(self, seconds: float) -> None:
+        """Let time pass. A node that is cut off by then does not answer."""
+        await asyncio.sleep(seconds)
+        while self.partitioned:  # noqa: ASYNC110 - faults set a plain attribute
+            await asyncio.sleep(1.0)
+
     async def _run_command(
         self, command: NodeCommand, input_ended: asyncio.Event
     ) -> AsyncIterator[NodeReply]:
         subject, _, verb = command.verb.partition(".")
-        if subject not in ("volume", "preview"):
+        arguments = json.loads(command.args)
+        if verb == "kill":
+            self.kill_container(arguments["task"])
+            yield NodeReply(kind="result", text="{}")
+            return
+        if subject not in ("volume", "preview", "trash"):
             async for reply in self._outside.images.answer(command):
                 yield reply
             return
-        await asyncio.sleep(0.7 if verb in ("send", "restore", "backup-group") else 0.01)
+        await self._work(self._duration(verb, arguments))
         if verb == "receive":
             await input_ended.wait()
-        result = getattr(self.volumes, verb.replace("-", "_"))(**json.loads(command.args))
+        result = getattr(self.volumes, "trash_" * (subject == "trash") + verb.replace("-", "_"))(**arguments)
         if verb == "snapshot":
             yield NodeReply(kind="data", data=b"0.1")
             await input_ended.wait()

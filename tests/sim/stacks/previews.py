@@ -47,7 +47,7 @@ def _production_unchanged(team: Team) -> Generator[None]:
         return {spec.name: replace(spec, labels={}) for spec in specs if spec.name.startswith(f"{STACK}_")}
 
     was_releasing, was_whole = team.is_releasing(), team.is_whole()
-    old_services, old_volumes, database = services(), volumes(), team.model.database()
+    old_services, old_volumes, database = services(), volumes(), team.outside.database()
     yield
     if not was_releasing:
         require("isolation", services() == old_services, "a preview has changed a service of production")

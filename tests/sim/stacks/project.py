@@ -8,7 +8,7 @@ import json
 from dataclasses import dataclass, field
 from pathlib import Path
 
-STACK = "app"
+STACK, STAGING = "app", "staging"
 DATA, LOG = "/data", "/log"
 """The database writes each row to both paths. Its image declares `DATA` as a volume."""
 JOB_PERIOD = 120.0
@@ -45,9 +45,18 @@ FILE_FEATURES = (
     ),
 )
 """A deploy may turn them on and off."""
-VARIABLE_FEATURES = ("generated value", "encrypted env file")
+VARIABLE_FEATURES = (
+    "generated value",
+    "encrypted env file",
+    "large volumes",
+    "rare copies",
+    "volumes_move_after",
+    "quiet site",
+)
 """They hold for a whole history too, and do not affect which steps a seed chooses."""
-FEATURES = (*FIXED_FEATURES, *FILE_FEATURES, *VARIABLE_FEATURES, "previews")
+RARE_FEATURES = ("disposable volumes",)
+"""Only a few of the histories for data have them, because they leave little data to check."""
+FEATURES = (*FIXED_FEATURES, *FILE_FEATURES, *VARIABLE_FEATURES, *RARE_FEATURES, "previews")
 """With `previews`, some of a history's steps give way to those of `previews.py`."""
 
 
@@ -62,6 +71,8 @@ class Project:
     replicas: int = 2
     db: str = "good0"
     db_name: str = "db"
+    db_node: str | None = None
+    """The node to which a constraint pins the database."""
     log_volume: str = "log"
     job: str = "good0"
     job_replicas: int = 1
@@ -116,7 +127,11 @@ class Project:
 
     def _web(self) -> dict:
         autoscale = {"min": AUTOSCALE[0], "max": AUTOSCALE[-1], "cpu": "50%", "cooldown": "60s"}
-        canary = {"for": "20s", "weight": "20%", "max_error_rate": "5%"}
+        canary = {
+            "for": "90s" if "quiet site" in self.features else "20s",
+            "weight": "20%",
+            "max_error_rate": "5%",
+        }
         arguments = {"CODE": self.web, "STAGE": "", "SECONDS": "2"}
         site = {"type": "bind", "source": "./site", "target": "/site", "x-pyswarm": {"mode": "files"}}
         return {
@@ -149,21 +164,26 @@ class Project:
         )
 
     def _volume(self) -> dict:
+        every = "10m" if "rare copies" in self.features else "60s"
         return {
-            "x-pyswarm": self._with("copies", copies=2, every="60s")
-            | self._with("failover", copies=2, every="60s", failover=f"{FAILOVER}s")
+            "x-pyswarm": self._with("copies", copies=2, every=every)
+            | self._with("failover", copies=2, every=every, failover=f"{FAILOVER}s")
             | self._with(
                 "own backups", backup={"to": "sftp:own.invalid:/b", "secret": "restic", "every": "1h"}
             )
         }
 
     def _db(self) -> dict:
+        per_slot = {"volumes_per_slot": True, **self._with("volumes_move_after", volumes_move_after="40s")}
+        pinned = {"deploy": {"placement": {"constraints": [f"node.hostname=={self.db_node}"]}}}
         return {
             "image": image("db", self.db),
             **self._with("generated value", environment={"DB_PASSWORD": "${DB_PASSWORD:?}"}),
             "restart": "always",
             "volumes": [f"{name}:{path}" for path, name in self._volumes().items()],
-            "x-pyswarm": self._with("per-slot volumes", volumes_per_slot=True) if self._volumes() else {},
+            "x-pyswarm": (self._with("per-slot volumes", **per_slot) if self._volumes() else {})
+            | self._with("disposable volumes", keep_anonymous_volumes=False),
+            **(pinned if self.db_node else {}),
         }
 
     def _report(self) -> dict:

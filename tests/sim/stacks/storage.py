@@ -5,14 +5,16 @@ from __future__ import annotations
 import hashlib
 import json
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
-from pyswarm.errors import Conflict, NotFound
+from pyswarm.clock import rfc3339
+from pyswarm.errors import Conflict, NotFound, Unavailable
+from pyswarm.objects import Generation, Volume
+from pyswarm.rules import generations
 from tests.sim.clock import VirtualClock
-
-Rows = tuple[int | str, ...]
-"""The content of a volume. A preview's row is the name of its stack."""
+from tests.sim.invariants import require
+from tests.sim.stacks.ledger import Ledger, Rows
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +37,16 @@ class Snapshot:
 class Storage:
     on_move: Callable[[str, str, str], None]
     """Called with a volume, its old node and its new one, when the last pass of a move has arrived."""
+    lost_nodes: Callable[[], list[str]]
+    ledger: Ledger = field(default_factory=Ledger)
+    failovers: list[tuple[str, str, float]] = field(default_factory=list)
+    """The volume, the node and the time of each replica on which a database has started since the last check."""
+    removed: dict[str, set[int | str]] = field(default_factory=lambda: defaultdict(set))
+    """The rows that nodes have deleted for good since the last check, by volume."""
+    replacements: int = 0
+    """How often a move, a copy or a restore has put data in place."""
+    trash: dict[str, dict[str, tuple[str, Rows]]] = field(default_factory=lambda: defaultdict(dict))
+    """The names and rows of discarded volumes, by node and id."""
     disks: dict[str, dict[str, Rows]] = field(default_factory=lambda: defaultdict(dict))
     """The volumes by node and name."""
     snapshots: list[Snapshot] = field(default_factory=list)
@@ -43,9 +55,21 @@ class Storage:
     in_transit: dict[tuple[str, str], Rows] = field(default_factory=dict)
     """By volume and transfer."""
 
-    def places_of(self, rows: Rows) -> list[tuple[str, str]]:
-        """Return the nodes and volumes that have exactly this content."""
-        return [(node, name) for node, disk in self.disks.items() for name in disk if disk[name] == rows]
+    def places_of(self, rows: set[int]) -> list[tuple[str, str]]:
+        """Return the nodes and volumes that have some of these rows."""
+        return [(node, name) for node, disk in self.disks.items() for name in disk if rows & set(disk[name])]
+
+    def check_survival(self, replaced: Rows) -> None:
+        """Rows that a node has overwritten are still on a node that is up, because a lost one may never return."""
+        gone = self.ledger.owed.intersection(replaced) - self.rows_on(self.disks.keys() - self.lost_nodes())
+        require(not gone, f"overwritten: the last reachable copy of {self.ledger.describe(gone)}")
+
+    def rows_on(self, nodes: Iterable[str]) -> set[int | str]:
+        """Return the rows in these nodes' volumes and trash."""
+        rows = set()
+        for node in nodes:
+            rows.update(*self.disks[node].values(), *(content for _, content in self.trash[node].values()))
+        return rows
 
 
 class VolumeCommands:
@@ -54,11 +78,31 @@ class VolumeCommands:
     def __init__(self, node: str, storage: Storage, is_mounted: Callable[[str], bool]) -> None:
         self._node, self._storage, self._is_mounted = node, storage, is_mounted
         self.disk = storage.disks[node]
-        self.replicas: set[str] = set()
-        """The volumes that are replicas, and that no task has written to."""
+        self._trash = storage.trash[node]
+        self.replicas: dict[str, float] = {}
+        """The time of each volume that is a replica, and that no task has written to."""
+        self._generations: dict[str, Generation | None] = {}
         self.stacks: dict[str, str] = {}
         """The stack in the label of each volume that a preview's task has created."""
-        self._arriving: dict[str, tuple[str, Rows]] = {}
+        self.arriving: dict[str, tuple[str, Rows]] = {}
+
+    def _stored(self, name: str) -> generations.StoredData | None:
+        stored = generations.StoredData(
+            generation=self._generations.get(name), replica_time=self.replicas.get(name)
+        )
+        return stored if name in self.disk else None
+
+    def mount(self, name: str, record: Volume | None) -> bool:
+        """Give a task a volume for writing. Returns False if the node refuses."""
+        if record is not None and record.node_id == self._node:
+            if not generations.may_serve(record, self._stored(name)):
+                return False
+            if self._node not in record.unchecked_nodes:
+                self._generations[name] = generations.generation_of(record)
+        if copied_at := self.replicas.pop(name, None):
+            self._storage.failovers.append((name, self._node, copied_at))
+        self.create(name)
+        return True
 
     def create(self, name, **_):
         is_new = name not in self.disk
@@ -67,7 +111,14 @@ class VolumeCommands:
 
     def copies(self, names=(), **_):
         return [
-            {"Name": name, "Size": self.measure(name)} for name in self.disk if name in (names or self.disk)
+            {
+                "Name": name,
+                "Size": self.measure(name),
+                "Generation": stored.generation and generations.to_json(stored.generation),
+                "CopiedAt": rfc3339(stored.replica_time) if stored.replica_time else "",
+            }
+            for name in names or self.disk
+            if (stored := self._stored(name))
         ]
 
     def measure(self, name, **_):
@@ -76,16 +127,51 @@ class VolumeCommands:
     def space(self, **_):
         return {}
 
-    def rm(self, name, **_):
+    def ls(self, **_):
+        return [
+            {
+                "Name": name,
+                "Labels": {},
+                "Anonymous": len(name) == 64,
+                "Tasks": ["a task"] * self._is_mounted(name),
+            }
+            for name in self.disk
+        ]
+
+    def rm(self, name, moved=False, **_):
         self._check_unused(name)
-        self.disk.pop(name, None)
+        self.replicas.pop(name, None)
+        self._generations.pop(name, None)
+        if (rows := self.disk.pop(name, None)) and moved:
+            self._trash[hashlib.sha256(f"{name} {VirtualClock().now()}".encode()).hexdigest()[:12]] = (
+                name,
+                rows,
+            )
+        elif rows:
+            self._storage.removed[name].update(rows)
         return {"Name": name}
+
+    def prune(self, only, **_):
+        unused = [name for name in only if name in self.disk and not self._is_mounted(name)]
+        return {"deleted": [self.rm(name)["Name"] for name in unused], "reclaimed": 0}
+
+    def trash_ls(self, **_):
+        details = {"origin": "", "reason": "moved", "size": 8192, "trashed": VirtualClock().now()}
+        return [{"id": id, "name": name, **details} for id, (name, _) in self._trash.items()]
+
+    def trash_restore(self, id, name, **_):
+        self.disk[name] = self._trash.pop(id)[1]
+
+    def trash_rm(self, id, **_):
+        del self._trash[id]
 
     def forget(self, stack, volumes=(), keep=(), **_):
         """Answer `preview.forget`."""
         labelled = (name for name, labelled_as in self.stacks.items() if labelled_as == stack)
         for name in sorted({*volumes, *labelled} - set(keep)):
             self.rm(name)
+        for id in [id for id, (_, rows) in self._trash.items() if stack in rows]:
+            self.trash_rm(id)
 
     def snapshot(self, number, since, **_):
         for name in since:
@@ -96,39 +182,52 @@ class VolumeCommands:
             self._storage.in_transit[name, number] = self.disk.get(name, ())
 
     def receive(self, name, number, source, **_):
-        self._arriving[name] = source, self._storage.in_transit[name, number]
+        if (name, number) not in self._storage.in_transit:
+            raise Unavailable("the connection between the nodes was lost")
+        self.arriving[name] = source, self._storage.in_transit[name, number]
 
     def clone(self, name, source, **_):
-        self._arriving[name] = "", self.disk[source]
+        if source not in self.disk:
+            raise NotFound(f"volume {source} is not on this node")
+        self.arriving[name] = "", self.disk[source]
 
     def digest(self, name, arriving=False, of="", **_):
         if arriving:
-            return {"digest": self._arriving.get(name, (None, None))[1]}
+            return {"digest": self.arriving.get(name, (None, None))[1]}
         return {"digest": self._storage.in_transit[name, of] if of else self.disk.get(name, ())}
 
     def discard(self, name, **_):
-        self._arriving.pop(name, None)
+        self.arriving.pop(name, None)
 
-    def keep_replica(self, name, **_):
-        self.replicas.discard(name)
+    def keep_replica(self, name, unless_marked=False, **_):
+        if not (unless_marked and self._generations.get(name)):
+            self.replicas.pop(name, None)
 
-    def settle(self, name, copied=0.0, **_):
+    def settle(self, name, copied=0.0, generation=None, **_):
         self._check_unused(name)
-        kept = ""
-        if name in self._arriving:
-            if self.disk.get(name) and name not in self.replicas:
-                kept = f"{name}.kept-{VirtualClock().now():.0f}"
+        kept, incoming = "", generations.from_json(generation)
+        if name not in self.arriving and name not in self.disk:
+            raise Conflict(f"volume {name}: its data has not arrived on this node")
+        if name in self.arriving:
+            if self.disk.get(name) and not generations.may_overwrite(self._stored(name), incoming):
+                kept = f"{name}.kept-{VirtualClock().now():.0f}-{self._node}"
                 self.disk[kept] = self.disk[name]
-            source, self.disk[name] = self._arriving.pop(name)
+            replaced = self.disk.get(name, ())
+            source, self.disk[name] = self.arriving.pop(name)
+            self._storage.check_survival(replaced)
+            self._storage.replacements += not copied
             if source and not copied:
                 self._storage.on_move(name, source, self._node)
-        (self.replicas.add if copied else self.replicas.discard)(name)
+        self.replicas.pop(name, None)
+        self._generations[name] = incoming
+        if copied:
+            self.replicas[name] = copied
         return {"kept": kept}
 
-    def settle_group(self, labels, copied, **_):
+    def settle_group(self, labels, copied, generations, **_):
         for name in labels:
             self._check_unused(name)
-        return {name: self.settle(name, copied)["kept"] for name in labels}
+        return {name: self.settle(name, copied, generations.get(name))["kept"] for name in labels}
 
     def _check_unused(self, name: str) -> None:
         if self._is_mounted(name):
@@ -154,7 +253,7 @@ class VolumeCommands:
     def restore(self, name, to, snapshot, source="", **_):
         for stored in reversed(self._snapshots(source or name, to)):
             if snapshot == "latest" or stored.id.startswith(snapshot):
-                self._arriving[name] = "", stored.rows
+                self.arriving[name] = "", stored.rows
                 return {"series": stored.series}
         raise NotFound(f"volume {name} has no backup {snapshot}")
 

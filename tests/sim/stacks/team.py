@@ -6,12 +6,14 @@ import re
 from collections.abc import Callable
 
 from pyswarm.generated_values import is_value
-from pyswarm.objects import Channel, StackRevision
+from pyswarm.objects import Channel, StackRevision, Volume
 from pyswarm.rules.revisions import in_progress
 from pyswarm.specs import STACK_LABEL
 from pyswarm.transport.rpc import Peer
 from tests.sim.clock import EPOCH
+from tests.sim.stacks import coverage
 from tests.sim.stacks.cluster import ADMIN
+from tests.sim.stacks.data_model import DataModel
 from tests.sim.stacks.model import NOTICE_DELAY, REPORT, WEB, Model, Promise, require
 from tests.sim.stacks.preview_model import PreviewModel
 from tests.sim.stacks.project import STACK, Project
@@ -29,14 +31,18 @@ _GOES_ON = re.compile(
 class Team:
     def __init__(self, terminal: Terminal, features: frozenset[str]) -> None:
         self.terminal, self.cluster, self.outside = terminal, terminal.cluster, terminal.cluster.outside
-        self.project = Project(features)
+        self.project = Project(features, replicas=1 if "quiet site" in features else 2)
+        self.data = DataModel(self.outside, features)
         self.repository = BranchedRepository()
         self.previews = PreviewModel(self.cluster, self.now)
         self.model, self.views = Model(self.outside, self.now), Views(terminal)
         self.reports: dict[str, Report] = {}
         self.user = ADMIN
         self.disturbed = False
-        """Whether a fault strikes during the current action."""
+        """Whether a fault, Ctrl-C or another command strikes during the current action."""
+        self.overlapped = False
+        """Whether that is another command."""
+        self._after_interrupt: tuple[str, object] | None = None
         self.sessions: dict[str, str] = {}
         """The user of each session that must be open."""
         self.ended_sessions: set[str] = set()
@@ -57,15 +63,42 @@ class Team:
 
     def run(self, command: str, peer: Peer | None = None, input: str = "") -> Result:
         self.record(f"$ pyswarm {command}".replace(str(self.cluster.directory), "."))
+        self.cluster.rules.exercised.update(coverage.parse_usage(command))
+        world, was_busy, was_releasing = self.cluster.server.world, self._is_busy(), self.is_releasing()
+        world.reassigning = command.startswith("volume update")
         result = self.terminal.run(command, peer or self.user, input)
+        world.reassigning = False
         self.record(f"  [{result.code}] {result.text}".replace(str(self.cluster.directory), "."))
-        self.model.hear(result.text)
-        require(
-            "end", result.code != INTERRUPTED or command.startswith("stack run"), f"`{command}` never ends"
+        self.data.hear(result.text)
+        self.data.note_command(command)
+        require("end", not result.is_overdue or command.startswith("stack run"), f"`{command}` never ends")
+        is_final = (
+            result.code != 0 and not _GOES_ON.search(result.text) and not (self.overlapped or was_releasing)
         )
-        final = result.code not in (0, INTERRUPTED) and not _GOES_ON.search(result.text)
-        self._after_error = (command, self.settings()) if final else None
+        is_interrupted = result.code == INTERRUPTED
+        self._after_error = (command, self.settings()) if is_final and not is_interrupted else None
+        self._after_interrupt = (
+            (command, self._outline()) if is_final and is_interrupted and not was_busy else None
+        )
         return result
+
+    def _is_busy(self) -> bool:
+        """Whether something may change without a further command."""
+        is_moving = any(volume.move for volume in self.own_volumes())
+        return bool(is_moving or self.cluster.lost_nodes() or self.is_releasing())
+
+    def _outline(self) -> object:
+        """Return what only a command changes: the versions that run, and the data that the volumes have."""
+        homes = {volume.spec.name: volume.node_id for volume in self.own_volumes()}
+        return (
+            {v for v in self.web_versions() if v.startswith("good")},
+            homes,
+            self.outside.storage.replacements,
+        )
+
+    def own_volumes(self) -> list[Volume]:
+        volumes = self.cluster.server.world.volumes.values()
+        return [volume for volume in volumes if volume.spec.labels.get(STACK_LABEL) == STACK]
 
     def must(self, command: str, input: str = "") -> None:
         result = self.run(command, ADMIN, input)
@@ -73,6 +106,8 @@ class Team:
 
     def promise(self, subject: str, command: str, holds: Callable[[], bool]) -> None:
         """Note the effect of a command that has exited with 0. A fault may have undone it for the moment."""
+        if self.overlapped:  # the other command may have had the last word
+            return
         self.model.promises[subject] = Promise(command, holds)
         if not self.disturbed:
             self.terminal.wait(0.1)  # the last order to stop is on its way to a node
@@ -87,7 +122,11 @@ class Team:
         return self.settings().get(name)
 
     def settings(self) -> dict:
-        specs = (service.spec for service in self.cluster.server.world.services.values())
+        specs = (
+            service.spec
+            for service in self.cluster.server.world.services.values()
+            if not service.pending_delete
+        )
         return {spec.name: spec for spec in specs if re.fullmatch(rf"{STACK}_[a-z]+", spec.name)}
 
     def web_versions(self) -> list[str]:
@@ -120,6 +159,7 @@ class Team:
             if notice.id not in self._notices and notice.stack in ("", STACK):
                 self._notices.add(notice.id)
                 self.record(f"  notification: {notice.title}. {' '.join(notice.body.split())}")
+                self.data.hear(f"{notice.title} {notice.body}")
                 self.model.notified(notice.topic, notice.title, notice.body)
 
     def check(self) -> None:
@@ -128,17 +168,25 @@ class Team:
         self.terminal.wait(SETTLE)
         self.model.forget_idle_services()
         self._look()
-        if self.model.has_idle_services() or not self.model.is_data_unchanged():
+        if self.model.has_idle_services() or self._is_data_changing():
             self.terminal.wait(NOTICE_DELAY + 1)
             self._look()
         self.model.check_promises(self.model.promises)
         if self._after_error is not None and "git" not in self.project.features:
             command, settings = self._after_error
             require("error", settings == self.settings(), f"a service changed after `{command}` had failed")
+        if self._after_interrupt is not None:
+            command, outline = self._after_interrupt
+            require("interrupt", outline == self._outline(), f"`{command}` goes on after Ctrl-C, in silence")
         self.previews.check(began)
-        self.model.check_data()
+        self.data.check()
+        if self.outside.storage.snapshots:
+            self.data.check_protection(self.views.read_protection())
         self._check_passwords()
-        self._after_error, self.disturbed = None, False
+        self._after_error = self._after_interrupt = None
+
+    def _is_data_changing(self) -> bool:
+        return bool(self.outside.storage.failovers) or any(volume.move for volume in self.own_volumes())
 
     def _check_passwords(self) -> None:
         """A generated value never changes by itself and is in no output, and an encrypted one arrives decrypted."""
@@ -180,5 +228,7 @@ class Team:
         else:
             require("rest", False, "the cluster never rests for two seconds")
         self.record("  " + ", ".join(f"{name} {report.state}" for name, report in self.reports.items()))
+        for report in self.reports.values():
+            self.data.hear(report.why)
         job = self.spec(REPORT)
         self.model.check_reports(self.reports, job is not None and job.cron.schedule.startswith("@every"))

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import io
 import shlex
+import signal
+from collections.abc import Callable
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from contextvars import ContextVar, copy_context
+from dataclasses import dataclass, field
+from functools import partial
 from unittest.mock import patch
-
-from click.testing import CliRunner
 
 from cli.app import App
 from cli.main import run
@@ -27,6 +30,8 @@ class Result:
     stdout: str
     text: str
     """Both streams, without line breaks."""
+    is_overdue: bool
+    """Whether the user ran out of patience."""
 
 
 class _App(App):
@@ -42,29 +47,118 @@ class _App(App):
             yield client
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass
+class _Process:
+    """What a command would have to itself as a process, so that two can run at once."""
+
+    stdout: bytearray = field(default_factory=bytearray)
+    both: bytearray = field(default_factory=bytearray)
+    click_contexts: list = field(default_factory=list)
+    signal_handlers: dict[int, Callable[[], None]] = field(default_factory=dict)
+    task: asyncio.Task | None = None
+    is_overdue: bool = False
+
+    def interrupt(self) -> None:
+        self.signal_handlers.get(signal.SIGINT, self.task.cancel)()
+
+    def give_up(self) -> None:
+        self.is_overdue = True
+        self.task.cancel()
+
+
+_PROCESS = ContextVar[_Process]("process")
+
+
+class _Output(io.BytesIO):
+    """Standard output or standard error of the command that writes."""
+
+    def __init__(self, *, is_stdout: bool) -> None:
+        super().__init__()
+        self._is_stdout = is_stdout
+
+    def write(self, data: bytes) -> int:
+        if process := _PROCESS.get(None):
+            process.both += data
+            process.stdout += data if self._is_stdout else b""
+        return len(data)
+
+
+class _ClickState:
+    """Stands in for click's thread-local stack of contexts."""
+
+    stack = property(lambda _: _PROCESS.get(_Process()).click_contexts)
+    __dict__ = property(lambda self: {"stack": self.stack})
+
+
 class Terminal:
-    cluster: StackCluster
-    loop: asyncio.AbstractEventLoop
+    def __init__(self, cluster: StackCluster, loop: asyncio.AbstractEventLoop) -> None:
+        self.cluster, self.loop = cluster, loop
+        self._waiting: list[_Process] = []
+        self._colleague: asyncio.Future[Callable[[], None]] = loop.create_future()
 
     def run(self, command: str, peer: Peer = ADMIN, input: str = "") -> Result:
-        environment = {"HOME": str(self.cluster.directory), "COLUMNS": "400"}
+        process, context = _Process(), copy_context()
+        context.run(_PROCESS.set, process)
         with (
             patch("asyncio.run", self._complete),
-            CliRunner().isolation(input=input, env=environment) as (stdout, _, both),
+            patch("click.globals._local", _ClickState()),
+            patch.multiple(self.loop, add_signal_handler=_add_handler, remove_signal_handler=_remove_handler),
+            patch.multiple(
+                "sys",
+                stdin=io.TextIOWrapper(io.BytesIO(input.encode()), "utf-8"),
+                stdout=io.TextIOWrapper(_Output(is_stdout=True), "utf-8", write_through=True),
+                stderr=io.TextIOWrapper(_Output(is_stdout=False), "utf-8", write_through=True),
+            ),
         ):
-            code = run(["-H", "unix:///simulated", *shlex.split(command)], _App(self, peer))
-            result = Result(code, stdout.getvalue().decode(), " ".join(both.getvalue().decode().split()))
+            code = context.run(run, ["-H", "unix:///simulated", *shlex.split(command)], _App(self, peer))
+        text = " ".join(process.both.decode().split())
         self.cluster.raise_errors()
-        assert code != 2 and "a bug in pyswarm" not in result.text, f"{command}: {result.text}"
-        return result
+        assert code != 2 and "a bug in pyswarm" not in text, f"{command}: {text}"
+        return Result(code, process.stdout.decode(), text, process.is_overdue)
+
+    def interrupt(self) -> bool:
+        """Press Ctrl-C, and return whether a command was running."""
+        for process in self._waiting:
+            process.interrupt()
+        return bool(self._waiting)
+
+    def overlap(self, action: Callable[[], None]) -> None:
+        """Let a colleague run commands now, beside the command that is waiting."""
+        self._colleague.set_result(action)
 
     def _complete(self, command):
+        """Stand in for `asyncio.run`."""
+        process = _PROCESS.get()
+        process.task = self.loop.create_task(command)
+        patience = self.loop.call_later(PATIENCE, process.give_up)
+        self._waiting.append(process)
         try:
-            return self.loop.run_until_complete(asyncio.wait_for(command, PATIENCE))
-        except TimeoutError:
+            return self._run_until(process.task)
+        except asyncio.CancelledError:
             raise KeyboardInterrupt from None
+        finally:
+            patience.cancel()
+            self._waiting.pop()
+
+    def _run_until(self, task: asyncio.Task):
+        while not task.done():
+            self.loop.run_until_complete(asyncio.wait((task, self._colleague), return_when="FIRST_COMPLETED"))
+            if self._colleague.done():
+                action, self._colleague = self._colleague.result(), self.loop.create_future()
+                try:
+                    action()
+                except Exception as error:  # the waiting command would report it as its own
+                    self.cluster.fail(error)
+        return task.result()
 
     def wait(self, seconds: float) -> None:
-        self.loop.run_until_complete(asyncio.sleep(seconds))
+        self._run_until(self.loop.create_task(asyncio.sleep(seconds)))
         self.cluster.raise_errors()
+
+
+def _add_handler(number: int, handler: Callable, *args: object) -> None:
+    _PROCESS.get().signal_handlers[number] = partial(copy_context().run, handler, *args)
+
+
+def _remove_handler(number: int) -> None:
+    _PROCESS.get().signal_handlers.pop(number, None)

@@ -8,17 +8,18 @@ from unittest.mock import patch
 
 import pytest
 
-from manager.leader_proxy import READS
-from pyswarm.api.methods import of_service
-from tests.sim.stacks import actions, coverage, previews, sign_in
-from tests.sim.stacks.history import History, Step, play
+from tests.sim.stacks import actions, coverage, previews, sign_in, volume_actions
+from tests.sim.stacks.history import EVENTS, FIRST_DATA_SEED, History, Step, play
 from tests.sim.stacks.mutants import MUTANTS, storm
-from tests.sim.stacks.project import FEATURES, VARIABLE_FEATURES, Project
+from tests.sim.stacks.project import FEATURES, Project
 from tests.suites import parameters
 
 BATCHES = range(0, 200, 10)
+MOVING_SLOT = ("named volume", "per-slot volumes", "volumes_move_after")
 REGRESSIONS = {
-    "a restore does not name the replaced data": History(("cluster backups",), (Step(actions.restore, 1),)),
+    "a restore does not name the replaced data": History(
+        ("cluster backups",), (Step(volume_actions.restore, 3),)
+    ),
     "a failover loses writes in silence": History(("named volume", "failover"), (Step(actions.cut_power),)),
     "a service starts for ever behind its dependency": History(
         ("depends_on",), (Step(actions.cut_power), Step(actions.remove_stack))
@@ -51,14 +52,88 @@ REGRESSIONS = {
         ),
         189,
     ),
-    "a late first write stops both tasks of a start-first update": History.generate(79),
+    "a late first write stops both tasks of a start-first update": History(
+        (
+            "operator",
+            "second volume",
+            "copies",
+            "failover",
+            "volumes_from",
+            "job",
+            "global",
+            "generated value",
+        ),
+        (Step(actions.change_job, 30), Step(actions.toggle_autoscale, 28), Step(actions.suffer_storm, 40)),
+        79,
+    ),
     "an outdated task starts without its replica's data": storm(98),
     "only a new leader finds the heir of a removed stack's data": storm(76),
     "a failed deploy hides a service that has no node": History(
         ("named volume",), (Step(actions.scale, 99, actions.partition), Step(actions.toggle_feature, 78)), 454
     ),
     "two left volumes have one title": History(("second volume",), (Step(actions.rename, 1),) * 2),
+    "no command returns to the data on an earlier home": History(
+        (), (Step(volume_actions.reassign_volumes),)
+    ),
+    "no command returns to a renewed volume": History((), (Step(actions.renew_volumes),)),
+    "a replica starts empty beside a cut-off writer": History(
+        (), (Step(actions.partition), Step(volume_actions.scale_database, 9))
+    ),
+    "a slot starts empty beside a cut-off writer": History(MOVING_SLOT, (Step(actions.partition),)),
+    "a slot starts from its replica beside a cut-off writer": History(
+        (*MOVING_SLOT, "copies"), (Step(actions.partition),)
+    ),
 }
+
+
+def repeat(action, *seeds: int) -> tuple[Step, ...]:
+    return tuple(Step(action, seed) for seed in seeds)
+
+
+TOUR = (
+    History(("cluster backups", "nightly"), (*map(Step, actions.COMMANDS), Step(actions.remove_stack, 1))),
+    History(
+        ("nightly",), (*repeat(actions.pause_or_resume, 0, 0), Step(actions.run_job, 1), Step(actions.scale))
+    ),
+    History((), repeat(actions.stop_waiting, 0, 1, 2, 4, 5, 6, 7, 13, 31)),
+    History(
+        ("canary", "pre_deploy"),
+        (*repeat(actions.promote_canary, 3, 6), Step(actions.deploy_slow_migration, 6)),
+    ),
+    History(
+        ("git", "own backups", "previews", "encrypted env file"),
+        (
+            Step(actions.set_variable),
+            Step(actions.pause_git),
+            Step(previews.deploy_preview, 2),
+            Step(previews.remove_preview),
+        ),
+    ),
+    History(
+        ("cluster backups",),
+        (
+            Step(volume_actions.fill_staging),
+            Step(volume_actions.back_up, 5),
+            *repeat(volume_actions.restore, 0, 3, 5, 8, 9, 2),
+            Step(volume_actions.prune_volumes),
+            Step(volume_actions.reassign_volumes),
+        ),
+    ),
+    History(
+        ("second volume",),
+        (
+            Step(actions.rename),
+            Step(volume_actions.copy_left_data),
+            Step(volume_actions.unmount_log),
+            Step(volume_actions.remove_volume),
+        ),
+    ),
+    *(
+        History((), (*repeat(volume_actions.move_volume, 0, 1, 5), Step(volume_actions.clear_trash, seed)))
+        for seed in (0, 1, 5)
+    ),
+)
+"""Together they give each command and flag that a step can choose. A step's own seed makes that choice."""
 
 
 def passed(history: History):
@@ -106,15 +181,20 @@ def test_each_compose_key_is_generated_or_has_a_reason() -> None:
 
 
 @pytest.mark.sim
-def test_each_changing_method_is_called_or_has_a_reason() -> None:
-    steps = (*map(Step, actions.COMMANDS), Step(actions.remove_stack, 1))
-    exercised = passed(History(("cluster backups", "build"), steps)).exercised
-    exercised |= passed(History(("git", *VARIABLE_FEATURES), (Step(actions.deploy),))).exercised
-    exercised |= passed(History(("previews",), (Step(previews.deploy_preview, 2),))).exercised
-    changing = {method.name for method in of_service("Control") if method not in READS}
-    assert {
-        name for name in changing if f"method: {name}" not in exercised
-    } == coverage.METHODS_LEFT_OUT.keys()
+def test_each_changing_command_and_flag_is_generated_or_has_a_reason() -> None:
+    exercised = set().union(*(passed(history).exercised for history in TOUR))
+    left_out = {change for change in coverage.list_changes() if f"command: {change}" not in exercised}
+    reasons = coverage.match_reasons(coverage.list_changes())
+    assert left_out == set().union(*reasons.values())
+    assert [entry for entry, changes in reasons.items() if not changes] == []
+    assert {step.action for history in TOUR for step in history.steps} <= EVENTS.keys()
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("first", parameters(BATCHES, extended=BATCHES[1:]))
+def test_many_histories_for_data(first: int) -> None:
+    for seed in range(first, first + BATCHES.step):
+        passed(History.generate(FIRST_DATA_SEED + seed))
 
 
 @pytest.mark.sim
@@ -153,4 +233,4 @@ def test_a_failing_history_shrinks_to_its_cause() -> None:
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("name", MUTANTS)
 def test_random_histories_find_each_bug(name: str) -> None:
-    assert MUTANTS[name].find_seed(range(1000)) is not None
+    assert MUTANTS[name].find_history() is not None

@@ -73,6 +73,11 @@ class Views:
                 report.failing |= {"why": bool(why.code), "metrics": bool(unhealthy)}
         return reports
 
+    def read_protection(self) -> dict[str, str]:
+        """Return what `backup --status` says of each volume."""
+        listed = self._terminal.run("backup --status --format '{{.Name}} {{.Status}}'").stdout
+        return dict(line.split(" ", 1) for line in listed.splitlines())
+
     def _metrics(self) -> dict[str, dict[str, float]]:
         lines = (line for line in self._get("/metrics").splitlines() if "swarm_service_" in line[:20])
         values = defaultdict(dict)
