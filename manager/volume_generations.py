@@ -14,6 +14,8 @@ from pyswarm.objects import Generation, GenerationOrigin, Volume, VolumeCopy, Vo
 from pyswarm.rules.generations import continues, generation_of, has_data
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 
+_KEPT_TIMES = 20
+
 
 def copy_on(volume: Volume, node_id: str) -> VolumeCopy | None:
     """Return the node's replica of the volume's current data."""
@@ -40,7 +42,7 @@ def with_home(volume: Volume, node_id: str, now: float) -> Volume:
     if not volume.node_id and not volume.replaced_copies:  # its first home
         return replace(volume, node_id=node_id, stored_on="")
     replica = copy_on(volume, node_id) or replaced_copy_on(volume, node_id)
-    volume = _with_former_home(volume, now)
+    volume = _before_replacement(volume, now)
     if replica is None:
         return started_anew(volume, node_id, now)
     generation = replace(
@@ -68,8 +70,9 @@ def started_anew(volume: Volume, node_id: str, now: float) -> Volume:
     return with_new_series(emptied, generation.id, now)
 
 
-def _with_former_home(volume: Volume, now: float) -> Volume:
-    """Return the volume with the data of its home node, which it is about to leave, among the replaced copies."""
+def _before_replacement(volume: Volume, now: float) -> Volume:
+    """Return the volume with a note of the time, and with its home node's data among the replaced copies."""
+    volume = replace(volume, replaced_at=(*volume.replaced_at, now)[-_KEPT_TIMES:])
     if not has_data(volume):
         return volume
     left = VolumeCopy(node_id=volume.node_id, at=now, generation=generation_of(volume).id, was_home=True)
@@ -93,7 +96,9 @@ def arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
         backups = replace(volume.backups, provisional_until=0.0)
         if move.snapshot:
             backups = after_restore(volume, move, generation.id, now)
-        return replace(with_generation(_with_former_home(volume, now), generation, move.to), backups=backups)
+        return replace(
+            with_generation(_before_replacement(volume, now), generation, move.to), backups=backups
+        )
     # The epoch rises only now, so the data that an aborted move leaves on its target never looks newer.
     moved = with_generation(volume, replace(generation, epoch=generation.epoch + 1), move.to)
     former_home = VolumeCopy(node_id=volume.node_id, at=now, generation=generation.id)

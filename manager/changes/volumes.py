@@ -45,7 +45,7 @@ from pyswarm.errors import Conflict
 from pyswarm.objects import Node, OtherData, Service, Volume, VolumeMove
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.generations import generation_of
-from pyswarm.rules.tasks import age_order, live
+from pyswarm.rules.tasks import age_order, live, lost
 from pyswarm.specs import Mount, VolumeSpec
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
@@ -218,7 +218,8 @@ def restore_volume(
     members = [volume] if only else restore_group(tx.view, volume)
     names = sources(tx.view, volume, reference.volume, members)
     group = [each for each in members if each.id in names]
-    if moving := next((each for each in group if each.move is not None and not each.move.snapshot), None):
+    moving = next((member for member in group if member.move and not member.move.snapshot), None)
+    if moving and not lost(tx.view.node(moving.node_id)):  # a move from a lost node cannot finish
         raise Conflict(
             f"volume {moving.spec.name} is moving to another node: restore it when the move has finished"
         )

@@ -17,7 +17,12 @@ from manager.auth.rbac import Access, access_of, stack_of
 from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
 from manager.planner import Transaction
-from manager.releases.data_dependencies import find_dependencies, replacement_warnings, restore_warnings
+from manager.releases.data_dependencies import (
+    find_dependencies,
+    find_writer,
+    replacement_warnings,
+    restore_warnings,
+)
 from manager.state import View
 from pyswarm.api import (
     ChangeVariablesRequest,
@@ -31,7 +36,6 @@ from pyswarm.api import (
     VariableValues,
 )
 from pyswarm.clock import Clock
-from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PermissionDenied
 from pyswarm.generated_values import is_value, make_value, refuse_placeholders
 from pyswarm.objects import GitSource, PersonRole, StackVariables, Volume
@@ -99,9 +103,7 @@ class VariableService:
             if (now := find_dependencies(view, self.factory, stack_of(volumes[0]))) is None:
                 return DataWarnings()
             if source := find_volume(request.source):
-                last_write = source.meta.created_at if KEPT_OF in source.spec.labels else self.clock.now()
-                at = last_write if request.written_at is None else request.written_at
-                then = find_dependencies(view, self.factory, stack_of(source), at)
+                then = find_writer(view, self.factory, source, request.written_at)
             stored = inputs_of(view, self.factory, then.stack) if then else GitInputs()
             return DataWarnings(warnings=tuple(restore_warnings(volumes, then, now, stored.variables)))
 

@@ -117,7 +117,7 @@ def find(
         *_volume_problems(cluster),
         *_cluster_backup_problems(view, state_backup, now),
         *_empty_starts(cluster),
-        *_failovers(cluster),
+        *_failovers(view, cluster),
         *_left_data(cluster),
         *_domain_problems(view, reports, cluster),
         *_dns_problems(view),
@@ -365,15 +365,16 @@ def _empty_starts(cluster: Snapshot) -> Iterator[Problem]:
             yield Problem(f"volume/{volume.id}/left/{volume.node_id}", notice)
 
 
-def _failovers(cluster: Snapshot) -> Iterator[Problem]:
+def _failovers(view: View, cluster: Snapshot) -> Iterator[Problem]:
     for volume in cluster.volumes:
         if volume.started_from and volume.failed_over_from:
+            newest = view.revisions(volume.spec.labels.get(STACK_LABEL, ""))[-1:]
             notice = Notice(
                 topic="service",
                 level="warning",
                 stack=volume.spec.labels.get(STACK_LABEL, ""),
                 title=f"Volume {display_name(volume)} failed over to its copy from {domains.utc(volume.started_from)}",
-                body=explanations.lost_writes(volume, cluster),
+                body=explanations.lost_writes(volume, replace(cluster, revisions=newest)),
                 final=True,
             )
             yield Problem(f"volume/{volume.id}/failover/{volume.node_id}", notice)

@@ -226,7 +226,8 @@ def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> N
             assert volume.move is not None, "it moves"
             if source := volume_copies.settled_by_restore(view, volume, volume.move):
                 plan.put(source)
-            plan.put(with_left_on(arrived(volume, volume.move, now), left_on(volume)))
+            is_chosen = volume.move.snapshot or volume.move.source  # which ends a notice about an empty start
+            plan.put(with_left_on(arrived(volume, volume.move, now), () if is_chosen else left_on(volume)))
 
 
 def _in_use(view: View, volume: Volume) -> bool:

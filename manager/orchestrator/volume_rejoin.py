@@ -14,6 +14,7 @@ from dataclasses import replace
 
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, NodeState, Volume
+from pyswarm.risks.left_data import left_on, with_left_on
 
 MAX_OVERLAP = 600.0
 """Seconds for which a machine's old record may stay Ready after the machine has joined again."""
@@ -67,7 +68,9 @@ def _renamed(volume: Volume, previous: str, current: str) -> Volume:
     def rename(node_id: str) -> str:
         return current if node_id == previous else node_id
 
-    volume = replace(volume, unchecked_nodes=tuple(map(rename, volume.unchecked_nodes)))
+    other = volume.other_data and replace(volume.other_data, node_id=rename(volume.other_data.node_id))
+    volume = replace(volume, other_data=other, unchecked_nodes=tuple(map(rename, volume.unchecked_nodes)))
+    volume = with_left_on(volume, map(rename, left_on(volume)))
     if volume.node_id == previous:
         copies = tuple(copy for copy in volume.copies if copy.node_id != current)
         return replace(

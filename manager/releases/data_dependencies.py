@@ -15,8 +15,9 @@ from manager.changes.factory import ObjectFactory
 from manager.releases.content import unpack
 from manager.state import View
 from pyswarm.api import ChangeVariablesRequest, GitInputs, StackSources
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.generated_values import hide_values
-from pyswarm.objects import Config, Secret, Volume
+from pyswarm.objects import Config, Secret, StackRevision, Volume
 from pyswarm.risks.volume_writers import mounts_volume
 from pyswarm.rules.revisions import current, files_revision
 from pyswarm.specs import ServiceSpec
@@ -77,6 +78,30 @@ def find_dependencies(
             passwords[name] = Password(value, is_generated, written)
     migrations = {spec.name.removeprefix(f"{stack}_"): spec for spec in services if spec.pre_deploy}
     return Dependencies(stack, files.number, passwords, migrations)
+
+
+def find_writer(view: View, factory: ObjectFactory, source: Volume, at: float | None) -> Dependencies | None:
+    """Return the release that wrote what the volume held at the time `at`, or holds now. None if that is unknown."""
+    if original := view.by_name(Volume, source.spec.labels.get(KEPT_OF, "")):
+        source, at = original, source.meta.created_at
+    if at is None:  # no service writes to the source of a copy, so look for the last release that did
+        at = max(
+            (r.applied_at for r in view.revisions(stack_of(source)) if _mounts(factory, r, source)),
+            default=0.0,
+        )
+    release = current(
+        [revision for revision in view.revisions(stack_of(source)) if revision.applied_at <= at]
+    )
+    # Data that arrived while a release ran has not been through that release's migrations.
+    if release is None or any(release.applied_at < time <= at for time in source.replaced_at):
+        return None
+    return find_dependencies(view, factory, stack_of(source), at)
+
+
+def _mounts(factory: ObjectFactory, revision: StackRevision, volume: Volume) -> bool:
+    """Return whether a release mounted the named volume. Specs do not show which anonymous volume a service had."""
+    services = unpack(factory, revision.content).services if volume.owner is None else ()
+    return any(mounts_volume(spec, volume) for spec in services)
 
 
 def _list_volumes(view: View, stack: str) -> list[Volume]:

@@ -714,6 +714,13 @@ def lost_writes(volume: Volume, cluster: Snapshot) -> str:
         is_fenced = volume.spec.failover and previous.status.since + volume.spec.failover <= cluster.now
         if may_be_cut_off(previous) and not is_fenced:
             text += " That node is unreachable, and may still be writing."
+    stack, failed_over_at = volume.spec.labels.get(STACK_LABEL), max(volume.replaced_at, default=0.0)
+    for revision in cluster.revisions:
+        if revision.stack == stack and volume.started_from < revision.applied_at < failed_over_at:
+            text += (
+                f" The copy is older than revision {revision.number}: repeat any `pre_deploy` migration with "
+                "`pyswarm stack run`, and any change of the database's password."
+            )
     if backup := volume.backups.ahead_of_failover[:8]:
         text += f" A backup is newer than the copy: `pyswarm volume restore --snapshot {backup} {volume.spec.name}`."
     return text

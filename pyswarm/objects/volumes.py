@@ -260,6 +260,8 @@ class Volume(Message):
     """The ids of the nodes whose disks may contradict this record. See `manager.volumes.disk_check`."""
     other_data: OtherData | None = None
     """Set until the user chooses between that data and the volume's present data."""
+    replaced_at: tuple[float, ...] = ()
+    """The times of the last restores, copies and failovers, whose data another release may have written."""
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"

@@ -163,7 +163,7 @@ def node_to_remove(nodes: Iterable[Node], ref: str) -> str:
 def removal_warnings(
     node: Node, nodes: Sequence[Node], volumes: Iterable[Volume], services: Sequence[Service]
 ) -> list[str]:
-    """Return the warnings to show before `node` is removed: one for each volume whose current data is stored on it."""
+    """Return the warnings to show before `node` is removed: one for each volume whose data is stored on it."""
     host, hosts = node.description.hostname, {each.id: each.description.hostname for each in nodes}
     warnings: list[str] = []
     for volume in (each for each in volumes if each.node_id == node.id):

@@ -10,6 +10,7 @@ from pyswarm.api.dispatcher import HeldVolume, HeldVolumesResponse
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Task, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
+from pyswarm.risks.left_data import holds_offered_data
 from pyswarm.rules.tasks import holds_resources, wanted
 from pyswarm.status.wording import MOVE_STEPS
 from pyswarm.volume_owners import inherited_at
@@ -38,6 +39,8 @@ def held_volumes(
     left_data: list[str] = []
     for volume in sorted(volumes, key=lambda volume: volume.spec.name):
         is_home = volume.node_id == node.id
+        if not is_home and holds_offered_data(node.id, volume):
+            left_data.append(title(volume))
         if not (is_home or _has_last_replica(node, volume, others)):
             continue
         replica_on = next((others[c.node_id] for c in volume.copies if c.node_id in others), "")
@@ -81,7 +84,7 @@ def tasks_to_drain(node: Node, tasks: Iterable[Task]) -> list[Task]:
 
 
 def _has_last_replica(node: Node, volume: Volume, others: Mapping[str, str]) -> bool:
-    replicas = {copy.node_id for copy in volume.copies}
+    replicas = {copy.node_id for copy in volume.copies or volume.replaced_copies}
     return node.id in replicas and others.keys().isdisjoint({volume.node_id, *replicas})
 
 

@@ -35,6 +35,13 @@ def with_left_on(volume: Volume, node_ids: Iterable[str]) -> Volume:
     return replace(volume, spec=replace(volume.spec, labels=labels))
 
 
+def holds_offered_data(node_id: str, volume: Volume) -> bool:
+    """Return whether the node has data that the volume started without, and about which the user has yet to decide."""
+    return node_id in left_on(volume) or (
+        volume.other_data is not None and volume.other_data.node_id == node_id
+    )
+
+
 def notices(volume: Volume, nodes: Mapping[str, Node]) -> list[Reason]:
     """Return a notice for each node of the cluster that has data which the volume was started without."""
     home, owner = nodes.get(volume.node_id), volume.owner

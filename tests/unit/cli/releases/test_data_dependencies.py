@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 import shlex
+from dataclasses import replace
 
 import pytest
 
 from pyswarm.api import CheckRestoreRequest, SaveUserRequest
 from pyswarm.errors import NotFound
-from pyswarm.objects import Grant
+from pyswarm.objects import Grant, Volume
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader_parts import call
 from tests.unit.stack_releases import history, hooked, service, write
@@ -81,3 +82,23 @@ def test_only_its_operators_learn_about_the_source_stack(swarm, project):
     assert check(swarm, "trial_data", peer=ann) == check(swarm, "trial_data", "missing", peer=ann) != ()
     with pytest.raises(NotFound):
         check(swarm, "shop_data", "trial_data", peer=ann)
+
+
+def test_a_volume_that_a_release_has_left_lacks_its_migration(swarm, project):
+    for version, name in enumerate(("old", "new")):
+        write(project, {"web": hooked(version, volumes=[f"{name}:/db"])}, volumes={name: {}})
+        swarm("stack", "deploy", "-p", "shop")
+    assert "`pre_deploy` migration" in check(swarm, "shop_new", "shop_old")[0]
+
+
+def test_data_that_arrived_after_a_release_lacks_its_migration(swarm, project):
+    deploy(swarm, project)
+    at = history(swarm)[0].applied_at
+
+    def fail_over(tx):
+        tx.put(replace(tx.view.by_name(Volume, "shop_data"), started_from=at - 1, replaced_at=(at + 1,)))
+
+    swarm._call(fail_over)
+    assert not check(swarm, "shop_data", at=at)
+    assert "`pre_deploy` migration" in check(swarm, "shop_data", at=at + 2)[-1]
+    assert "older than revision 1" in " ".join(swarm("why", "shop_data").stdout.split())

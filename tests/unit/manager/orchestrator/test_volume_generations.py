@@ -9,6 +9,7 @@ from manager.changes.removal import remove
 from manager.changes.volume_copy import copy_volume
 from manager.changes.volumes import move_volume, notes_on_protection
 from manager.dispatcher.assignments import _newer
+from manager.orchestrator.volume_rejoin import _renamed
 from manager.orchestrator.volume_replication import backups_due, due, next_backup, replica_shortfall
 from manager.volume_generations import from_backup
 from manager.volumes.disk_check import with_disks
@@ -18,6 +19,8 @@ from pyswarm.backups.protection import Status, protection
 from pyswarm.backups.series import latest_series, own_ids
 from pyswarm.errors import InUse, Invalid
 from pyswarm.objects import Cluster, Generation, OtherData, TaskState, Volume, VolumeBackups
+from pyswarm.risks.data_loss import removal_warnings
+from pyswarm.risks.held_volumes import held_volumes
 from pyswarm.risks.left_data import notices
 from pyswarm.rules.generations import StoredData, from_json, generation_of, has_data, to_json
 from pyswarm.specs import BackupSpec
@@ -198,6 +201,23 @@ def test_the_first_deploy_of_a_pinned_service_warns_that_it_gets_no_replica():
         "create db image=a:1 volume=data constraint=node.id==n1",
     )
     assert "no other node can take" in notes_on_protection(stage.view, [record(stage).spec])[0]
+
+
+def test_a_restore_takes_over_from_a_move_whose_source_has_died():
+    stage = staged(*DATABASE, "freeze")
+    stage._change(lambda tx: move_volume(tx, record(stage), "n2"))
+    run(stage, "down n1", "restore data n3", "thaw", "tick 10s")
+    assert running_on(stage) == ["n3"]
+
+
+def test_a_node_with_data_that_a_notice_offers_does_not_leave_in_silence():
+    view = staged(*REPLICATED, "down n1", "bind data n3").view
+    held = held_volumes(
+        view.node("n2"), nodes=view.nodes(), volumes=view.volumes(), services=view.services(), tasks=()
+    )
+    assert held.left_data == ("volume data",)
+    assert "started without" in removal_warnings(view.node("n2"), list(view.nodes()), view.volumes(), ())[0]
+    assert _renamed(view.by_name(Volume, "data"), "n2", "rejoined").other_data.node_id == "rejoined"
 
 
 def test_the_source_of_a_copy_is_in_use():
