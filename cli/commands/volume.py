@@ -23,7 +23,7 @@ from cli.app import (
     works_locally,
 )
 from cli.backups.rendering import rendering
-from cli.backups.restoring import other_services_data, volume_to_restore
+from cli.backups.restoring import check_group_split, other_services_data, volume_to_restore
 from cli.backups.selection import at_option, selected_backup
 from cli.completers import complete
 from cli.lazy import Entry, LazyGroup, unsupported_option
@@ -321,6 +321,7 @@ async def copy_data(client: Client, source: str, target: str, detach: bool) -> N
     No service may write to SOURCE, which first moves to the node of TARGET. The services of TARGET stop during the
     copy, and its previous content is kept as a separate volume. An anonymous volume is named SERVICE:PATH."""
     original = await client.get(Volume, source)
+    confirm_loss(await check_group_split(client, original, target), force=False)
     filled = await client.copy_volume(original, target)
     for text in await client.check_restore([filled], original.spec.name):
         warn(f"warning: {text}")

@@ -7,11 +7,12 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from cli.backups.restoring import other_services_data
+from cli.backups.restoring import check_group_split, other_services_data
 from manager.changes.volumes import bind_volume, notes_on_protection, restore_volume
 from manager.orchestrator.volume_discovery import HomeFinder
 from manager.orchestrator.volume_replication import backups_due, consistency_group, due, replica_shortfall
 from manager.planner import Transaction
+from manager.volume_generations import kept_volume
 from pyswarm.backups.volume_rules import choose_group
 from pyswarm.backups.volume_state import failures, late
 from pyswarm.errors import Conflict, NotFound
@@ -202,3 +203,15 @@ async def test_a_restore_names_the_other_services_whose_data_goes_back() -> None
     assert await other_services_data(client, _volume(stage, "wal")) == []
     (warning,) = await other_services_data(client, _volume(stage, "data"))
     assert "the data of shipper in wal" in warning
+
+
+async def test_bringing_back_one_kept_volume_names_the_rest_of_its_group() -> None:
+    stage = _stage("create db image=a:1 volume=data+wal", "create web image=a:1 volume=files")
+    for name in ("data", "wal", "files"):
+        stage._put(kept_volume(f"kept-{name}", _volume(stage, name), f"{name}.kept", "n1"))
+    kinds = "volumes", "services", "tasks", "nodes"
+    client = AsyncMock(**{f"{kind}.return_value": list(getattr(stage.view, kind)()) for kind in kinds})
+    client.get.side_effect = stage.view.by_name
+    assert await check_group_split(client, _volume(stage, "files.kept"), "files") == []
+    (warning,) = await check_group_split(client, _volume(stage, "data.kept"), "data")
+    assert "`pyswarm why wal`" in warning
