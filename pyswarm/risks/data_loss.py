@@ -21,6 +21,7 @@ from pyswarm.objects.anonymous_volumes import (
     writable_paths,
 )
 from pyswarm.risks.held_volumes import title
+from pyswarm.risks.left_data import holds_offered_data
 from pyswarm.rules.node_paths import SHARED_LABEL, bound_device, is_system_path, recorded_nodes
 from pyswarm.rules.tasks import may_be_cut_off, running, wanted
 from pyswarm.specs import ServiceSpec
@@ -166,7 +167,11 @@ def removal_warnings(
     """Return the warnings to show before `node` is removed: one for each volume whose data is stored on it."""
     host, hosts = node.description.hostname, {each.id: each.description.hostname for each in nodes}
     warnings: list[str] = []
-    for volume in (each for each in volumes if each.node_id == node.id):
+    for volume in volumes:
+        if holds_offered_data(node.id, volume):
+            warnings.append(f"{host} has the data that {title(volume)} started without")
+        if volume.node_id != node.id:
+            continue
         name, users = volume.spec.name, _users(volume, services)
         replica = max((c for c in volume.copies if c.node_id in hosts), key=lambda c: c.at, default=None)
         if replica is None:
