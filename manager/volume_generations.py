@@ -56,7 +56,6 @@ def with_home(volume: Volume, node_id: str, now: float) -> Volume:
         started_from=0.0 if replica.was_home else replica.at,
         failed_over_from=volume.node_id,
         other_data=None if has_other_data(volume, node_id) else volume.other_data,
-        unchecked_nodes=volume.unchecked_nodes,
     )
 
 
@@ -106,16 +105,21 @@ def arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
         moved,
         copies=(former_home, *moved.copies)[: max(volume.spec.copies - 1, 0)],
         other_data=volume.other_data,
-        unchecked_nodes=volume.unchecked_nodes,
     )
 
 
 def without_move(volume: Volume) -> Volume:
     """Return the volume after its move, restore or copy was aborted."""
-    move, unchecked = volume.move, set(volume.unchecked_nodes)
-    if move is not None and is_swapping(volume):
-        unchecked.add(move.to)
-    return replace(volume, move=None, unchecked_nodes=tuple(sorted(unchecked)))
+    if volume.move is not None and is_swapping(volume):
+        volume = _with_unchecked(volume, [volume.move.to])
+    return replace(volume, move=None)
+
+
+def _with_unchecked(volume: Volume, node_ids: Iterable[str]) -> Volume:
+    epoch = volume.unchecked_epoch if volume.unchecked_nodes else generation_of(volume).epoch
+    return replace(
+        volume, unchecked_nodes=tuple(sorted({*volume.unchecked_nodes, *node_ids})), unchecked_epoch=epoch
+    )
 
 
 def is_swapping(volume: Volume) -> bool:
@@ -128,7 +132,7 @@ def from_backup(volume: Volume, node_ids: Iterable[str]) -> Volume:
     """Return a record from a backup of the cluster's state. Its data may have gone to any of these nodes since."""
     if volume.scattered or volume.spec.driver.options or (volume.spec.per_node and not volume.node_id):
         return volume
-    return replace(volume, move=None, unchecked_nodes=tuple(sorted(node_ids)))
+    return _with_unchecked(replace(volume, move=None), node_ids)
 
 
 def with_generation(volume: Volume, generation: Generation, node_id: str) -> Volume:
@@ -154,7 +158,7 @@ def with_generation(volume: Volume, generation: Generation, node_id: str) -> Vol
         move_reason=None,
         started_from=0.0,
         other_data=None,
-        unchecked_nodes=(),
+        unchecked_nodes=tuple(id for id in volume.unchecked_nodes if id != node_id),
     )
 
 

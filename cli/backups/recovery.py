@@ -284,6 +284,8 @@ class Downloads:
                 if stored.node_id != local.id or stored.move or stored.trouble:
                     raise Conflict(stored.trouble or "it did not arrive with its group")
                 recovery.restored[volume.spec.name] = moment
+            for warning in await self.client.check_restore(group, first.spec.name, moment):
+                self.on_event(Notice(warning))
         except Unavailable:  # the manager has gone, so the outcome is unknown
             raise
         except PyswarmError as error:

@@ -88,7 +88,7 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
         _choose_for_replica(tx, volume, node_id)
     if changed != volume:
         tx.put(changed)
-    _retry_if_data_was_missing(tx, volume)
+    retry_if_data_was_missing(tx, volume)
     return changed
 
 
@@ -104,7 +104,7 @@ def _is_data_missing(view: View, volume: Volume) -> bool:
     return last is not None and reasons.same(last.status.reason, missing)
 
 
-def _retry_if_data_was_missing(tx: Transaction, volume: Volume) -> None:
+def retry_if_data_was_missing(tx: Transaction, volume: Volume) -> None:
     """Start the services whose tasks were rejected, without their restart delay, and even if they have given up."""
     if _is_data_missing(tx.view, volume):
         for service in query.services_with_volume(tx.view, volume):
@@ -259,7 +259,7 @@ def restore_volume(
                 each, node_id=each.node_id or to.id, move=move, trouble="", move_reason=None, anywhere=False
             )
         )
-    _retry_if_data_was_missing(tx, volume)
+        retry_if_data_was_missing(tx, each)
     return tx.view.get(Volume, volume.id) or volume
 
 

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.backup_series import with_new_series
+from manager.changes.volumes import retry_if_data_was_missing
 from manager.planner import Transaction
 from manager.scheduler.volume_affinity import awaits_disk_check
 from manager.state import View
@@ -71,19 +72,22 @@ def _record_check(tx: Transaction, volume: Volume, disks: Disks) -> None:
     # A node that has not answered may have the data, so the check waits until it answers or is down.
     if tx.view.get(Volume, volume.id) == volume and needed <= disks.keys():
         tx.put(with_disks(tx.view, volume, {node_id: disks[node_id] for node_id in sorted(needed)}, tx.now))
+        retry_if_data_was_missing(tx, volume)
 
 
 def with_disks(view: View, volume: Volume, disks: Disks, now: float) -> Volume:
     """Return the volume's record, corrected to what is on these disks."""
     remaining = tuple(id for id in volume.unchecked_nodes if view.node(id) and not view.is_ready(id))
-    if newer := _newer_data(volume, disks):
-        node_id, generation = newer
-        was_serving = volume.node_id not in ("", *volume.unchecked_nodes) and not _lacks_data(volume, disks)
-        if was_serving and node_id != volume.node_id:
-            # Each node may have writes that the other lacks, so only the user can choose.
-            volume = replace(volume, other_data=OtherData(node_id=node_id, is_newer=True))
-        else:
-            volume = _with_found_data(volume, node_id, generation, now)
+    lacks_data, epoch = _lacks_data(volume, disks), generation_of(volume).epoch
+    if (lacks_data and epoch == volume.unchecked_epoch) or volume.node_id in volume.unchecked_nodes:
+        # Data of the record's own epoch is the leftover of an aborted move, unless the home node has given its data up.
+        if newer := _newest_data(volume, disks, disks, epoch if lacks_data else epoch + 1):
+            volume = _with_found_data(volume, *newer, now)
+    else:
+        # The volume has been in use without these nodes. Each side may have writes of its own, so the user must choose.
+        least_epoch = volume.unchecked_epoch if epoch > volume.unchecked_epoch else epoch + 1
+        if newer := _newest_data(volume, disks, disks.keys() - {volume.node_id}, least_epoch):
+            volume = replace(volume, other_data=OtherData(node_id=newer[0], is_newer=True))
     copies = tuple(c for c in volume.copies if c.node_id not in disks or _is_replica(volume, c, disks))
     return replace(volume, copies=copies, unchecked_nodes=remaining)
 
@@ -93,14 +97,18 @@ def _lacks_data(volume: Volume, disks: Disks) -> bool:
     return not home or (home in disks and not may_serve(replace(volume, stored_on=home), disks[home]))
 
 
-def _newer_data(volume: Volume, disks: Disks) -> tuple[str, Generation] | None:
-    """Return the node and generation of data that has taken over from what the record describes."""
-    # Data of the record's own epoch is the leftover of an aborted move, unless the home node has given its data up.
-    least_epoch = generation_of(volume).epoch + (0 if _lacks_data(volume, disks) else 1)
+def _newest_data(
+    volume: Volume, disks: Disks, node_ids: Container[str], least_epoch: int
+) -> tuple[str, Generation] | None:
+    """Return the node and generation of the newest data on these nodes that is no replica."""
     at_home = disks.get(volume.node_id) or StoredData()
     # The home node's mark comes first, because the volume or its record may have been created again since.
     volume_id = (at_home.generation or generation_of(volume)).volume_id
-    live = ((id, data.generation) for id, data in disks.items() if data and data.replica_time is None)
+    live = (
+        (id, data.generation)
+        for id, data in disks.items()
+        if id in node_ids and data and data.replica_time is None
+    )
     candidates = [
         (node_id, generation)
         for node_id, generation in live
@@ -110,7 +118,7 @@ def _newer_data(volume: Volume, disks: Disks) -> tuple[str, Generation] | None:
 
 
 def _with_found_data(volume: Volume, node_id: str, generation: Generation, now: float) -> Volume:
-    corrected = with_generation(volume, generation, node_id)
+    corrected = replace(with_generation(volume, generation, node_id), unchecked_epoch=generation.epoch)
     if generation.origin == "empty" and generation.id != generation_of(volume).id:
         corrected = with_new_series(corrected, generation.id, now)
     # The command that waits for an aborted restore must still see its failure.

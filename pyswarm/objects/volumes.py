@@ -91,7 +91,7 @@ class OtherData(Message):
 
     node_id: str
     is_newer: bool = False
-    """Whether it is of a later generation, which the record did not know."""
+    """Whether a node has reported it late, so that it may have writes which the record does not know."""
     kept_in: str = ""
     """The name of the kept volume that has the data by now."""
 
@@ -262,6 +262,8 @@ class Volume(Message):
     """Set until the user chooses between that data and the volume's present data."""
     replaced_at: tuple[float, ...] = ()
     """The times of the last restores, copies and failovers, whose data another release may have written."""
+    unchecked_epoch: int = 0
+    """With `unchecked_nodes`: the epoch from which on their data may have gone its own way."""
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"

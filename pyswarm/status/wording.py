@@ -278,7 +278,7 @@ TEXT: dict[str, Template] = {
         _CUT_OFF,
     ),
     Code.VOLUME_STARTED_EMPTY: _other_data("volume {volume} started without its earlier data"),
-    Code.VOLUME_DIVERGED: _other_data("volume {volume} lacks newer data that a node has reported"),
+    Code.VOLUME_DIVERGED: _other_data("volume {volume} may lack newer data that a node has reported"),
     Code.DATA_LEFT_IN_VOLUME: _data_left_in_volume,
     Code.DATA_LEFT_ON_NODE: (
         "service {service} no longer has its data at {path}: it stays in {source} on {node}. "

@@ -283,6 +283,18 @@ def test_newer_data_on_a_node_that_returns_late_is_the_users_choice():
     assert (volume.node_id, volume.other_data) == ("n1", OtherData(node_id="n3", is_newer=True))
 
 
+@pytest.mark.parametrize("choice", ["restore data", "bind data n2"])
+@pytest.mark.parametrize("late_data", [LIVE, MOVED])
+def test_a_late_nodes_data_is_offered_even_if_the_volume_was_recovered_without_it(choice, late_data):
+    stage = staged(*REPLICATED, "down n3")
+    stage._put(from_backup(record(stage), ["n3"]))
+    run(stage, choice, "tick 10s", "up n3")
+    volume = record(stage)
+    assert volume.unchecked_nodes == ("n3",)
+    disks = {volume.node_id: StoredData(generation=volume.generation), "n3": late_data}
+    assert with_disks(stage.view, volume, disks, stage.now).other_data.node_id == "n3"
+
+
 def test_a_restore_that_is_aborted_at_its_end_has_the_disk_checked():
     stage = staged(*REPLICATED, "scale db 0", "tick 5s", "freeze", "restore data", "tick 1s", "bind data n1")
     assert record(stage).unchecked_nodes == ("n1",)
