@@ -16,10 +16,9 @@ from manager.orchestrator.volume_replication import (
     replica_shortfall,
     restore_group,
 )
-from manager.orchestrator.volume_users import move_group, stranded_service, users
+from manager.orchestrator.volume_users import is_data_missing, move_group, stranded_service, users
 from manager.planner import Transaction
 from manager.scheduler.filters import node_reason
-from manager.scheduler.usage import volumes_of
 from manager.scheduler.volume_affinity import (
     in_final_sync,
     is_unbound,
@@ -44,8 +43,8 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, OtherData, Service, Volume, VolumeMove
 from pyswarm.risks.left_data import left_on, with_left_on
-from pyswarm.rules.generations import generation_of
-from pyswarm.rules.tasks import age_order, live, lost
+from pyswarm.rules.generations import generation_of, has_data
+from pyswarm.rules.tasks import live, lost
 from pyswarm.specs import Mount, VolumeSpec
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
@@ -67,7 +66,7 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
         for other in consistency_group(tx.view, volume):
             if other.id != volume.id and _has_replica(other, node_id):
                 tx.put(with_home(other, node_id, tx.now))
-    if node_id == volume.node_id and _is_data_missing(tx.view, volume):
+    if node_id == volume.node_id and is_data_missing(tx.view, volume):
         changed = started_anew(volume, node_id, tx.now)
     else:
         changed = with_home(without_move(volume), node_id, tx.now)
@@ -96,17 +95,9 @@ def _has_replica(volume: Volume, node_id: str) -> bool:
     return bool(copy_on(volume, node_id) or replaced_copy_on(volume, node_id))
 
 
-def _is_data_missing(view: View, volume: Volume) -> bool:
-    """Return whether the home node has refused the last task that it tried, because it lacks the volume's data."""
-    missing = reasons.reason(Code.VOLUME_DATA_MISSING, volume=volume.spec.name)
-    tasks = (task for task in view.tasks_of_node(volume.node_id) if volume.spec.name in volumes_of(task))
-    last = max((t for t in tasks if t.status.reason or t.status.started_at), key=age_order, default=None)
-    return last is not None and reasons.same(last.status.reason, missing)
-
-
 def retry_if_data_was_missing(tx: Transaction, volume: Volume) -> None:
     """Start the services whose tasks were rejected, without their restart delay, and even if they have given up."""
-    if _is_data_missing(tx.view, volume):
+    if is_data_missing(tx.view, volume):
         for service in query.services_with_volume(tx.view, volume):
             retry_failed(tx, service)
 
@@ -315,7 +306,10 @@ def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
         if not released:
             return replace(volume, spec=spec)
     if spec.per_node:
-        return replace(with_home(volume, "", volume.meta.updated_at), spec=spec, scattered=False)
+        left = OtherData(node_id=volume.node_id) if has_data(volume) and not volume.spec.per_node else None
+        return replace(
+            with_home(volume, "", volume.meta.updated_at), spec=spec, scattered=False, other_data=left
+        )
     return replace(volume, spec=spec, scattered=False)
 
 

@@ -17,6 +17,7 @@ from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import SLOT_OF_LABEL, Task, Volume, VolumeMove, volume_name
 from pyswarm.objects.anonymous_volumes import clean_path, mounts_of
 from pyswarm.rules.tasks import holds_resources
+from pyswarm.specs import Mount
 from pyswarm.volume_owners import display_name
 
 
@@ -101,8 +102,16 @@ def settled_by_restore(view: View, target: Volume, move: VolumeMove) -> Volume |
 
 def mounted_part(view: View, name: str) -> str:
     """Return the part of a volume that services mount, such as `/`. A project's directory lies below that."""
-    mounts = (m for service in view.services_with_volume(name) for m in service.spec.task.container.mounts)
-    return posixpath.commonpath([clean_path(m.volume_subpath) for m in mounts if m.source == name] or ["/"])
+    return posixpath.commonpath([clean_path(mount.volume_subpath) for mount in _mounts(view, name)] or ["/"])
+
+
+def _mounts(view: View, name: str) -> list[Mount]:
+    return [
+        m
+        for service in view.services_with_volume(name)
+        for m in service.spec.task.container.mounts
+        if m.source == name
+    ]
 
 
 def node_command(view: View, target: Volume, move: VolumeMove) -> CloneVolume:
@@ -110,11 +119,13 @@ def node_command(view: View, target: Volume, move: VolumeMove) -> CloneVolume:
     source = view.by_name(Volume, move.source)
     if source is not None and not source.uses:  # a kept volume has the layout of its original
         source = view.by_name(Volume, source.spec.labels.get(KEPT_OF, ""))
+    name = target.spec.labels.get(SLOT_OF_LABEL, target.spec.name)
+    subpath = mounted_part(view, name)
+    source_subpath = posixpath.commonpath([use.subpath for use in (source.uses if source else ())] or ["/"])
+    if subpath == source_subpath and any(mount.project_path for mount in _mounts(view, name)):
+        subpath = source_subpath = (
+            "/"  # without their record, shipped files would count as a container's changes
+        )
     return CloneVolume(
-        name=target.spec.name,
-        subpath=mounted_part(view, target.spec.labels.get(SLOT_OF_LABEL, target.spec.name)),
-        source=move.source,
-        source_subpath=posixpath.commonpath(
-            [use.subpath for use in (source.uses if source else ())] or ["/"]
-        ),
+        name=target.spec.name, subpath=subpath, source=move.source, source_subpath=source_subpath
     )

@@ -18,7 +18,7 @@ from functools import partial
 from manager import replica_volumes, shared_volumes
 from manager.backup_series import PROVISIONAL_PERIOD, withholds_state
 from manager.orchestrator.config_gc import versions
-from manager.orchestrator.volume_users import eligible_targets, users
+from manager.orchestrator.volume_users import eligible_targets, is_data_missing, users
 from manager.scheduler.usage import volumes_of
 from manager.scheduler.volume_affinity import awaits_disk_check
 from manager.state import Changed, Key, Plan, View
@@ -30,13 +30,14 @@ from pyswarm.objects import (
     Reason,
     Secret,
     Service,
+    Task,
     TaskState,
     Volume,
     VolumeBackups,
     VolumeCopy,
 )
 from pyswarm.rules.generations import generation_of, has_data, outdated_replicas
-from pyswarm.rules.tasks import holds_resources, lost
+from pyswarm.rules.tasks import holds_resources, lost, running
 from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason, same, with_copy_failure
@@ -99,6 +100,8 @@ class VolumeFailover:
                 and before.spec.availability == after.spec.availability
             )
             return () if same else self.everything(view)
+        if isinstance(obj, Task) and obj.status.reason and obj.status.reason.code == Code.VOLUME_DATA_MISSING:
+            return self.everything(view)
         # An inherited volume blocks a failover until it is removed, or its service stops using it.
         if isinstance(obj, Service) and view.inherited_volumes(obj.spec.name):
             return self.everything(view)
@@ -119,13 +122,10 @@ class VolumeFailover:
             volume = view.get(Volume, key[1])
             if volume is None or volume.id in settled or not volume.node_id or volume.spec.failover is None:
                 continue
-            home = view.get(Node, volume.node_id)
-            if home is not None and home.status.state != NodeState.DOWN:
+            if (due_at := _failover_time(view, volume, volume.spec.failover)) is None:
                 continue
-            removed_since = volume.removed_home.down_since if volume.removed_home is not None else 0.0
-            fenced_at = (home.status.since if home is not None else removed_since) + volume.spec.failover
-            if fenced_at > now:  # also for a node removed by force: it may still be running
-                plan.wake_at(key, fenced_at)
+            if due_at > now:
+                plan.wake_at(key, due_at)
                 continue
             group = consistency_group(view, volume)
             if not _fenced_by(view, group, volume) or any(_is_uncertain(view, member) for member in group):
@@ -137,6 +137,19 @@ class VolumeFailover:
             elif any(view.is_ready(copy.node_id) for copy in volume.copies):
                 plan.wake_at(key, now + FAILOVER_POLL)
         return plan
+
+
+def _failover_time(view: View, volume: Volume, delay: float) -> float | None:
+    """Return from when on the volume may fail over, or None while its home node can serve it."""
+    home = view.node(volume.node_id)
+    if home is None:  # a node that was removed by force may still be running
+        return (volume.removed_home.down_since if volume.removed_home else 0.0) + delay
+    if home.status.state == NodeState.DOWN:
+        return home.status.since + delay
+    # A failover has chosen a replica that was gone, so the next one takes over.
+    group = consistency_group(view, volume) if volume.started_from else ()
+    is_idle = not any(running(task) for member in group for task in users(view, member.spec.name, home.id))
+    return 0.0 if is_idle and any(is_data_missing(view, member) for member in group) else None
 
 
 def _fenced_by(view: View, group: Sequence[Volume], volume: Volume) -> bool:

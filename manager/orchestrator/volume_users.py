@@ -23,7 +23,9 @@ from pyswarm.objects import (
     volume_name,
 )
 from pyswarm.objects.anonymous_volumes import mounts_of
-from pyswarm.rules.tasks import holds_resources, live, lost
+from pyswarm.rules.tasks import age_order, holds_resources, live, lost
+from pyswarm.status import reasons
+from pyswarm.status.codes import Code
 from pyswarm.validation.constraints import meets_placement
 from pyswarm.validation.volume_groups import connected
 from pyswarm.workloads import RUN, workload_of
@@ -73,6 +75,14 @@ def users(view: View, name: str, node_id: str) -> Sequence[Task]:
         for task in view.tasks_of_node(node_id)
         if task.slot and holds_resources(task) and name in volumes_of(task)
     ]
+
+
+def is_data_missing(view: View, volume: Volume) -> bool:
+    """Return whether the home node has refused the last task that it tried, because it lacks the volume's data."""
+    missing = reasons.reason(Code.VOLUME_DATA_MISSING, volume=volume.spec.name)
+    tasks = (task for task in view.tasks_of_node(volume.node_id) if volume.spec.name in volumes_of(task))
+    last = max((t for t in tasks if t.status.reason or t.status.started_at), key=age_order, default=None)
+    return last is not None and reasons.same(last.status.reason, missing)
 
 
 def local_volumes(view: View, task: Task) -> Sequence[Volume]:

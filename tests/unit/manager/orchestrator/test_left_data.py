@@ -15,6 +15,7 @@ from manager.changes.nodes import volumes_held_by
 from manager.changes.volume_copy import copy_volume
 from manager.dispatcher.records import report
 from manager.notifications import problems
+from manager.orchestrator.volume_copies import node_command
 from manager.releases.outcome import Outcome, decide
 from pyswarm.api import DeployRequest
 from pyswarm.clock import SystemClock
@@ -220,3 +221,14 @@ def test_a_copy_that_a_rollback_has_ended_is_made_by_the_next_deploy():
     shop.do("thaw")
     assert shop.deploy(service(NEW)) == shop.notices == []
     assert shop.mounted == ["new"] and query.find(shop.view, "volume", "db:/db").uses[0].settled
+
+
+def test_a_copy_between_project_volumes_includes_the_record_of_shipped_files():
+    old, new = (replace(mount, volume_subpath="content") for mount in (OLD, NEW))
+    shop = Shop(service(old))
+    shop.deploy(service(new))
+    shop._put(replace(shop.view.service_named("db"), spec=service(replace(new, project_path="./new"))))
+    clone = node_command(
+        shop.view, query.find(shop.view, "volume", "new"), VolumeMove(to="", group="", source="old")
+    )
+    assert (clone.source_subpath, clone.subpath) == ("/", "/")

@@ -7,7 +7,7 @@ import pytest
 from manager import query
 from manager.changes.removal import remove
 from manager.changes.volume_copy import copy_volume
-from manager.changes.volumes import move_volume, notes_on_protection
+from manager.changes.volumes import move_volume, notes_on_protection, with_new_spec
 from manager.dispatcher.assignments import _newer
 from manager.orchestrator.volume_rejoin import _renamed
 from manager.orchestrator.volume_replication import backups_due, due, next_backup, replica_shortfall
@@ -218,6 +218,26 @@ def test_a_node_with_data_that_a_notice_offers_does_not_leave_in_silence():
     assert held.left_data == ("volume data",)
     assert "started without" in removal_warnings(view.node("n2"), list(view.nodes()), view.volumes(), ())[0]
     assert _renamed(view.by_name(Volume, "data"), "n2", "rejoined").other_data.node_id == "rejoined"
+
+
+def test_a_failover_passes_on_from_a_replica_that_is_gone():
+    stage = staged(
+        "volume data copies=3 failover=1m", *DATABASE, "copied data n2 n3", "down n1", "freeze", "tick 2m"
+    )
+    (task,) = stage.view.tasks_of_node("n3")
+    missing = reason(Code.VOLUME_DATA_MISSING, volume="data")
+    stage._put(replace(task, status=replace(task.status, state=TaskState.REJECTED, reason=missing)))
+    run(stage, "thaw", "tick 1m")
+    assert running_on(stage) == ["n2"]
+
+
+def test_data_that_per_node_has_left_is_offered_once_the_volume_has_a_home_again():
+    stage = staged(*DATABASE, "new-leader")
+    spec = record(stage).spec
+    stage._put(with_new_spec(record(stage), replace(spec, per_node=True)))
+    run(stage, "update db constraint=node.id==n2", "tick 1m")
+    stage._put(with_new_spec(record(stage), spec))
+    assert "stays on n1" in advice(stage)
 
 
 def test_the_source_of_a_copy_is_in_use():
