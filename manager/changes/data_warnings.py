@@ -11,11 +11,13 @@ from manager.planner import Transaction
 from manager.scheduler import path_affinity
 from manager.scheduler.volume_group import tmpfs_obstacles
 from manager.state import View
-from pyswarm.objects import Reason, Service
+from pyswarm.objects import Reason, Service, Volume
 from pyswarm.risks.data_loss import anonymous_volume_warning, bound_paths, device_paths
 from pyswarm.risks.left_data import outside_volumes
 from pyswarm.risks.volume_writers import added_writers, lasting_specs
+from pyswarm.rules.generations import has_data
 from pyswarm.rules.revisions import recorded_stack
+from pyswarm.specs import VolumeSpec
 from pyswarm.validation.constraints import meets_placement
 from pyswarm.volume_owners import display_name, inherited_at
 
@@ -36,6 +38,16 @@ def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
             )
         for volume, obstacle in tmpfs_obstacles(view, service):
             yield f"service {name} may not see the same files in tmpfs volume {volume} as other services: {obstacle}"
+
+
+def unused_data_warnings(view: View, volume: Volume, spec: VolumeSpec) -> Iterator[str]:
+    """Yield a warning if tasks may no longer get a volume's data once it has this spec."""
+    added = {"per_node": spec.per_node and not volume.spec.per_node, "driver_opts": spec.driver.options}
+    for key in filter(added.get, added) if has_data(volume) else ():
+        yield (
+            f"volume {spec.name}: with `{key}`, new tasks may start without its data, which stays on "
+            f"{view.hostname(volume.node_id)}. To use that data, remove `{key}` again and restart the services"
+        )
 
 
 def left_behind(tx: Transaction, stack: str) -> tuple[list[Reason], list[str]]:

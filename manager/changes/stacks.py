@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from manager import query, replica_volumes
 from manager.changes import handover, holds, leftovers
-from manager.changes.data_warnings import data_warnings, left_behind, staged_writers
+from manager.changes.data_warnings import data_warnings, left_behind, staged_writers, unused_data_warnings
 from manager.changes.desired import (
     RemovalPending,
     changed_service,
@@ -46,7 +46,6 @@ from pyswarm.risks.ignored_limits import limit_warnings
 from pyswarm.risks.private_domains import bypass_warnings, opened_warnings
 from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
 from pyswarm.risks.traefik_labels import traefik_warnings
-from pyswarm.rules.generations import has_data
 from pyswarm.specs import (
     STACK_LABEL,
     VERSION_OF_LABEL,
@@ -165,11 +164,7 @@ def _deploy_volume(
             "declare it with `external: true`"
         )
     elif found.spec != spec:
-        if spec.per_node and not found.spec.per_node and has_data(found):
-            warnings.append(
-                f"volume {spec.name}: with `per_node`, its data stays on {tx.view.hostname(found.node_id)}, and "
-                "tasks on other nodes start empty"
-            )
+        warnings += unused_data_warnings(tx.view, found, spec)
         return _change_volume(tx, found, spec)
     return DeployAction(kind="volume", name=spec.name, id=found.id, action="unchanged")
 
