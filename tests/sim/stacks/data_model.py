@@ -57,9 +57,8 @@ class DataModel:
     def note_command(self, command: str) -> None:
         self._expects_loss |= bool(_REPLACES_DATA.search(command))
 
-    def note_removal(self, output: str) -> None:
-        """Take the names of the removed volumes from the output of `volume rm` or `volume prune`."""
-        self._removed += output.split()
+    def note_removal(self, names: Collection[str]) -> None:
+        self._removed += sorted(names)
 
     def served(self) -> set[int | str]:
         databases = (c for c in self._outside.containers if c.volumes and c.serves)

@@ -74,6 +74,16 @@ DATA_ACTIONS = volume_actions.ACTIONS | {
     actions.roll_back: 1,
     actions.drain: 1,
 }
+_LOSSES = actions.cut_power, actions.partition
+SEQUELS = {
+    actions.rename: (volume_actions.copy_left_data,),
+    actions.deploy_slow_migration: (volume_actions.restore,),
+    volume_actions.restore: _LOSSES,
+    volume_actions.copy_left_data: _LOSSES,
+    volume_actions.pin_database: _LOSSES,
+    **dict.fromkeys(_LOSSES, (volume_actions.reassign_volumes, volume_actions.restore)),
+}
+"""The steps that most often follow an action in a history for data, because they test what it has left."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +128,11 @@ class History:
             | dict.fromkeys(DATA_FEATURES, 0.6)
         )
         features = tuple(feature for feature, share in shares.items() if rng.random() < share)
-        return History(features, tuple(_choose_step(rng, DATA_ACTIONS, 0.4) for _ in range(length)), seed)
+        steps: list[Step] = []
+        while len(steps) < length:
+            sequels = SEQUELS.get(steps[-1].action) if steps and rng.random() < 0.6 else None
+            steps.append(_choose_step(rng, dict.fromkeys(sequels, 1) if sequels else DATA_ACTIONS, 0.5))
+        return History(features, tuple(steps), seed)
 
     def with_previews(self, rng: Random) -> History:
         """Turn the feature on, and give it the first step and a third of the others."""

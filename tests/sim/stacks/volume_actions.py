@@ -10,6 +10,7 @@ from cli.backups import recovery, volumes
 from cli.backups.survivors import Survey
 from pyswarm.clock import rfc3339
 from pyswarm.objects import Node, VolumeBackups
+from pyswarm.transport.rpc import Peer
 from tests.sim.stacks import actions
 from tests.sim.stacks.cluster import ADMIN
 from tests.sim.stacks.model import NOTICE_DELAY, require
@@ -194,18 +195,26 @@ def reassign_volumes(team: Team, rng: Random):
 # -------------------------------------------------------------------------------------------- removals
 
 
+def _run_removal(team: Team, command: str, peer: Peer) -> None:
+    """The command prints what it has removed, unless it is cut short."""
+    listed = {volume.spec.name for volume in team.own_volumes()}
+    result = team.run(command, peer)
+    gone = listed - {volume.spec.name for volume in team.own_volumes()}
+    team.data.note_removal(gone if result.code else result.stdout.split())
+
+
 def remove_volume(team: Team, rng: Random):
     flags = rng.choice(("", "--force"))
     names = sorted(volume.spec.name for volume in team.own_volumes())
     if not names:
         return False
-    team.data.note_removal(team.run(f"volume rm {flags} {rng.choice(names)}").stdout)
+    _run_removal(team, f"volume rm {flags} {rng.choice(names)}", team.user)
     return True
 
 
 def prune_volumes(team: Team, rng: Random):
     flags = rng.choice(("--all", "--all", "", f"--all --filter label=com.docker.stack.namespace={STACK}"))
-    team.data.note_removal(team.run(f"volume prune --force {flags}", ADMIN).stdout)
+    _run_removal(team, f"volume prune --force {flags}", ADMIN)
 
 
 def clear_trash(team: Team, rng: Random):
