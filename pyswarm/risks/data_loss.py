@@ -100,10 +100,10 @@ def unused_inherited_volume(
     if len(owned) < 2:
         return None
     mounted = _mounted_volumes(tasks)
-    taken = [owner for name, owner in owned.items() if name in mounted]
+    taken = {owner: name for name, owner in owned.items() if name in mounted}
     for name, owner in owned.items():
         if name not in mounted and owner in taken:
-            return reason(Code.INHERITED_VOLUME_UNUSED, volume=name, path=owner.path)
+            return reason(Code.INHERITED_VOLUME_UNUSED, volume=name, path=owner.path, target=taken[owner])
     return None
 
 

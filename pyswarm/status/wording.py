@@ -266,7 +266,7 @@ TEXT: dict[str, Template] = {
     Code.DATABASE_SHARED: "several tasks write to the database in volume {volume}, which corrupts it",
     Code.INHERITED_VOLUME_UNUSED: (
         "two tasks of one replica wrote to separate volumes at {path}, and volume {volume} is not in use. "
-        "Copy what you need from it, then remove it"
+        "To use its data instead, run `pyswarm volume copy {volume} {target}`. Remove it when you no longer need it"
     ),
     Code.ROLLBACK_REQUESTED: "manually requested rollback",  # Docker
     Code.ROLLING_BACK: "rollback in progress",

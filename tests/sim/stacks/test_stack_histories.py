@@ -76,6 +76,9 @@ REGRESSIONS = {
         (), (Step(volume_actions.reassign_volumes),)
     ),
     "no command returns to a renewed volume": History((), (Step(actions.renew_volumes),)),
+    "no command returns to a cut-off task's first writes": History(
+        (), (Step(actions.rename, 56, actions.partition),), 1000117
+    ),
     "a replica starts empty beside a cut-off writer": History(
         (), (Step(actions.partition), Step(volume_actions.scale_database, 9))
     ),
