@@ -1,0 +1,82 @@
+"""Says which stack an object belongs to, and builds and parses the names in a stack. Does no I/O.
+
+`shop_web` is the member `web` of the stack `shop`, and `shop--login` is the stack of its preview `login`. Its previews
+share the variables and the key that are stored under `shop:previews`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Protocol
+
+from pyswarm import objects
+from pyswarm.specs import STACK_LABEL
+
+IN_ANY_STACK = ("label", STACK_LABEL)
+"""The list filter for the members of all stacks."""
+
+_RECORDS = (objects.GitSource, objects.StackOrder, objects.StackPreviews, objects.StackVariables)
+
+
+class Labelled(Protocol):
+    @property
+    def labels(self) -> Mapping[str, str]: ...
+
+
+def labels_of(subject: objects.Object | Labelled) -> Mapping[str, str]:
+    """Return the labels of an object or a spec. A task has its service's, and a stack's records have the stack's."""
+    if isinstance(subject, objects.Task):
+        return subject.service_labels  # not its container's, which can name any stack
+    if isinstance(subject, (objects.StackRevision, objects.StoredBundle)):
+        return stack_labels(subject.stack)
+    if isinstance(subject, _RECORDS):
+        return stack_labels(owner_of(subject.id))
+    return getattr(getattr(subject, "spec", subject), "labels", {})
+
+
+def stack_of(subject: objects.Object | Labelled) -> str:
+    """Return the stack of an object or a spec. Outside stacks it is "", as in a role for the whole cluster."""
+    return read_stack_label(labels_of(subject))
+
+
+def read_stack_label(labels: Mapping[str, str]) -> str:
+    return labels.get(STACK_LABEL, "")
+
+
+def stack_labels(stack: str) -> dict[str, str]:
+    return {STACK_LABEL: stack}
+
+
+def stack_filter(stack: str) -> tuple[str, str]:
+    return "label", f"{STACK_LABEL}={stack}"
+
+
+def member_name(stack: str, key: str) -> str:
+    return f"{stack}_{key}"
+
+
+def member_key(stack: str, name: str) -> str:
+    """Return the name without the stack's prefix."""
+    return name.removeprefix(member_name(stack, ""))
+
+
+def is_member_name(stack: str, name: str) -> bool:
+    return name.startswith(member_name(stack, ""))
+
+
+def preview_stack_name(stack: str, slug: str) -> str:
+    return f"{stack}{objects.PREVIEW_SEPARATOR}{slug}"
+
+
+def previewed_name(name: str) -> str:
+    """Return the stack that `name` would be a preview of. Only its `StackPreviews` says whether it is one."""
+    return name.rpartition(objects.PREVIEW_SEPARATOR)[0]
+
+
+def shared_name(stack: str) -> str:
+    """Return the name under which the variables and the key for all previews of a stack are stored."""
+    return stack + objects.SHARED_SUFFIX
+
+
+def owner_of(name: str) -> str:
+    """Return the stack whose roles apply to the variables and the key that are stored under a name."""
+    return name.removesuffix(objects.SHARED_SUFFIX)
