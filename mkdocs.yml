@@ -144,3 +144,4 @@ nav:
           - adr/0180-rich-dnspython-cronsim.md
           - adr/0190-history.md
           - adr/0200-sign-in.md
+          - adr/0210-previews.md
