@@ -73,6 +73,7 @@ nav:
           - guides/lab.md
   - Concepts:
       - concepts/workloads.md
+      - concepts/stacks.md
       - concepts/orchestration.md
       - concepts/networking.md
       - concepts/security.md

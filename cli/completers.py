@@ -38,11 +38,9 @@ def complete_stacks() -> Complete:
     """Return a completer for stack names."""
 
     async def names(client: Client) -> list[str]:
-        from pyswarm.specs import STACK_LABEL
+        from pyswarm.stack_names import IN_ANY_STACK, stack_of
 
-        return sorted(
-            {service.spec.labels[STACK_LABEL] for service in await client.services([("label", STACK_LABEL)])}
-        )
+        return sorted({stack_of(service) for service in await client.services([IN_ANY_STACK])})
 
     return complete_from(names)
 

@@ -272,12 +272,12 @@ def _member(name: str, members: Sequence[str], meanings: Sequence[Meaning]) -> s
 
 async def short_names(client: Client, project: str, meanings: Sequence[Meaning]) -> dict[str, str]:
     """Map the short names of the project's services and volumes to their full names. Services take precedence."""
-    from pyswarm.specs import STACK_LABEL
+    from pyswarm.stack_names import member_key, stack_filter
 
-    label = [("label", f"{STACK_LABEL}={project}")]
+    label = [stack_filter(project)]
     volumes = await client.volumes(label) if "volume" in meanings else ()
     services = await client.services(label) if "service" in meanings else ()
-    return {each.spec.name.removeprefix(f"{project}_"): each.spec.name for each in (*volumes, *services)}
+    return {member_key(project, each.spec.name): each.spec.name for each in (*volumes, *services)}
 
 
 async def _is_taken(client: Client, meanings: Sequence[Meaning], name: str) -> bool:
@@ -290,12 +290,12 @@ async def _is_taken(client: Client, meanings: Sequence[Meaning], name: str) -> b
 async def _is_named(client: Client, meaning: Meaning, name: str) -> bool:
     """Return whether an object has exactly this name. An id that starts with it does not count."""
     from pyswarm.objects import Node, Service, Task, Volume
-    from pyswarm.specs import STACK_LABEL
+    from pyswarm.stack_names import stack_filter
 
     with suppress(NotFound, Conflict, PermissionDenied):
         match meaning:
             case "stack":
-                return bool(await client.services([("label", f"{STACK_LABEL}={name}")]))
+                return bool(await client.services([stack_filter(name)]))
             case "service":
                 return (await client.get(Service, name)).spec.name == name
             case "volume":

@@ -13,7 +13,7 @@ from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import ANONYMOUS
 from pyswarm.rules.stopping import stop_time
 from pyswarm.rules.tasks import lost
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_filter
 from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
@@ -69,14 +69,14 @@ async def wait_until_gone(
                 f"present: {left.names}. The managers keep trying. Check the nodes of these tasks (`pyswarm "
                 "stack ps`), or remove an unresponsive node with `pyswarm node rm --force`"
             )
-        await client.wait_for_change(("label", f"{STACK_LABEL}={stack}"))
+        await client.wait_for_change(stack_filter(stack))
     for node in left.down:
         warn(f"{node} is down: its tasks of {stack} will be stopped when it returns")
 
 
 async def show_kept_volumes(client: Client, stack: str) -> None:
     """Name the volumes that outlast a removed stack."""
-    volumes = await client.volumes([("label", f"{STACK_LABEL}={stack}")])
+    volumes = await client.volumes([stack_filter(stack)])
     named = sorted(display_name(volume) for volume in volumes if ANONYMOUS not in volume.spec.labels)
     for name in named:
         warn(f"Kept volume {name}")
@@ -100,7 +100,7 @@ async def on_live_nodes(client: Client, tasks: Sequence[Task]) -> list[Task]:
 
 
 async def _remaining(client: Client, stack: str, ids: Collection[str] | None) -> Remaining:
-    label = [("label", f"{STACK_LABEL}={stack}")]
+    label = [stack_filter(stack)]
     services, tasks = await asyncio.gather(client.services(label), client.tasks(label))
     networks = await client.networks(label) if ids is None else ()
     selected = [task for task in tasks if ids is None or task.service_id in ids]

@@ -28,7 +28,6 @@ from pyswarm.specs import (
     IMAGE_LABEL,
     OWN_NETWORKS,
     PROJECT_LABEL,
-    STACK_LABEL,
     ConfigSpec,
     ContainerSpec,
     Dependency,
@@ -50,6 +49,7 @@ from pyswarm.specs import (
     overlapping_updates,
     with_container,
 )
+from pyswarm.stack_names import member_name, stack_labels
 from pyswarm.validation import docker_socket, lan_networks
 from pyswarm.validation.log_drivers import problem
 from pyswarm.validation.mount_options import tmpfs
@@ -99,7 +99,7 @@ def convert_stack(
 
 def scoped_name(project: str, stack: str, key: str, name: str) -> str:
     """Return a resource's full name: the name set in the file, else its key prefixed with the stack's name."""
-    return name if name and name != f"{project}_{key}" else f"{stack}_{key}"
+    return name if name and name != member_name(project, key) else member_name(stack, key)
 
 
 class _Converter:
@@ -109,7 +109,7 @@ class _Converter:
         self._compose_style = compose_style
         self._stack = stack
         self._report = Report()
-        self._labels = {STACK_LABEL: stack}
+        self._labels = stack_labels(stack)
         self._services = {
             name: service for name, service in project.services.items() if service.provider is None
         }
@@ -165,7 +165,7 @@ class _Converter:
         return self._project.place("services", service, *steps)
 
     def _full_name(self, service: str) -> str:
-        return f"{self._stack}_{service}"
+        return member_name(self._stack, service)
 
     def _awaited_services(self) -> frozenset[str]:
         """Return the services whose completion other services wait for."""

@@ -14,7 +14,8 @@ from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.risks.volume_writers import writer_questions
-from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
+from pyswarm.specs import ServiceSpec, with_container
+from pyswarm.stack_names import stack_filter
 
 if TYPE_CHECKING:
     from compose.plan import StackPlan, StackState, Versions
@@ -68,7 +69,7 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
         for name in volumes
         if name not in existing
     ]
-    in_stack = await managers.services([("label", f"{STACK_LABEL}={request.stack}")])
+    in_stack = await managers.services([stack_filter(request.stack)])
     deployed = {each.spec.name: each.spec for each in in_stack}
     services = tuple(_with_deployed_digests(s, deployed.get(s.name, s)) for s in request.services)
     trial = replace(request, services=services, dry_run=True, resolve_image="never", built_images=())
@@ -177,5 +178,5 @@ async def waited_for(managers: Managers, request: DeployRequest, answer: DeployR
     if len(found) >= len(request.services):
         return tuple(each.id for each in found)
     wanted = {each.name for each in request.services}
-    stack_services = await managers.services([("label", f"{STACK_LABEL}={request.stack}")])
+    stack_services = await managers.services([stack_filter(request.stack)])
     return tuple(each.id for each in stack_services if each.spec.name in wanted)

@@ -17,6 +17,7 @@ from pyswarm.errors import Invalid
 from pyswarm.rules.outside_changes import tag
 from pyswarm.rules.spec_diff import FieldChange
 from pyswarm.specs import IMAGE_LABEL, Route, ServiceSpec
+from pyswarm.stack_names import member_key
 from pyswarm.validation.domains import split_address
 
 
@@ -32,7 +33,7 @@ class Editor:
                 self._documents[name] = Document(decode(data.get(name, b""), name))
 
     def _definitions(self, service: str) -> list[Data]:
-        key = service.removeprefix(f"{self._stack}_")
+        key = member_key(self._stack, service)
         return [each.services[key] for each in self._documents.values() if key in each.services]
 
     def leaves_out(self, service: str, *path: str) -> bool:

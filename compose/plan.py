@@ -21,7 +21,6 @@ from pyswarm.printable import escaped
 from pyswarm.rules.change_sentences import sentences
 from pyswarm.rules.spec_diff import FieldChange, diff, size_and_digest
 from pyswarm.specs import (
-    STACK_LABEL,
     VERSION_OF_LABEL,
     ConfigSpec,
     FileReference,
@@ -33,6 +32,7 @@ from pyswarm.specs import (
     with_container,
     with_replicas,
 )
+from pyswarm.stack_names import stack_of
 from pyswarm.workloads import ONE_OFF, workload_of
 
 if TYPE_CHECKING:
@@ -296,7 +296,7 @@ def _removals(
             Change(action="remove", kind=kind, name=object_.spec.name, id=object_.id)
             for kind in kinds
             for object_ in sorted(_objects(current, kind), key=lambda item: item.spec.name)
-            if object_.spec.labels.get(STACK_LABEL) == desired.stack
+            if stack_of(object_) == desired.stack
             and (kind, _base_name(object_)) not in changes
             and not (isinstance(object_, Service) and workload_of(object_.spec) is ONE_OFF)
         ]
@@ -387,7 +387,7 @@ def _change(kind: Kind, spec: Spec, existing: Object | None, names: Mapping[str,
     if not fields:
         return base
     if kind == "volume":
-        if old.labels.get(STACK_LABEL) != spec.labels.get(STACK_LABEL):
+        if stack_of(old) != stack_of(spec):
             return replace(
                 base,
                 action="keep",
@@ -397,7 +397,7 @@ def _change(kind: Kind, spec: Spec, existing: Object | None, names: Mapping[str,
             base, action="update", reason=("the change applies only to containers started from now on")
         )
     if all(change.path.startswith("labels") for change in fields):
-        same_stack = old.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+        same_stack = stack_of(old) == stack_of(spec)
         return replace(base, action="update" if same_stack or kind != "network" else "keep")
     reason = f"a {kind} is immutable, so a new one is created"
     if kind == "network":

@@ -14,7 +14,6 @@ from compose.plan import Key, StackState, Version, Versions
 from pyswarm.api import RevisionContent
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.specs import (
-    STACK_LABEL,
     VERSION_OF_LABEL,
     ConfigSpec,
     FileReference,
@@ -22,6 +21,7 @@ from pyswarm.specs import (
     ServiceSpec,
     with_container,
 )
+from pyswarm.stack_names import stack_of
 
 MAX_DIFF_LINES = 5_000
 """Longer files are not compared line by line, because that can take quadratic time."""
@@ -68,7 +68,7 @@ def restored(running: RevisionContent, target: RevisionContent) -> RevisionConte
 
 
 def _own(stack: str, obj: Secret | Config) -> bool:
-    return obj.spec.labels.get(STACK_LABEL) == stack
+    return stack_of(obj) == stack
 
 
 def declared_name(spec: SecretSpec | ConfigSpec) -> str:

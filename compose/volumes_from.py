@@ -8,6 +8,7 @@ from dataclasses import replace
 from compose import model
 from pyswarm.objects.anonymous_volumes import clean_path
 from pyswarm.specs import VolumeSource
+from pyswarm.stack_names import member_name
 
 
 def can_share(owner: model.Service, sharer: model.Service) -> bool:
@@ -37,7 +38,7 @@ def volume_sources(stack: str, services: Mapping[str, model.Service]) -> dict[st
             if mount.type == "volume" and not mount.source
         }
         for key, _, access in (entry.partition(":") for entry in service.volumes_from):
-            owner = f"{stack}_{key}"
+            owner = member_name(stack, key)
             if key == "container" or owner not in services or not can_share(services[owner], service):
                 continue
             for source in (*resolve(owner), VolumeSource(service=owner)):

@@ -16,6 +16,7 @@ from deployer.loading import Stack
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.rules.restarts import IMPLICIT_LABEL, STEP
 from pyswarm.specs import IMAGE_LABEL, PROJECT_LABEL, ServiceSpec, VolumeSource, with_container
+from pyswarm.stack_names import member_key, member_name
 from pyswarm.workloads import DEFAULTS_LABEL, STACK, is_project_service, workload_of
 
 _MAX_DNS_LABEL = 63
@@ -27,7 +28,7 @@ def applied(stack: Stack, running: Sequence[ServiceSpec]) -> StackSpecs:
     chosen = was_compose if running else stack.compose_defaults
     if not chosen or stack.project is None:
         return stack.specs
-    declared = {f"{stack.name}_{name}": service for name, service in stack.project.services.items()}
+    declared = {member_name(stack.name, name): service for name, service in stack.project.services.items()}
     services = (
         _with_compose_defaults(
             _with_compose_names(spec, stack.name, declared[spec.name].container_name), declared[spec.name]
@@ -36,7 +37,7 @@ def applied(stack: Stack, running: Sequence[ServiceSpec]) -> StackSpecs:
     )
     deployed = {spec.name: spec for spec in running}
     steps = {
-        f"{stack.name}_{name}"
+        member_name(stack.name, name)
         for service in declared.values()
         for name, dependency in service.depends_on.items()
         if dependency.condition == "service_completed_successfully"
@@ -92,7 +93,7 @@ def _with_compose_names(spec: ServiceSpec, project: str, container_name: str) ->
     number of replicas, so that scaling restarts no task."""
     if container_name and spec.mode.kind == "replicated":  # a changed label would run a job again
         spec = replace(spec, labels={**spec.labels, CONTAINER_NAME_LABEL: container_name})
-    name = spec.name.removeprefix(f"{project}_")
+    name = member_key(project, spec.name)
     labels = {
         PROJECT_LABEL: project,
         "com.docker.compose.service": name,

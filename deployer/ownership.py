@@ -15,6 +15,7 @@ from pyswarm.api import StackSources
 from pyswarm.errors import Invalid
 from pyswarm.objects import StackRevision
 from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import member_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -41,7 +42,7 @@ async def check(client: Client, stack: Stack, running: Sequence[ServiceSpec], on
         return
     origin = f"from {_directory(previous)}" if previous is not None else "by another command"
     names = {spec.name for spec in running}
-    defined = {f"{stack.name}_{name}" for name in (*project.services, *project.disabled)}
+    defined = {member_name(stack.name, name) for name in (*project.services, *project.disabled)}
     same_project = project.has_own_name and names <= defined
     if previous is not None and not same_project:
         same_project = _contents(previous) == _contents(sources) or await asyncio.to_thread(

@@ -30,7 +30,7 @@ from pyswarm.remote.wait import (
 )
 from pyswarm.rules.revisions import in_progress
 from pyswarm.rules.up_to_date import Known
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_filter
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -122,7 +122,7 @@ class Rollout:
         nodes, services, tasks = await asyncio.gather(
             self.client.nodes(),
             self.client.services(),
-            self.client.tasks([("label", f"{STACK_LABEL}={revision.stack}")]),
+            self.client.tasks([stack_filter(revision.stack)]),
         )
         known = Known({node.id: node for node in nodes}, {service.id: service for service in services})
         return [
@@ -166,7 +166,7 @@ class Rollout:
         return text if rollback.state == "succeeded" else f"{text}, but {releases.explained(rollback)}"
 
     async def _service_ids(self, stack: str, names: Sequence[str]) -> list[str]:
-        services = await self.client.services([("label", f"{STACK_LABEL}={stack}")])
+        services = await self.client.services([stack_filter(stack)])
         return [service.id for service in services if service.spec.name in names]
 
 

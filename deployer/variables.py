@@ -22,7 +22,7 @@ from pyswarm import sops
 from pyswarm.api import GitInputs, SourceFile, StackSources
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid, PermissionDenied
-from pyswarm.rules.previews import shared_name
+from pyswarm.stack_names import shared_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

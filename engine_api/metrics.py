@@ -30,7 +30,7 @@ from pyswarm.errors import PyswarmError
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, UsageCounters, Volume
 from pyswarm.rules.replica_counts import ServiceCounts, counts_of
 from pyswarm.rules.up_to_date import Known
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 
 _SWARM = "container_label_com_docker_swarm_"
 _COMPOSE = ("project", "service", "container-number", "oneoff")
@@ -421,7 +421,7 @@ def _health_checks(scrape: Scrape) -> Iterator[Metric]:
 
 
 def _labels(task: Task) -> tuple[str, ...]:
-    stack = task.service_labels.get(STACK_LABEL, "")
+    stack = stack_of(task)
     service = task.service_id, task.service_name
     return (
         f"/docker/{container_id(task)}",

@@ -20,14 +20,6 @@ from pyswarm.objects import (
     INTERNAL_KINDS,
     KINDS,
     SLOT_OF_LABEL,
-    Certificate,
-    Channel,
-    DnsAddress,
-    DnsName,
-    GitSource,
-    ImageWatch,
-    Incident,
-    Issuer,
     Kind,
     Network,
     Node,
@@ -35,12 +27,6 @@ from pyswarm.objects import (
     Object,
     Secret,
     Service,
-    StackOrder,
-    StackPreviews,
-    StackRevision,
-    StackVariables,
-    StoredBundle,
-    StoredChunk,
     Task,
     TaskState,
     Volume,
@@ -49,9 +35,8 @@ from pyswarm.objects import (
     volume_name,
 )
 from pyswarm.objects.anonymous_volumes import mounts_of
-from pyswarm.rules.previews import owner_of
 from pyswarm.rules.replica_counts import count_tasks
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import labels_of, stack_of
 
 Matcher = Callable[[Object, str, View], bool]
 
@@ -133,18 +118,6 @@ def _prefer_live(matches: list[Object]) -> list[Object]:
 
 
 # ---------------------------------------------------------------------------------------------- filters
-
-
-def labels_of(obj: Object) -> Mapping[str, str]:
-    if isinstance(obj, (StackRevision, StoredBundle)):
-        return {STACK_LABEL: obj.stack}
-    if isinstance(obj, (GitSource, StackOrder, StackPreviews, StackVariables)):
-        return {STACK_LABEL: owner_of(obj.id)}
-    if isinstance(
-        obj, (Certificate, Issuer, DnsAddress, DnsName, ImageWatch, Channel, Incident, StoredChunk)
-    ):
-        return {}
-    return obj.service_labels if isinstance(obj, Task) else obj.spec.labels
 
 
 def _label(obj: Object, value: str, view: View) -> bool:
@@ -441,7 +414,7 @@ def counts(view: View, service: Service) -> TaskCounts:
 
 
 def stack_sizes(services: Sequence[Object]) -> tuple[StackSize, ...]:
-    found = Counter(labels_of(each).get(STACK_LABEL, "") for each in services)
+    found = Counter(stack_of(each) for each in services)
     return tuple(StackSize(name=name, services=count) for name, count in sorted(found.items()))
 
 

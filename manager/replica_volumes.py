@@ -21,7 +21,7 @@ from pyswarm.objects.anonymous_volumes import (
 from pyswarm.project_volumes import project_volumes
 from pyswarm.rules.node_paths import pinned_node
 from pyswarm.rules.tasks import age_order, ended_at, holds_resources, live, lost, slot_key
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 from pyswarm.volume_owners import answers_to, display_name, inherited_volume, with_owner
 from pyswarm.workloads import is_project_service, keeps_anonymous_volumes
 
@@ -38,7 +38,7 @@ def new_records(view: View, task: Task) -> Iterator[Volume]:
             path=path,
             renewed=renewal_count(task.spec.container.labels),
         )
-        volume = inherited_volume(name, task.service_labels.get(STACK_LABEL, ""), owner)
+        volume = inherited_volume(name, stack_of(task), owner)
         yield replace(volume, id=view.new_id(), node_id=task.node_id)
 
 
@@ -82,7 +82,7 @@ def of_service(view: View, service: Service, replica: str = "") -> list[Volume]:
         volume
         for volume in view.inherited_volumes(spec.name, replica)
         if volume.owner is not None
-        and volume.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+        and stack_of(volume) == stack_of(spec)
         and volume.owner.renewed >= renewal_count(container.labels)
         and volume.owner.path not in {"/", *covered}
     ]

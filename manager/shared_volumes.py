@@ -19,7 +19,8 @@ from pyswarm.objects.anonymous_volumes import (
     writable_paths,
 )
 from pyswarm.rules.tasks import live
-from pyswarm.specs import STACK_LABEL, Mount, VolumeSource
+from pyswarm.specs import Mount, VolumeSource
+from pyswarm.stack_names import stack_of
 from pyswarm.workloads import keeps_anonymous_volumes
 
 
@@ -31,7 +32,7 @@ def sources(view: View, service: Service) -> Iterator[tuple[VolumeSource, Servic
         if (
             owner is not None
             and spec.name in owner.spec.task.container.shared_with
-            and spec.labels.get(STACK_LABEL) == owner.spec.labels.get(STACK_LABEL)
+            and stack_of(spec) == stack_of(owner)
             and keeps_anonymous_volumes(owner.spec)
         ):
             yield source, owner

@@ -17,10 +17,10 @@ from pyswarm.backups.reference import BackupReference
 from pyswarm.clock import IdSource
 from pyswarm.objects import (
     KINDS,
-    PREVIEW_SEPARATOR,
     Cluster,
     Config,
     EncryptionPolicy,
+    GitSource,
     Kind,
     Network,
     Node,
@@ -31,6 +31,8 @@ from pyswarm.objects import (
     Service,
     StackPreviews,
     StackRevision,
+    StackVariables,
+    StoredBundle,
     Task,
     Volume,
     kind_of,
@@ -38,6 +40,8 @@ from pyswarm.objects import (
 )
 from pyswarm.rules.tasks import slot_key
 from pyswarm.specs import VERSION_OF_LABEL, ClusterSpec, FileReference, TaskSpec, domain_secrets
+from pyswarm.stack_kinds import StackKind, classify_stack
+from pyswarm.stack_names import previewed_name, stack_of
 from pyswarm.transport.wire import to_bytes
 from pyswarm.validation.domains import wildcard_for
 
@@ -180,6 +184,11 @@ class Tables:
         self.versions: dict[type, Index[Any]] = {  # `Any`: the key's class
             Secret: self._index(Secret, lambda secret: (base_name(secret),)),
             Config: self._index(Config, lambda config: (base_name(config),)),
+        }
+        # Objects outside stacks are left out, so that removing a stack named "" cannot reach them.
+        self.members: dict[type, Index[Any]] = {  # `Any`: the key's class
+            kind: self._index(kind, lambda member: filter(None, [stack_of(member)]))
+            for kind in (Service, Network, Volume, Secret, Config, StoredBundle)
         }
         self.revisions_by_stack = self._index(StackRevision, lambda revision: (revision.stack,))
         self.revisions_by_file = self._index(StackRevision, lambda revision: revision.files)
@@ -403,8 +412,10 @@ class View:
 
     def preview(self, stack: str) -> Preview | None:
         """Return the preview whose stack this is, even during its removal, or None for an ordinary stack."""
-        record = self.get(StackPreviews, stack.rpartition(PREVIEW_SEPARATOR)[0])
-        return next((each for each in record.previews if each.stack == stack), None) if record else None
+        return self.stack(stack).preview
+
+    def stack(self, name: str) -> StackView:
+        return StackView(name, self, self._tables)
 
     def revisions_with_file(self, id: str) -> list[StackRevision]:
         """Return the revisions that need the config or secret with this id."""
@@ -413,6 +424,52 @@ class View:
     def services_depending_on(self, name: str) -> list[Service]:
         """Return the services that list the service `name` in depends_on."""
         return self._tables.services_by_dependency.get(name)
+
+
+@dataclass(frozen=True, slots=True)
+class StackView:
+    """All that the state has about a stack, read on access. A name that no stack has gives an empty view."""
+
+    name: str
+    _view: View
+    _tables: Tables
+
+    def members(self, kind: type[ObjectT]) -> list[ObjectT]:
+        """Return its services, networks, volumes, secrets, configs or bundles, with those being removed."""
+        return self._tables.members[kind].get(self.name)
+
+    @property
+    def revisions(self) -> list[StackRevision]:
+        return self._view.revisions(self.name)
+
+    @property
+    def repository(self) -> GitSource | None:
+        return self._view.get(GitSource, self.name)
+
+    @property
+    def variables(self) -> StackVariables | None:
+        """The record with its key and its variables. While it has a `repository`, that holds the variables."""
+        return self._view.get(StackVariables, self.name)
+
+    @property
+    def previews(self) -> tuple[Preview, ...]:
+        record = self._view.get(StackPreviews, self.name)
+        return record.previews if record else ()
+
+    @property
+    def preview(self) -> Preview | None:
+        """The preview that this stack is, even during its removal."""
+        siblings = self._view.stack(previewed_name(self.name)).previews
+        return next((preview for preview in siblings if preview.stack == self.name), None)
+
+    @property
+    def kind(self) -> StackKind:
+        return classify_stack(is_preview=self.preview is not None, from_git=self.repository is not None)
+
+    @property
+    def owner(self) -> str:
+        """The stack whose roles and notification channels apply: a preview's original, or else this one."""
+        return preview.of if (preview := self.preview) else self.name
 
 
 _KIND_NAMES: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}

@@ -136,6 +136,7 @@ from pyswarm.specs import (
     VolumeSpec,
     with_replicas,
 )
+from pyswarm.stack_names import stack_of
 from pyswarm.volume_owners import as_reported
 
 if TYPE_CHECKING:
@@ -577,7 +578,7 @@ class Client:
             kind="service", filters=(Filter(key="label", value=STACK_LABEL),), by_stack=True
         )
         answer = await self._stub.unary(methods.LIST, request)
-        counted = Counter(each.spec.labels[STACK_LABEL] for each in answer.services)  # from an older manager
+        counted = Counter(stack_of(each) for each in answer.services)  # from an older manager
         return {**counted, **{each.name: each.services for each in answer.stacks}}
 
     async def revisions(self, stack: str = "") -> tuple[StackRevision, ...]:

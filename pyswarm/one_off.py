@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from pyswarm.specs import STACK_LABEL, Driver, Healthcheck, RestartPolicy, ServiceMode, ServiceSpec
+from pyswarm.specs import Driver, Healthcheck, RestartPolicy, ServiceMode, ServiceSpec
+from pyswarm.stack_names import stack_labels, stack_of
 
 ONE_OFF_LABEL = "pyswarm.one-off-of"
 """Label on a one-off job (`stack run`). Its value is the name of the service from which the job's settings were
@@ -27,7 +28,7 @@ def one_off(service: ServiceSpec, suffix: str, command: Sequence[str]) -> Servic
     container = replace(
         task.container,
         args=tuple(command) or task.container.args,
-        labels={STACK_LABEL: service.labels[STACK_LABEL]},
+        labels=stack_labels(stack_of(service)),
         healthcheck=Healthcheck(test=("NONE",)),
         hostname="",
         mac_address="",
@@ -37,7 +38,7 @@ def one_off(service: ServiceSpec, suffix: str, command: Sequence[str]) -> Servic
     networks = tuple(replace(each, aliases=(), addresses=(), mac_address="") for each in task.networks)
     return ServiceSpec(
         name=f"{service.name[: _MAX_NAME - len(suffix) - 1]}-{suffix}",
-        labels={STACK_LABEL: service.labels[STACK_LABEL], ONE_OFF_LABEL: service.name},
+        labels={**stack_labels(stack_of(service)), ONE_OFF_LABEL: service.name},
         task=replace(task, container=container, networks=networks, restart=RestartPolicy(condition="none")),
         mode=ServiceMode(kind="replicated-job"),
         volumes_per_slot=service.volumes_per_slot,

@@ -9,7 +9,8 @@ from __future__ import annotations
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import Volume, VolumeOwner
 from pyswarm.objects.anonymous_volumes import SLOT, clean_path
-from pyswarm.specs import STACK_LABEL, ServiceSpec
+from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import stack_of
 from pyswarm.volume_owners import inherited_volume
 from pyswarm.workloads import is_project_service
 
@@ -22,7 +23,7 @@ def project_volumes(service: ServiceSpec, slot: int) -> list[Volume]:
     return [
         inherited_volume(
             mount.source.replace(SLOT, str(slot)) + suffix,
-            service.labels.get(STACK_LABEL, ""),
+            stack_of(service),
             VolumeOwner(service=service.name, replica=str(slot), path=clean_path(mount.target)),
         )
         for mount in service.task.container.mounts

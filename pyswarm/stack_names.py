@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from pyswarm import objects
+from pyswarm.objects import Cluster, Config, Network, Node, Object, Secret, Service, Task, Volume
 from pyswarm.specs import STACK_LABEL
 
 IN_ANY_STACK = ("label", STACK_LABEL)
@@ -22,20 +23,27 @@ class Labelled(Protocol):
     def labels(self) -> Mapping[str, str]: ...
 
 
-def labels_of(subject: objects.Object | Labelled) -> Mapping[str, str]:
+def labels_of(subject: Object | Labelled) -> Mapping[str, str]:
     """Return the labels of an object or a spec. A task has its service's, and a stack's records have the stack's."""
-    if isinstance(subject, objects.Task):
+    if isinstance(subject, (Service, Network, Volume, Secret, Config, Node, Cluster)):
+        return subject.spec.labels
+    if isinstance(subject, Task):
         return subject.service_labels  # not its container's, which can name any stack
     if isinstance(subject, (objects.StackRevision, objects.StoredBundle)):
         return stack_labels(subject.stack)
     if isinstance(subject, _RECORDS):
         return stack_labels(owner_of(subject.id))
-    return getattr(getattr(subject, "spec", subject), "labels", {})
+    return getattr(subject, "labels", {})  # the other records have none
 
 
-def stack_of(subject: objects.Object | Labelled) -> str:
+def stack_of(subject: Object | Labelled) -> str:
     """Return the stack of an object or a spec. Outside stacks it is "", as in a role for the whole cluster."""
     return read_stack_label(labels_of(subject))
+
+
+def has_stack_label(subject: Object) -> bool:
+    """Return whether the object has the label, even an empty one."""
+    return STACK_LABEL in labels_of(subject)
 
 
 def read_stack_label(labels: Mapping[str, str]) -> str:

@@ -16,7 +16,8 @@ from pyswarm.objects.anonymous_volumes import (
     clean_path,
     renewal_count,
 )
-from pyswarm.specs import STACK_LABEL, Driver, VolumeSpec
+from pyswarm.specs import Driver, VolumeSpec
+from pyswarm.stack_names import stack_labels
 
 _LABELS = OWNER_SERVICE_LABEL, OWNER_REPLICA_LABEL, PATH_LABEL, RENEWED_LABEL
 
@@ -44,7 +45,7 @@ def inherited_at(volume: Volume) -> str:
 
 def inherited_volume(name: str, stack: str, owner: VolumeOwner) -> Volume:
     """Return the record of a new inherited volume, still without an id and a home node."""
-    spec = VolumeSpec(name=name, labels={STACK_LABEL: stack}, driver=Driver(name="local"))
+    spec = VolumeSpec(name=name, labels=stack_labels(stack), driver=Driver(name="local"))
     return with_owner(Volume(id="", spec=spec), owner)
 
 

@@ -11,7 +11,9 @@ import pkgutil
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from enum import Enum
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 import click
@@ -20,7 +22,7 @@ from cli.main import cli
 from compose import model, reference, shapes
 from compose.attributes import NATURAL, Attribute, Part
 from compose.units import format_duration
-from pyswarm import public, workloads
+from pyswarm import public, stack_kinds, workloads
 from pyswarm.client import Client
 from pyswarm.host.tested_versions import SYSTEMS, TESTED
 from pyswarm.validation.label_registry import LABELS, NAMES
@@ -197,14 +199,14 @@ def _signature(name: str, value: Any) -> str:
 # ------------------------------------------------------------------------------------------ workloads
 
 
-def lifecycle_rules() -> str:
-    """Return a table with a row for each rule in `pyswarm.workloads`, and a column for each kind of workload."""
+def rule_table(module: ModuleType, kinds: type[Enum]) -> str:
+    """Return a table with a row for each `Rule` in the module, and a column for each kind."""
     rows = (
-        (rule.statement, *("yes" if kind in rule.kinds else "no" for kind in workloads.Workload))
-        for rule in vars(workloads).values()
-        if isinstance(rule, workloads.Rule)
+        (rule.statement, *("yes" if kind in rule.kinds else "no" for kind in kinds))
+        for rule in vars(module).values()
+        if isinstance(rule, module.Rule)
     )
-    return table(("Rule", *(kind.value for kind in workloads.Workload)), rows)
+    return table(("Rule", *(kind.value for kind in kinds)), rows)
 
 
 # --------------------------------------------------------------------------------------------- labels
@@ -238,7 +240,8 @@ def _between_marks(generate: Callable[[], str]) -> Callable[[str], str]:
 
 
 UPDATERS: Mapping[str, Callable[[str], str]] = {
-    "concepts/workloads.md": _between_marks(lifecycle_rules),
+    "concepts/workloads.md": _between_marks(lambda: rule_table(workloads, workloads.Workload)),
+    "concepts/stacks.md": _between_marks(lambda: rule_table(stack_kinds, stack_kinds.StackKind)),
     "contributing/testing.md": _between_marks(tested_versions),
     "reference/labels.md": _between_marks(label_reference),
     "reference/cli.md": _between_marks(command_reference),

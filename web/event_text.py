@@ -30,7 +30,7 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.rules.tasks import WENT_WRONG
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import update_state
 
@@ -125,9 +125,9 @@ def _related_objects(obj: Object) -> list[str]:
     events."""
     match obj:
         case Task():
-            return [obj.service_id, obj.node_id, obj.service_labels.get(STACK_LABEL, "")]
+            return [obj.service_id, obj.node_id, stack_of(obj)]
         case Service() | Network() | Volume() | Secret() | Config():
-            return [obj.spec.labels.get(STACK_LABEL, "")]
+            return [stack_of(obj)]
         case _:
             return []
 

@@ -12,7 +12,8 @@ from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs, SourceFi
 from pyswarm.client import Client
 from pyswarm.errors import AlreadyExists, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import GitSettings, GitSource
-from pyswarm.specs import STACK_LABEL, SecretSpec
+from pyswarm.specs import SecretSpec
+from pyswarm.stack_names import stack_labels
 from pyswarm.validation.git import uses_ssh
 from pyswarm.validation.stacks import check_name
 from web.forms import Form
@@ -64,7 +65,7 @@ async def _save(call: Call, previous: GitSettings) -> None:
     if credentials := form.text("credentials").strip():
         # A new name each time, so that a mistyped token does not replace one that works.
         settings = replace(settings, secret=f"{stack}_git-{secrets.token_hex(3)}")
-        labels = {STACK_LABEL: stack, CREDENTIALS_LABEL: ""}
+        labels = {**stack_labels(stack), CREDENTIALS_LABEL: ""}
         await call.client.create(SecretSpec(name=settings.secret, labels=labels, data=credentials.encode()))
     elif "@" in settings.url and uses_ssh(settings.url) and not settings.secret:
         raise Invalid(f"{settings.url} needs an SSH key: paste the private half of a deploy key")

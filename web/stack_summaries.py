@@ -11,7 +11,7 @@ from pyswarm.diagnosis import stacks
 from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.objects import GitSource, Service, StackPreviews, StackRevision, Task, Volume
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 from web import summaries
 
 Tasks = Mapping[str, Mapping[str, Task]]
@@ -55,7 +55,7 @@ class StackSummaries:
 
     def depending_on(self, obj: Service | Volume) -> set[str]:
         """Return the stacks whose summaries depend on the object. A stack may mount a volume that it does not own."""
-        names = {obj.spec.labels.get(STACK_LABEL, "")}
+        names = {stack_of(obj)}
         if isinstance(obj, Volume):
             names |= {
                 name
@@ -92,7 +92,7 @@ class StackSummaries:
         own_tasks = [
             task
             for service in cluster.known.services.values()
-            if service.spec.labels.get(STACK_LABEL) == stack
+            if stack_of(service) == stack
             for task in tasks.get(service.id, {}).values()
         ]
         return summaries.of_stack(stacks.summarize(stack, replace(cluster, tasks=own_tasks), self._entrance))

@@ -31,7 +31,7 @@ from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Cluster, Node, Service, Volume
 from pyswarm.operations.backups.events import Notice
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -143,9 +143,7 @@ def _journal_for(request: Restore, state_dir: Path) -> Journal:
 
 
 def _check_stacks(stacks: Sequence[str], backup: Backup) -> None:
-    known = {
-        o.spec.labels.get(STACK_LABEL, "") for o in backup.objects if isinstance(o, Service | Volume)
-    } - {""}
+    known = {stack_of(o) for o in backup.objects if isinstance(o, Service | Volume)} - {""}
     if unknown := sorted(set(stacks) - known):
         raise NotFound(
             f"the backup has no stack {unknown[0]!r}. Its stacks: {', '.join(sorted(known)) or 'none'}"

@@ -30,7 +30,8 @@ from pyswarm.operations.backups.volume_restore import older_backup_remedy
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import arrived
 from pyswarm.risks.held_volumes import services_needing
-from pyswarm.specs import STACK_LABEL, ClusterSpec, SecretSpec
+from pyswarm.specs import ClusterSpec, SecretSpec
+from pyswarm.stack_names import stack_of
 from pyswarm.volume_owners import display_name
 
 AT_ONCE = 4
@@ -62,7 +63,7 @@ class VolumeRecovery:
 
 
 def in_stacks(obj: Service | Volume, stacks: Collection[str]) -> bool:
-    return not stacks or obj.spec.labels.get(STACK_LABEL) in stacks
+    return not stacks or stack_of(obj) in stacks
 
 
 async def remove_previews(client: Client, on_event: OnEvent) -> None:
@@ -88,7 +89,7 @@ async def remaining_groups(
     used: set[str] = set()
     previews = {preview.stack for record in await client.previews() for preview in record.previews}
     for group in await volume_backup.groups(client):
-        if all(volume.spec.labels.get(STACK_LABEL) in previews for volume in group):
+        if all(stack_of(volume) in previews for volume in group):
             continue
         users = {name for volume in group for name in services_needing(volume, services, tasks)}
         if users & selected or any(in_stacks(volume, stacks) for volume in group):

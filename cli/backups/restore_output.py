@@ -22,7 +22,7 @@ from pyswarm.docker import human
 from pyswarm.objects import Node, NodeState
 from pyswarm.operations.backups.events import Notice
 from pyswarm.risks.held_volumes import services_needing
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 from pyswarm.volume_owners import display_name
 
 _STEPS = {
@@ -97,7 +97,7 @@ def print_report(report: Report) -> None:
     ready = {node.id for node in status.known.nodes.values() if node.status.state == NodeState.READY}
     for line in (*services.status_lines(status), *survivor_lines(plan, report.survey, local, ready)):
         click.echo(line)
-    if skipped := sorted({s.spec.labels.get(STACK_LABEL, s.spec.name) for s in report.skipped}):
+    if skipped := sorted({stack_of(s) or s.spec.name for s in report.skipped}):
         click.echo(
             f"Left out: {', '.join(skipped)}. To restore them too, repeat this command without --stack."
         )

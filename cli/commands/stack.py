@@ -29,7 +29,7 @@ from pyswarm.compatibility import Feature
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NotFound
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_filter
 from pyswarm.validation.stacks import action_line, check_name
 
 if TYPE_CHECKING:
@@ -112,7 +112,7 @@ async def services(client: Client, name: str, filters: tuple[str, ...], format: 
     from cli.output import rows
     from cli.parsing import values
 
-    found, counts = await client.counted([("label", f"{STACK_LABEL}={name}")])
+    found, counts = await client.counted([stack_filter(name)])
     if not found:  # not an error in Docker, except for `stack ps`
         warn(f"Nothing found in stack: {name}{await suggestion(client, name)}")
         return
@@ -145,7 +145,7 @@ async def ps(
     from cli.commands.service import show_tasks
     from cli.parsing import values
 
-    label = [("label", f"{STACK_LABEL}={name}")]
+    label = [stack_filter(name)]
     tasks = await client.tasks(label)
     if not tasks and not await client.services(label):
         raise NotFound(f"nothing found in stack: {name}{await suggestion(client, name)}")

@@ -26,7 +26,7 @@ from pyswarm.objects import Node, Service, Task, TaskState, Volume
 from pyswarm.remote.failures import by_cause, describe, describe_group, past_failure, past_failures
 from pyswarm.remote.volumes import copies_of
 from pyswarm.risks.encryption import plain_text_warnings
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -73,7 +73,7 @@ def why(names: tuple[str, ...]) -> int:
 async def _diagnose(client: Client, name: str, cluster: Snapshot) -> Sequence[Answer]:
     """Diagnose the stack, service, node, task, volume or domain with this name, looking in that order. A
     volume that shares its name with a service follows it."""
-    stacks = {each.spec.labels.get(STACK_LABEL) for each in cluster.known.services.values()}
+    stacks = {stack_of(service) for service in cluster.known.services.values()} - {""}
     stacks |= {revision.stack for revision in cluster.revisions}
     if name in stacks or any(each.id == name and each.settings.follow for each in cluster.repositories):
         return explanations.stack(name, cluster)
@@ -146,7 +146,7 @@ async def _show_failures(client: Client, name: str, cluster: Snapshot, shown: Se
     services = [
         service.spec.name
         for service in cluster.known.services.values()
-        if name in (service.id, service.id[:12], service.spec.labels.get(STACK_LABEL))
+        if name in (service.id, service.id[:12], stack_of(service))
     ]
     for service in filter(None, sorted(services) or [name]):
         tasks = await past_failures(client, service=service)

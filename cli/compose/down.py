@@ -22,7 +22,7 @@ from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import Kind, TaskState
 from pyswarm.remote import node_client
 from pyswarm.risks.data_loss import kept_by_down
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import read_stack_label, stack_of
 
 
 @click.command(cls=ComposeCommand)
@@ -103,7 +103,7 @@ def _mounted_as_external(scope: Scope) -> set[str]:
     """Return the names of the external volumes that the project's services mount. A volume counts as external if its
     mount lacks the project's label."""
     mounts = (mount for service in scope.services for mount in service.spec.task.container.mounts)
-    return {mount.source for mount in mounts if mount.volume_labels.get(STACK_LABEL) != scope.name}
+    return {mount.source for mount in mounts if read_stack_label(mount.volume_labels) != scope.name}
 
 
 async def _remove_volumes(scope: Scope, external: set[str]) -> None:
@@ -118,7 +118,7 @@ async def _remove_volumes(scope: Scope, external: set[str]) -> None:
         declared = {volume.name for key, volume in project.volumes.items() if key in used}
         external = {volume.name for volume in project.volumes.values() if volume.external}
     for volume in await scope.client.volumes():
-        if volume.spec.labels.get(STACK_LABEL) != scope.name:
+        if stack_of(volume) != scope.name:
             continue
         if reason := kept_by_down(volume, declared, external):
             report_step("Volume", volume.spec.name, f"Kept: {reason}")

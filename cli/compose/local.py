@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Literal
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.specs import (
     PROJECT_LABEL,
-    STACK_LABEL,
     Mount,
     Placement,
     PortConfig,
@@ -24,6 +23,7 @@ from pyswarm.specs import (
     UpdateConfig,
     docker_restart,
 )
+from pyswarm.stack_names import member_key, member_name, stack_labels
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -85,12 +85,12 @@ def dependents(project: Project, names: Iterable[str]) -> frozenset[str]:
 
 def select_services(specs: StackSpecs, names: Iterable[str]) -> StackSpecs:
     """Return the specs reduced to these services (short names). Dependencies on omitted services are dropped."""
-    wanted = {f"{specs.stack}_{name}" for name in names}
+    wanted = {member_name(specs.stack, name) for name in names}
     kept = [spec for spec in specs.services if spec.name in wanted]
     services = tuple(
         replace(each, depends_on=tuple(d for d in each.depends_on if d.service in wanted)) for each in kept
     )
-    short = {name.removeprefix(f"{specs.stack}_") for name in wanted}
+    short = {member_key(specs.stack, name) for name in wanted}
     return replace(specs, services=services, builds=tuple(b for b in specs.builds if b.service in short))
 
 
@@ -112,7 +112,7 @@ def localized(
 def _local(
     spec: ServiceSpec, stack: str, project: Project, node_id: str, images: Mapping[str, str]
 ) -> ServiceSpec:
-    name = spec.name.removeprefix(f"{stack}_")
+    name = member_key(stack, spec.name)
     service = project.services[name]
     container, labels = spec.task.container, _labels(stack, name, False)
     if container.image in images:
@@ -185,11 +185,11 @@ def scaled(specs: StackSpecs, counts: Mapping[str, int]) -> StackSpecs:
     """Return the specs with the replica counts from `--scale`. Raises NotFound if `counts` names an unknown service."""
     names = {spec.name for spec in specs.services}
     for name in counts:
-        if f"{specs.stack}_{name}" not in names:
+        if member_name(specs.stack, name) not in names:
             raise NoSuchObject("service", name)
     services = tuple(
         with_replicas(spec, counts[short])
-        if (short := spec.name.removeprefix(f"{specs.stack}_")) in counts
+        if (short := member_key(specs.stack, spec.name)) in counts
         else spec
         for spec in specs.services
     )
@@ -272,7 +272,7 @@ def one_off(spec: ServiceSpec, stack: str, overrides: OneOff) -> ServiceSpec:
     `overrides.service_ports` is set.
     """
     container = spec.task.container
-    service = container.labels.get(SERVICE_LABEL, spec.name.removeprefix(f"{stack}_"))
+    service = container.labels.get(SERVICE_LABEL, member_key(stack, spec.name))
     labels = {**_labels(stack, service, True), **overrides.labels}
     args = container.args
     if overrides.entrypoint is not None:
@@ -292,7 +292,7 @@ def one_off(spec: ServiceSpec, stack: str, overrides: OneOff) -> ServiceSpec:
         labels={
             **spec.labels,
             **labels,
-            STACK_LABEL: stack,
+            **stack_labels(stack),
         },
         task=replace(
             spec.task,

@@ -27,6 +27,7 @@ from pyswarm.concurrency import within
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.host.subprocesses import spawn
 from pyswarm.specs import with_container
+from pyswarm.stack_names import member_key
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -226,7 +227,7 @@ def with_provider_variables(specs: StackSpecs, project: Project, provided: Provi
     """Return the specs with the providers' variables added to the environment of dependent services."""
     services: list[Any] = []
     for spec in specs.services:
-        variables = provided.environment(project, spec.name.removeprefix(f"{specs.stack}_"))
+        variables = provided.environment(project, member_key(specs.stack, spec.name))
         if variables:
             names = {each.partition("=")[0] for each in variables}
             container = spec.task.container

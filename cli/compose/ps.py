@@ -23,7 +23,8 @@ from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Service, Task
-from pyswarm.specs import STACK_LABEL, PortConfig
+from pyswarm.specs import PortConfig
+from pyswarm.stack_names import read_stack_label, stack_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -69,7 +70,7 @@ def container_row(container: Container, now: float, full: bool) -> Struct:
         Image=human.image(spec.image, full).removesuffix(":latest") if not full else spec.image,
         Command=f'"{command if full else human.ellipsis(command, task.COMMAND_WIDTH)}"',
         Service=container.service,
-        Project=labels.get(STACK_LABEL, ""),
+        Project=read_stack_label(labels),
         CreatedAt=Time(rfc3339(container.task.meta.created_at)).shown(),
         RunningFor=human.ago(container.task.meta.created_at, now),
         Status=container_state.described(container.task, now, again=restarts),
@@ -269,7 +270,7 @@ async def events(scope: Scope, as_json: bool, since: str, until: str, names: tup
 
 
 def _is_selected(service: Service, project: str, names: Sequence[str]) -> bool:
-    return service.spec.labels.get(STACK_LABEL) == project and (not names or short_name(service) in names)
+    return stack_of(service) == project and (not names or short_name(service) in names)
 
 
 def _show_event(container: Container, action: str, timestamp: float, as_json: bool) -> None:
@@ -307,7 +308,7 @@ async def volumes(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]
     shown = [
         row(volume.spec.labels, Driver=volume.spec.driver.name, Name=volume.spec.name)
         for volume in await scope.client.volumes()
-        if volume.spec.name in used or (not names and volume.spec.labels.get(STACK_LABEL) == scope.name)
+        if volume.spec.name in used or (not names and stack_of(volume) == scope.name)
     ]
     click.echo(formatted(shown, VOLUMES, format, quiet), nl=False)
 

@@ -44,6 +44,7 @@ from pyswarm.remote import node_client
 from pyswarm.rules.stopping import LINGER
 from pyswarm.rules.tasks import SELF_ENDED, wanted
 from pyswarm.specs import Mount, ServiceSpec
+from pyswarm.stack_names import member_name
 from pyswarm.validation import capabilities
 
 if TYPE_CHECKING:
@@ -284,7 +285,7 @@ def mount(text: str, project: Project) -> Mount:
         path = os.path.normpath(Path.cwd() / Path(source).expanduser())
         return Mount(type="bind", source=path, target=target, read_only=read_only)
     declared = project.volumes.get(source)
-    name = source if declared is None else declared.name or f"{project.name}_{source}"
+    name = source if declared is None else declared.name or member_name(project.name, source)
     return Mount(
         type="volume", source=name, target=target, read_only=read_only, volume_no_copy="nocopy" in options
     )

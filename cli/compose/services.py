@@ -33,6 +33,7 @@ from pyswarm.remote import node_client
 from pyswarm.remote.volume_warnings import check_writers, without_writers
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import member_key
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -67,7 +68,7 @@ class UpOptions:
 
     def forces(self, service: str, stack: str) -> bool:
         """Return whether a service's containers must be recreated even if nothing changed."""
-        selected = not self.names or service.removeprefix(f"{stack}_") in self.names
+        selected = not self.names or member_key(stack, service) in self.names
         return self.force_recreate if selected else self.always_recreate_deps
 
 

@@ -85,9 +85,9 @@ class Scope:
 
     @property
     def label(self) -> list[tuple[str, str]]:
-        from pyswarm.specs import STACK_LABEL
+        from pyswarm.stack_names import stack_filter
 
-        return [("label", f"{STACK_LABEL}={self.name}")]
+        return [stack_filter(self.name)]
 
     async def wait_for_change(self) -> None:
         """Wait until something in the project may have changed."""

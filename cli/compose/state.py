@@ -14,7 +14,8 @@ from pyswarm.docker import container_state, human
 from pyswarm.objects import Service, Task, TaskState, terminal
 from pyswarm.rules.restarts import followed
 from pyswarm.rules.tasks import by_slot, last_made
-from pyswarm.specs import STACK_LABEL, ServiceSpec
+from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import member_key, stack_of
 
 Stage = Literal["waiting", "started", "healthy", "exited", "failed"]
 """A container's lifecycle stage. `failed` means that it never had a process, for example because of a missing
@@ -38,7 +39,7 @@ class Container:
     @property
     def short(self) -> str:
         """Return the container's name without the project, such as `web-1`, which prefixes its log lines."""
-        return self.name.removeprefix(f"{self.task.service_labels.get(STACK_LABEL, '')}-")
+        return self.name.removeprefix(f"{stack_of(self.task)}-")
 
     @property
     def is_running(self) -> bool:
@@ -64,13 +65,13 @@ def short_name(service: Service) -> str:
 
 
 def _short(spec: ServiceSpec) -> str:
-    stack = spec.labels.get(STACK_LABEL, "")
-    return spec.labels.get(SERVICE_LABEL) or spec.name.removeprefix(f"{stack}_")
+    stack = stack_of(spec)
+    return spec.labels.get(SERVICE_LABEL) or member_key(stack, spec.name)
 
 
 def container_name(spec: ServiceSpec, slot: int) -> str:
     """Return a container's name, such as `shop-web-1`."""
-    return f"{spec.labels.get(STACK_LABEL, '')}-{_short(spec)}-{slot}"
+    return f"{stack_of(spec)}-{_short(spec)}-{slot}"
 
 
 def is_one_off(service: Service) -> bool:

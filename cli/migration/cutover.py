@@ -34,7 +34,8 @@ from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.remote import node_client
 from pyswarm.remote.wait import Wait, converged
 from pyswarm.rules.tasks import running
-from pyswarm.specs import STACK_LABEL, with_container
+from pyswarm.specs import with_container
+from pyswarm.stack_names import stack_filter
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -460,7 +461,7 @@ class Cutover:
 
 
 def _label(stack: Stack) -> list[tuple[str, str]]:
-    return [("label", f"{STACK_LABEL}={stack.name}")]
+    return [stack_filter(stack.name)]
 
 
 def _plan_invariants(group: Group) -> object:

@@ -18,7 +18,8 @@ from cli.migration.swarm_plan import is_job, plan_stack
 from compose.deployment import request_of
 from pyswarm.errors import Invalid
 from pyswarm.remote.dockerd import Json
-from pyswarm.specs import PROJECT_LABEL, STACK_LABEL, SecretSpec
+from pyswarm.specs import PROJECT_LABEL, SecretSpec
+from pyswarm.stack_names import read_stack_label, stack_of
 from pyswarm.validation.stacks import check_name
 
 if TYPE_CHECKING:
@@ -54,7 +55,7 @@ def _stacks(inventory: Inventory, target: Target, chosen: Mapping[str, str]) -> 
         spec = service["Spec"]
         if "ContainerSpec" not in spec["TaskTemplate"]:  # a plugin
             continue
-        if name := (spec.get("Labels") or {}).get(STACK_LABEL):
+        if name := read_stack_label(spec.get("Labels") or {}):
             stacks.setdefault(name, []).append(service)
         elif not is_job(service, inventory.tasks):
             found.append(plan_stack(spec["Name"], "service", [service], inventory, target, chosen))
@@ -186,7 +187,7 @@ def _conflicts(stack: Stack, target: Target) -> Iterator[str]:
     """Yield a blocker for each stack, service or volume name that is already in use in pyswarm."""
     volumes = {volume.name for volume in stack.volumes}
     for service in (each.spec for each in target.services):
-        if service.labels.get(STACK_LABEL) == stack.name:
+        if stack_of(service) == stack.name:
             yield f"pyswarm already has a stack {stack.name}: remove it with `pyswarm stack rm {stack.name}`"
             return
         if service.name in stack.images:

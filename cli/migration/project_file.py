@@ -10,6 +10,7 @@ from cli.migration import swarm_file
 from cli.migration.plan import is_anonymous, is_on_lan
 from cli.migration.swarm_file import Entry, present
 from pyswarm.remote.dockerd import Json
+from pyswarm.stack_names import member_key
 
 DEPENDS_ON_LABEL = "com.docker.compose.depends_on"
 _CONFIG = {
@@ -139,7 +140,7 @@ def generate(
 
 
 def _key(project: str, name: str) -> str:
-    return re.sub(r"[^a-zA-Z0-9_.-]", "-", name.removeprefix(f"{project}_"))
+    return re.sub(r"[^a-zA-Z0-9_.-]", "-", member_key(project, name))
 
 
 def _object(project: str, name: str, found: Json, **settings: object) -> Entry:

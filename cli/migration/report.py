@@ -10,6 +10,7 @@ from cli.migration.journal import Phase, Record
 from cli.migration.plan import Group, Stack, is_anonymous, names
 from cli.migration.project_plan import by_service, files_of, is_running
 from pyswarm.docker import human
+from pyswarm.stack_names import member_key
 
 SWITCH_SECONDS = 5
 """The usual time to stop in Docker, copy the last changes and start in pyswarm."""
@@ -58,7 +59,7 @@ def stack_lines(stack: Stack, group: Group, sizes: Mapping[tuple[str, str], int]
 
 def _services(stack: Stack) -> list[str]:
     counts: dict[str, object] = {
-        service.name.removeprefix(f"{stack.name}_"): service.spec["Mode"]
+        member_key(stack.name, service.name): service.spec["Mode"]
         .get("Replicated", {})
         .get("Replicas", "global")
         for service in stack.services

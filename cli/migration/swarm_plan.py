@@ -26,7 +26,8 @@ from cli.migration.plan import (
 )
 from cli.migration.swarm_file import Entry, present
 from pyswarm.remote.dockerd import Json
-from pyswarm.specs import OWN_NETWORKS, STACK_LABEL
+from pyswarm.specs import OWN_NETWORKS
+from pyswarm.stack_names import member_key, member_name, read_stack_label
 from pyswarm.validation import docker_socket
 
 JOBS_PROFILE = "jobs"
@@ -126,15 +127,15 @@ class _Planner:
     def _key(self, section: str, name: str, entry: Entry) -> str:
         """Add an object to a top-level section of the Compose file, and return its key. The key is the object's name
         without the stack's prefix, with underscores appended if that key is taken."""
-        entries, key = self._sections[section], name.removeprefix(f"{self._name}_")
+        entries, key = self._sections[section], member_key(self._name, name)
         key = re.sub(r"[^a-zA-Z0-9_.-]+", "-", key).strip("-")
         while True:
             named = (
                 entry
-                if name == f"{self._name}_{key}" and "external" not in entry
+                if name == member_name(self._name, key) and "external" not in entry
                 else {"name": name, **entry}
             )
-            if entries.setdefault(key, named).get("name", f"{self._name}_{key}") == name:
+            if entries.setdefault(key, named).get("name", member_name(self._name, key)) == name:
                 return key
             key += "_"
 
@@ -142,14 +143,14 @@ class _Planner:
 
     def _service(self, service: Json) -> SwarmService:
         spec = _with_published_ports(service)
-        name, key = spec["Name"], spec["Name"].removeprefix(f"{self._name}_")
+        name, key = spec["Name"], member_key(self._name, spec["Name"])
         containers = self._containers(service)
         entry = swarm_file.service(spec)
         if missing := swarm_file.not_converted(spec):
             self._notes.append(f"service {name} loses these settings: {', '.join(missing)}")
         if key in self._sections["services"]:
             self._blockers.append(f"two services would both be named {self._name}_{key}: remove one of them")
-        if name != f"{self._name}_{key}":
+        if name != member_name(self._name, key):
             self._notes.append(f"service {name} is renamed {self._name}_{key}; its DNS name stays {name}")
         if job := is_job(service, self._inventory.tasks):
             entry["profiles"] = [JOBS_PROFILE]
@@ -163,7 +164,7 @@ class _Planner:
             checked = any("health" in found.get("Status", "") for _, found in containers)
             check = spec["TaskTemplate"]["ContainerSpec"].get("Healthcheck")
             self._health_delay = max(self._health_delay, first_health_check_delay(check, in_image=checked))
-            self._images[f"{self._name}_{key}"] = _image(spec, containers)
+            self._images[member_name(self._name, key)] = _image(spec, containers)
             self._ports += [_port_text(each) for each in (spec.get("EndpointSpec") or {}).get("Ports") or ()]
         mounts, data_nodes = self._mounts(service, spec, key, containers)
         entry |= present(
@@ -174,7 +175,7 @@ class _Planner:
         entry |= self._attachments(spec, key)
         self._translate_placement(spec, entry, containers, data_nodes)
         self._sections["services"][key] = entry | present(deploy=entry.pop("deploy", None))
-        return SwarmService(id=service["ID"], name=f"{self._name}_{key}", spec=spec)
+        return SwarmService(id=service["ID"], name=member_name(self._name, key), spec=spec)
 
     def _require_running(self, service: Json) -> None:
         """Block the migration if Swarm runs fewer replicas of the service than desired. Such a service would not start
@@ -295,13 +296,15 @@ class _Planner:
                     "this stack from its own Compose file instead"
                 )
             self._networks[name] = found
-            in_stack = (found.get("Labels") or {}).get(STACK_LABEL) == self._name
+            in_stack = read_stack_label(found.get("Labels") or {}) == self._name
             aliases = [*(attachment.get("Aliases") or ()), spec["Name"]]
             network = self._key(
                 "networks", name, swarm_file.network(found) if in_stack else {"external": True}
             )
             attached[network] = present(
-                aliases=[each for each in dict.fromkeys(aliases) if each not in (key, f"{self._name}_{key}")],
+                aliases=[
+                    each for each in dict.fromkeys(aliases) if each not in (key, member_name(self._name, key))
+                ],
                 driver_opts=attachment.get("DriverOpts"),
             )
         return present(networks=swarm_file.attachments(attached))

@@ -16,6 +16,7 @@ from cli.output.wrap import paragraph
 from cli.summaries import fetch_summary
 from pyswarm.concurrency import both
 from pyswarm.errors import PyswarmError
+from pyswarm.stack_names import member_key
 
 if TYPE_CHECKING:
     from pyswarm.api import DeployResponse, Domain
@@ -71,7 +72,7 @@ async def outcome_json(client: Client, stack: str, response: DeployResponse) -> 
 
 
 def _aligned(stack: str, addresses: Sequence[Address]) -> list[str]:
-    names = [address.service.removeprefix(f"{stack}_") for address in addresses]
+    names = [member_key(stack, address.service) for address in addresses]
     width = max(map(len, names), default=0)
     return [f"  {name:<{width}}  {address}" for name, address in zip(names, addresses, strict=True)]
 

@@ -12,6 +12,7 @@ from compose.project import Project
 from compose.start import shown_path
 from pyswarm import hostport
 from pyswarm.specs import PortConfig, Route, ServiceSpec
+from pyswarm.stack_names import member_key
 
 Row = tuple[str, str]
 _CONDITIONS = {
@@ -23,7 +24,7 @@ _CONDITIONS = {
 
 def outline(project: Project, specs: StackSpecs, binds: Mapping[str, str]) -> str:
     """Return the sections that have content. `binds` says what becomes of each relative bind mount, by its path."""
-    names = {spec.name: spec.name.removeprefix(f"{specs.stack}_") for spec in specs.services}
+    names = {spec.name: member_key(specs.stack, spec.name) for spec in specs.services}
     sections: Mapping[str, Sequence[Row]] = {
         "Start order": [
             (f"{step}. {names[spec.name]}", ", ".join(_start(spec, names)))

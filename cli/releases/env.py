@@ -20,7 +20,7 @@ from cli.releases.project import previews_option, stored_name
 from pyswarm.api import VariableRecipe
 from pyswarm.errors import Invalid
 from pyswarm.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_LENGTH, MIN_LENGTH
-from pyswarm.rules.previews import owner_of
+from pyswarm.stack_names import owner_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -29,6 +29,7 @@ from pyswarm.specs import (
     Route,
     ServiceSpec,
 )
+from pyswarm.stack_names import member_key, read_stack_label, stack_of
 
 MAIN = "compose.yml"
 _IMPLIED: dict[str, object] = {
@@ -85,7 +86,7 @@ class _Writer:
         return present(services=services, **self._sections)
 
     def _key(self, name: str) -> str:
-        return name.removeprefix(f"{self._stack}_")
+        return member_key(self._stack, name)
 
     def _declare(self, section: str, name: str, entry: Entry | None) -> str:
         """Add an object to a top-level section, such as `networks`, and return its key. If `entry` is None, the object
@@ -158,7 +159,7 @@ class _Writer:
     def _source(self, mount: Mount) -> str:
         if mount.type != "volume" or not mount.source:
             return mount.source
-        if mount.volume_labels.get(STACK_LABEL) != self._stack:
+        if read_stack_label(mount.volume_labels) != self._stack:
             return self._declare("volumes", mount.source, None)
         options = dict(mount.volume_driver.options) if mount.volume_driver is not None else None
         return self._declare(
@@ -177,7 +178,7 @@ class _Writer:
 
     def _declare_file(self, section: str, name: str, source: Secret | Config | None) -> str:
         """Declare a secret or config, as external unless it is the stack's own, and return its key."""
-        if source is None or source.spec.labels.get(STACK_LABEL) != self._stack:
+        if source is None or stack_of(source) != self._stack:
             return self._declare(section, name, None)
         name = declared_name(source.spec)
         file = SourceFile(name=f"{section}/{self._key(name)}", kind="config", data=source.spec.data)

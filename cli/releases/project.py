@@ -15,8 +15,8 @@ import click
 from cli.app import current_app, warn
 from cli.compose.files import Sources, explained, show_warnings
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.rules.previews import shared_name
 from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import shared_name
 
 if TYPE_CHECKING:
     from deployer.loading import Loader, Stack

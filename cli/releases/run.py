@@ -33,7 +33,8 @@ from pyswarm.remote.wait import NotConverged, reason_of
 from pyswarm.rules.jobs import overlap_warnings
 from pyswarm.rules.tasks import of_service
 from pyswarm.rules.up_to_date import Known
-from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
+from pyswarm.specs import ServiceSpec, with_container
+from pyswarm.stack_names import stack_filter, stack_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -74,7 +75,7 @@ async def run(client: Client, name: str, service: str, command: tuple[str, ...],
     runs immediately.
     """
     (found,) = await find_services(client, name, [service])
-    tasks = await client.tasks([("label", f"{STACK_LABEL}={name}")])
+    tasks = await client.tasks([stack_filter(name)])
     for warning in overlap_warnings(tasks, await client.nodes(), [found.spec.name]):
         show_warning(warning)
     if found.spec.cron is not None and not command and not any(options.values()):
@@ -142,7 +143,7 @@ class _Watcher:
         return next(iter(tasks), None)
 
     async def wait_for_change(self) -> None:
-        await self._client.wait_for_change(("label", f"{STACK_LABEL}={self._job.spec.labels[STACK_LABEL]}"))
+        await self._client.wait_for_change(stack_filter(stack_of(self._job)))
 
 
 async def _run_job(client: Client, job: Service) -> int:

@@ -10,7 +10,7 @@ from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Service
 from pyswarm.rules.revisions import recorded_stack
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import member_key, member_name, stack_filter
 from pyswarm.validation.stacks import check_name
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 async def find_services(client: Client, stack: str, names: Sequence[str]) -> list[Service]:
     """Return the named services of a stack, or all if `names` is empty. A name may omit the stack's prefix."""
     check_name(stack)
-    labelled = await client.services([("label", f"{STACK_LABEL}={stack}")])
+    labelled = await client.services([stack_filter(stack)])
     services = {
         service.spec.name: service
         for service in labelled
@@ -30,10 +30,10 @@ async def find_services(client: Client, stack: str, names: Sequence[str]) -> lis
         raise NoSuchObject("stack", stack, await suggestion(client, stack))
 
     def full_name(name: str) -> str:
-        for candidate in (f"{stack}_{name}", name):
+        for candidate in (member_name(stack, name), name):
             if candidate in services:
                 return candidate
-        known = [other.removeprefix(f"{stack}_") for other in services]
+        known = [member_key(stack, other) for other in services]
         raise NotFound(
             f"stack {stack} has no service {name}{did_you_mean(name, known)}: it has {', '.join(known)}"
         )

@@ -26,7 +26,8 @@ from pyswarm.objects import Node, Service, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import copies_of
 from pyswarm.rules.tasks import holds_resources, wanted
-from pyswarm.specs import STACK_LABEL, VolumeSpec
+from pyswarm.specs import VolumeSpec
+from pyswarm.stack_names import stack_filter, stack_labels
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -90,7 +91,7 @@ class _Copier:
             sources = self._sources.setdefault(copy.volume, {})
             if not is_within(copy.subpath, *sources):
                 sources[copy.subpath] = copy.source
-        self._stack_filter = [("label", f"{STACK_LABEL}={specs.stack}")]
+        self._stack_filter = [stack_filter(specs.stack)]
         self._stopped: list[Service] = []
 
     async def run(self) -> None:
@@ -208,7 +209,7 @@ class _Copier:
             raise Unavailable("the services did not stop for the copy: see `pyswarm stack ps`") from None
 
     async def _fill(self, name: str, node: Node, *, from_node: bool) -> None:
-        client, sources, labels = self._client, self._sources[name], {STACK_LABEL: self._specs.stack}
+        client, sources, labels = self._client, self._sources[name], stack_labels(self._specs.stack)
         volume = await client.create(VolumeSpec(name=name, labels={**labels, UNFINISHED_LABEL: "true"}))
         if existing := await copies_of(client, [name]):
             host = existing[0].node.description.hostname

@@ -11,7 +11,8 @@ from typing import Literal
 
 from deployer.binds.declared import Bind, below
 from pyswarm.bundles import CONTENT
-from pyswarm.specs import STACK_LABEL, ServiceSpec, VolumeSpec
+from pyswarm.specs import ServiceSpec, VolumeSpec
+from pyswarm.stack_names import stack_of
 
 Sends = Literal["nothing", "files", "everything"]
 """What deploys send for a path. Unlike `files`, `everything` includes databases and the files that git ignores."""
@@ -31,15 +32,15 @@ class Deployed:
             volume.labels[PATH_LABEL]: volume
             for volume in volumes
             if PATH_LABEL in volume.labels
-            and volume.labels.get(STACK_LABEL) == stack
+            and stack_of(volume) == stack
             and volume.name
             == self.volume_name(volume.labels[PATH_LABEL])  # not a replica's own, or a kept copy
         }
         """The volumes by project path. They outlive the stack."""
         self._foreign = [
-            (volume.labels[STACK_LABEL], volume.labels[PATH_LABEL])
+            (stack_of(volume), volume.labels[PATH_LABEL])
             for volume in volumes
-            if PATH_LABEL in volume.labels and volume.labels.get(STACK_LABEL, stack) != stack
+            if PATH_LABEL in volume.labels and stack_of(volume) not in ("", stack)
         ]
 
     def other_stacks_with(self, path: str) -> list[str]:

@@ -14,7 +14,8 @@ from deployer.binds.declared import Bind, below
 from deployer.binds.deployed import FILE_LABEL, PATH_LABEL, SENDS_LABEL, content_path
 from pyswarm.bundles import CONTENT
 from pyswarm.changed_files import STATIC_SUFFIXES, UNTIL_CHANGED_LABEL
-from pyswarm.specs import STACK_LABEL, Driver, Mount, ServiceSpec, VolumeSpec, with_container
+from pyswarm.specs import Driver, Mount, ServiceSpec, VolumeSpec, with_container
+from pyswarm.stack_names import stack_labels
 from pyswarm.validation.volume_groups import users_by_volume
 from pyswarm.workloads import KEEPS_CHANGED_FILES
 
@@ -151,7 +152,7 @@ class Layout:
         decided = ((bind, self._decisions[bind.path]) for bind in self._facts.binds)
         members = [(bind, d) for bind, d in decided if isinstance(d, InVolume) and d.root == root]
         sends = deployed.sends_in(root) | {bind.path: decision.sends for bind, decision in members}
-        labels = {STACK_LABEL: stack, PATH_LABEL: root, SENDS_LABEL: json.dumps(sends, sort_keys=True)}
+        labels = {**stack_labels(stack), PATH_LABEL: root, SENDS_LABEL: json.dumps(sends, sort_keys=True)}
         first, decision = members[0]
         if first.path == root and self._is_file(first):
             labels[FILE_LABEL] = "true"

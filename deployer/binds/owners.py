@@ -28,6 +28,7 @@ from pyswarm.specs import (
     ServiceSpec,
     with_container,
 )
+from pyswarm.stack_names import member_name
 from pyswarm.workloads import SECRETS_KEEP_OWNERS
 
 OWNERS_LABEL = "pyswarm.owners"
@@ -53,7 +54,9 @@ class Owners:
 
     def applied(self, specs: StackSpecs, running: Sequence[ServiceSpec]) -> StackSpecs:
         before = {spec.name: spec for spec in running}
-        declared = {f"{specs.stack}_{name}": service for name, service in self._project.services.items()}
+        declared = {
+            member_name(specs.stack, name): service for name, service in self._project.services.items()
+        }
         services = (self._service(s, declared.get(s.name), before.get(s.name)) for s in specs.services)
         return replace(specs, services=tuple(services))
 

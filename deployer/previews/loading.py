@@ -18,8 +18,8 @@ from pyswarm.api import PreviewRequest
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid
 from pyswarm.objects import Preview, PreviewSettings
-from pyswarm.rules.previews import shared_name
 from pyswarm.sops.keyring import Keyring
+from pyswarm.stack_names import shared_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

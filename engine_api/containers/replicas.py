@@ -12,7 +12,8 @@ from pyswarm.docker.replica_names import FullNames, numbered_name
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.rules.tasks import age_order, by_slot, holds_resources, slot_key
-from pyswarm.specs import STACK_LABEL, ServiceSpec
+from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import IN_ANY_STACK, stack_of
 from pyswarm.workloads import ANSWERS_TO_EARLIER_IDS, HAS_COMPOSE_NAMES
 
 
@@ -23,10 +24,10 @@ class ComposeNames:
         self._specs = {
             service.id: service.spec for service in services if HAS_COMPOSE_NAMES.holds(service.spec)
         }
-        self._full_names = FullNames((_stack(service.spec), service.spec.name) for service in services)
+        self._full_names = FullNames((stack_of(service.spec), service.spec.name) for service in services)
         self._chosen: dict[str, set[str]] = {}
         for spec in self._specs.values():
-            self._chosen.setdefault(spec.labels.get(CONTAINER_NAME_LABEL, ""), set()).add(_stack(spec))
+            self._chosen.setdefault(spec.labels.get(CONTAINER_NAME_LABEL, ""), set()).add(stack_of(spec))
 
     def stacks(self, name: str) -> AbstractSet[str]:
         """Return the stacks with a claim to the name, even without replicas. A full name beats a `container_name`."""
@@ -38,7 +39,7 @@ class ComposeNames:
         return [
             id
             for id, spec in self._specs.items()
-            if _stack(spec) in stacks and {name, first} & {*_names(spec, 1)}
+            if stack_of(spec) in stacks and {name, first} & {*_names(spec, 1)}
         ]
 
     def wanted(self, tasks: Iterable[Task]) -> Iterator[tuple[Task, tuple[str, ...]]]:
@@ -53,7 +54,7 @@ class ComposeNames:
     def by_task(self, tasks: Iterable[Task]) -> Mapping[str, Sequence[str]]:
         """Return the names that lead to each replica's current container, by task id."""
         return {
-            task.id: [name for name in names if self.stacks(name) == {_stack(self._specs[task.service_id])}]
+            task.id: [name for name in names if self.stacks(name) == {stack_of(self._specs[task.service_id])}]
             for task, names in self.wanted(tasks)
         }
 
@@ -87,14 +88,10 @@ def _names(spec: ServiceSpec, slot: int) -> tuple[str, ...]:
     return (chosen, numbered) if chosen else (numbered,)
 
 
-def _stack(spec: ServiceSpec) -> str:
-    return spec.labels.get(STACK_LABEL, "")
-
-
 async def named(client: Client, name: str) -> Task | None:
     """Return the current task of the replica with this Compose name, among those that the client may see. Raises
     Conflict if several replicas or stacks have the name."""
-    names = ComposeNames(await client.services([("label", STACK_LABEL)]))
+    names = ComposeNames(await client.services([IN_ANY_STACK]))
     filters = [("service", id) for id in names.services(name)]
     tasks = await client.tasks(filters) if filters else ()
     matches = [task for task, wanted in names.wanted(tasks) if name in wanted]

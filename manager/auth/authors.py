@@ -19,7 +19,7 @@ from manager.state import Changed, View
 from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, GitInputs, StackSources
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.images.references import registry_of
-from pyswarm.objects import GitSource, Grant, InputAuthor, Secret, Service, StackVariables
+from pyswarm.objects import GitSource, Grant, InputAuthor, Secret, Service
 
 Authors = tuple[InputAuthor, ...]
 
@@ -37,7 +37,7 @@ class InputDenied(PermissionDenied):
 
 
 def recorded(view: View, stack: str) -> Authors:
-    holder = view.get(GitSource, stack) or view.get(StackVariables, stack)
+    holder = view.stack(stack).repository or view.stack(stack).variables
     return holder.authors if holder else ()
 
 

@@ -11,12 +11,13 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from manager.auth.rbac import Access, is_privileged, stack_of
+from manager.auth.rbac import Access, is_privileged
 from manager.state import View
 from pyswarm.api import NodeCommand, node_commands
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.images.references import parse
+from pyswarm.stack_names import stack_of
 
 
 def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mapping[str, Any]) -> NodeCommand:

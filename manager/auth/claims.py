@@ -7,13 +7,13 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import NamedTuple
 
-from manager.query import labels_of
 from manager.state import View
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.docker.replica_names import FullNames
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Object, Service, Task, Volume, kind_of
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_kinds import MAY_REPEAT_NAMES
+from pyswarm.stack_names import is_member_name, labels_of, stack_of
 from pyswarm.validation.label_registry import NAMES, Setter, setter_of
 
 _CONTAINER_ID = re.compile("[0-9a-f]{12,64}")
@@ -39,8 +39,8 @@ class ClaimCheck:
         """Raise PermissionDenied unless the user may set the labels and names that are new in `after`."""
         if isinstance(after, Task):  # it has copies of its service's
             return
-        stack = _stack(after)
-        known = set(_claims(before) if before is not None and _stack(before) == stack else ())
+        stack = stack_of(after)
+        known = set(_claims(before) if before is not None and stack_of(before) == stack else ())
         self._authorize((claim for claim in _claims(after) if claim not in known), stack)
 
     def authorize_local_volume(self, labels: Mapping[str, str], stack: str) -> None:
@@ -69,11 +69,11 @@ class ClaimCheck:
             case Setter.OWN_STACK:
                 return "" if value == stack else f"it may name only {stack}, not another stack"
             case Setter.OWN_OBJECT:
-                if not value.startswith(f"{stack}_"):
+                if not is_member_name(stack, value):
                     return f"names in stack {stack} must begin with {stack}_"
                 named = self._view.by_name(claim.kind, value)
-                return taken if named is not None and _stack(named) != stack else ""
-            case Setter.FREE_DNS_NAME if self._view.preview(stack):
+                return taken if named is not None and stack_of(named) != stack else ""
+            case Setter.FREE_DNS_NAME if MAY_REPEAT_NAMES.holds(self._view.stack(stack).kind):
                 return ""  # it may repeat production's names, because it has names only on its own networks
             case Setter.FREE_DNS_NAME:
                 return taken if value and self._full_names.owners(value) - {stack} else ""
@@ -85,7 +85,7 @@ class ClaimCheck:
 
     @cached_property
     def _full_names(self) -> FullNames:
-        return FullNames((_stack(service), service.spec.name) for service in self._view.services())
+        return FullNames((stack_of(service), service.spec.name) for service in self._view.services())
 
     @cached_property
     def _container_names(self) -> Mapping[str, set[str]]:
@@ -94,12 +94,8 @@ class ClaimCheck:
         for service in self._view.services():
             spec = service.spec
             if name := spec.name if spec.standalone else spec.labels.get(CONTAINER_NAME_LABEL):
-                stacks.setdefault(name, set()).add(_stack(service))
+                stacks.setdefault(name, set()).add(stack_of(service))
         return stacks
-
-
-def _stack(obj: Object) -> str:
-    return labels_of(obj).get(STACK_LABEL, "")
 
 
 def _claims(obj: Object) -> Iterator[Claim]:

@@ -10,13 +10,14 @@ from collections.abc import Callable, Mapping
 from typing import Any, cast
 
 from manager.auth import builds
-from manager.auth.rbac import Access, is_privileged, stack_of
+from manager.auth.rbac import Access, is_privileged
 from manager.state import View
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import PersonRole, Service, Task, Volume
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_kinds import IS_ALWAYS_CONFINED
+from pyswarm.stack_names import is_member_name, read_stack_label, stack_of
 
 Arguments = Mapping[str, Any]  # `Any`: JSON, checked by the agent
 Rule = Callable[[Access, View, Arguments], bool]
@@ -91,7 +92,7 @@ def _volume(access: Access, view: View, arguments: Arguments) -> bool:
     volume = view.by_name(Volume, name)
     if volume is not None or access.may("operator"):
         return access.may("operator", stack_of(volume) if volume is not None else "")
-    return any(name.startswith(f"{stack}_") for stack in access.stacks("operator"))
+    return any(is_member_name(stack, name) for stack in access.stacks("operator"))
 
 
 def _new_volume(access: Access, view: View, arguments: Arguments) -> bool:
@@ -100,7 +101,7 @@ def _new_volume(access: Access, view: View, arguments: Arguments) -> bool:
     if not isinstance(given, dict) or not _volume(access, view, arguments):
         return False
     labels = {key: str(value) for key, value in cast("Arguments", given).items()}
-    stack = labels.get(STACK_LABEL, "")
+    stack = read_stack_label(labels)
     access.claim_check(view).authorize_local_volume(labels, stack)
     return not stack or access.may("operator", stack)
 
@@ -173,7 +174,7 @@ def authorize(access: Access, view: View, command: NodeCommand) -> NodeCommand:
     arguments = arguments_of(command)
     if command.verb == BuildImage.verb:
         stack = str(arguments.get("stack", ""))
-        if view.preview(stack) and access.may("operator", stack):
+        if IS_ALWAYS_CONFINED.holds(view.stack(stack).kind) and access.may("operator", stack):
             return command  # `manager.git.builds` confines it, whoever asks
         return builds.sandboxed(access, view, command, arguments)
     rule = RULES.get(command.verb)

@@ -15,7 +15,6 @@ from pyswarm.generated_values import MAX_VARIABLES
 from pyswarm.message import Message
 from pyswarm.objects import SLOT_OF_LABEL, Config, Network, Object, Secret, Service, Volume, unique_name
 from pyswarm.specs import (
-    STACK_LABEL,
     VERSION_OF_LABEL,
     ConfigSpec,
     NetworkSpec,
@@ -23,6 +22,7 @@ from pyswarm.specs import (
     ServiceSpec,
     VolumeSpec,
 )
+from pyswarm.stack_names import stack_of
 from pyswarm.workloads import HAS_REVISIONS
 
 Spec = ServiceSpec | NetworkSpec | VolumeSpec | SecretSpec | ConfigSpec
@@ -94,7 +94,7 @@ def _check_length(name: str, entries: Sized, limit: int) -> None:
 
 def check_changes(view: View, changes: Sequence[Changed]) -> None:
     """Raise Invalid if the changes, which `view` includes, take a stack past a limit."""
-    stacks = {spec.labels.get(STACK_LABEL, "") for spec in _specs(changed.after for changed in changes)}
+    stacks = {stack_of(spec) for spec in _specs(changed.after for changed in changes)}
     for stack in sorted(stacks - {""}):
         specs = _declared(_objects(view), stack)
         _check(f"stack {stack}", specs, lambda stack=stack: _declared(_objects(view, changes), stack))
@@ -121,7 +121,7 @@ def _specs(objects: Iterable[Object | None], stack: str | None = None) -> list[S
                 specs.append(obj.spec)
             case _:
                 pass
-    return [spec for spec in specs if stack in (None, spec.labels.get(STACK_LABEL))]
+    return [spec for spec in specs if stack in (None, stack_of(spec))]
 
 
 def _declared(objects: Iterable[Object | None], stack: str) -> list[Spec]:

@@ -8,7 +8,6 @@ from collections.abc import Iterable
 from dataclasses import fields
 
 from manager.auth import privileges
-from manager.query import labels_of
 from manager.state import Changed, View, base_name
 from pyswarm.errors import Conflict, PermissionDenied
 from pyswarm.message import Message
@@ -25,7 +24,8 @@ from pyswarm.objects import (
     unique_name,
 )
 from pyswarm.rules import previews as rules
-from pyswarm.specs import STACK_LABEL, VolumeSpec
+from pyswarm.specs import VolumeSpec
+from pyswarm.stack_names import stack_of
 
 _RULES = {
     "mode": "runs one replica of each service",
@@ -43,8 +43,8 @@ def changes_by_preview(view: View, changes: Iterable[Changed]) -> dict[str, list
     """Return the changes to previews' objects, by the preview's stack."""
     by_stack: dict[str, list[Changed]] = {}
     for changed in changes if any(view.all(StackPreviews)) else ():
-        for stack in {labels_of(obj).get(STACK_LABEL, "") for obj in (changed.before, changed.after) if obj}:
-            if view.preview(stack):
+        for stack in {stack_of(obj) for obj in (changed.before, changed.after) if obj}:
+            if view.stack(stack).preview:
                 by_stack.setdefault(stack, []).append(changed)
     return by_stack
 
@@ -54,7 +54,7 @@ def check(view: View, changed: Changed) -> None:
     before, after = changed.before, changed.after
     if not isinstance(after, (Service, Network, Volume, Secret, Config)):
         return
-    preview = view.preview(after.spec.labels.get(STACK_LABEL, ""))
+    preview = view.stack(stack_of(after)).preview
     if preview is None or (isinstance(before, type(after)) and before.spec == after.spec):
         return
     refuse_if_removed(preview)
@@ -72,7 +72,7 @@ def refuse_if_removed(preview: Preview) -> None:
 def _objection(view: View, preview: Preview, obj: Object) -> str:
     def is_own(network_id: str) -> bool:
         network = view.get(Network, network_id)
-        return network is not None and network.spec.labels.get(STACK_LABEL) == preview.stack
+        return network is not None and stack_of(network) == preview.stack
 
     match obj:
         case Service(spec=spec):
@@ -93,7 +93,7 @@ def _objection(view: View, preview: Preview, obj: Object) -> str:
 
 
 def _hosts(view: View, preview: Preview) -> Iterable[str]:
-    own = (s for s in view.services_with_domains() if s.spec.labels.get(STACK_LABEL) == preview.stack)
+    own = (s for s in view.services_with_domains() if stack_of(s) == preview.stack)
     return (route.host for service in own if not service.pending_delete for route in service.spec.domains)
 
 
@@ -119,7 +119,7 @@ def check_use(
     """Raise PermissionDenied unless the object is the preview's own, or an administrator lets it use the object."""
     record = view.get(StackPreviews, preview.of)
     is_allowed = record is not None and permission(obj) in record.allowed
-    if not is_allowed and labels_of(obj).get(STACK_LABEL) != preview.stack:
+    if not is_allowed and stack_of(obj) != preview.stack:
         raise PermissionDenied(
             f"a preview may not use {permission(obj)}, which is not its own: {remedy}, or "
             f"have an administrator run `pyswarm preview allow {preview.of} {permission(obj)}`"

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
-from manager.query import display_name, labels_of
+from manager.query import display_name
 from manager.state import Changed, View
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
@@ -25,7 +25,7 @@ from pyswarm.objects import (
     Task,
     kind_of,
 )
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 
 OBJECT_BYTES = 2 << 20
 STACK_BYTES = 256 << 20
@@ -50,10 +50,10 @@ def check(view: View, changes: Iterable[Changed]) -> None:
         if isinstance(changed.obj, _UNCOUNTED + _RECORDS):
             continue
         if before is not None:
-            growth[_stack(before)] -= _cost(view, before, nodes)
+            growth[stack_of(before)] -= _cost(view, before, nodes)
         if after is None:
             continue
-        growth[_stack(after)] += _cost(view, after, nodes)
+        growth[stack_of(after)] += _cost(view, after, nodes)
         if view.size(after) > OBJECT_BYTES and (before is None or view.size(after) > view.size(before)):
             raise Invalid(
                 f"{kind_of(after)} {display_name(after)[:100]} is larger than {OBJECT_BYTES >> 20} MiB: move large "
@@ -80,12 +80,8 @@ def _check_totals(view: View, grown: Iterable[str], nodes: int) -> None:
 def _payer(view: View, obj: Object) -> str:
     """Return the stack that an object counts towards. Certificates and DNS names count with their domains."""
     if isinstance(obj, Certificate):
-        return next(map(_stack, view.services_at_host(obj.id)), "")
-    return obj.stack if isinstance(obj, DnsName) else _stack(obj)
-
-
-def _stack(obj: Object) -> str:
-    return labels_of(obj).get(STACK_LABEL, "")
+        return next(map(stack_of, view.services_at_host(obj.id)), "")
+    return obj.stack if isinstance(obj, DnsName) else stack_of(obj)
 
 
 def _cost(view: View, obj: Object, nodes: int) -> int:

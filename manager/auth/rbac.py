@@ -22,7 +22,6 @@ from manager.auth.claims import ClaimCheck
 from manager.changes.desired import DEFAULT_NETWORK
 from manager.changes.domains import new_host_proxy_ports
 from manager.orchestrator.volume_replication import meant_for_backups
-from manager.query import labels_of
 from manager.state import Changed, View, named_volumes
 from pyswarm.api import DeployRequest, methods
 from pyswarm.docker.labels import LENT_TO
@@ -46,7 +45,8 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.anonymous_volumes import sharing_partners
 from pyswarm.objects.cluster import RANK
-from pyswarm.specs import STACK_LABEL, Route, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.specs import Route, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.stack_names import is_member_name, stack_of
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.lan_networks import lan_of
 from pyswarm.workloads import RUN, workload_of
@@ -193,7 +193,7 @@ class Access:
             )
         specs = (*request.services, *request.networks, *request.volumes, *request.secrets, *request.configs)
         for spec in specs:
-            if not spec.name.startswith(f"{request.stack}_") or spec.labels.get(STACK_LABEL) != request.stack:
+            if not is_member_name(request.stack, spec.name) or stack_of(spec) != request.stack:
                 raise PermissionDenied(
                     f"{self.name} may not deploy {spec.name}: names in stack {request.stack} must begin "
                     f"with {request.stack}_ (to use an object that is shared with the stack, declare it `external`)"
@@ -307,7 +307,7 @@ class Access:
         exempt.
         """
         stack, name = stack_of(obj), unique_name(obj)
-        if name and not self.may("operator") and not name.startswith(f"{stack}_"):
+        if name and not self.may("operator") and not is_member_name(stack, name):
             raise PermissionDenied(
                 f"{self.name} may not name a {kind_of(obj)} {name}: names in stack {stack} must begin with {stack}_"
             )
@@ -388,9 +388,9 @@ def _authorize_domains(view: View, before: Object | None, after: Service) -> Non
 
 
 def _authorize_owners(view: View, spec: ServiceSpec, used: Iterable[Object]) -> None:
-    stack = spec.labels.get(STACK_LABEL, "")
+    stack = stack_of(spec)
     for obj in used:
-        if preview := view.preview(stack):
+        if preview := view.stack(stack).preview:
             previews.check_use(view, preview, obj)
         elif stack_of(obj) != stack and not _shared_with(obj, stack):
             raise PermissionDenied(
@@ -404,7 +404,7 @@ def _authorize_references(view: View, spec: ServiceSpec, stack: str) -> None:
     container = spec.task.container
     _authorize_owners(view, spec, _used(view, spec))
     for name in _unknown_volumes(view, spec):
-        if not name.startswith(f"{stack}_"):
+        if not is_member_name(stack, name):
             raise PermissionDenied(
                 f"service {spec.name} may not use volume {name}: names in stack {stack} must begin with {stack}_"
             )
@@ -462,12 +462,10 @@ def access_of(view: View, peer: Peer, now: float) -> Access:
 
 def _with_previews(view: View, grants: tuple[Grant, ...]) -> tuple[Grant, ...]:
     """Extend each role for a stack to the stack's previews."""
-    records = ((grant, view.get(StackPreviews, grant.stack)) for grant in grants)
     return grants + tuple(
         replace(grant, stack=preview.stack)
-        for grant, record in records
-        if record
-        for preview in record.previews
+        for grant in grants
+        for preview in view.stack(grant.stack).previews
     )
 
 
@@ -502,11 +500,6 @@ def session_digest(token: str) -> bytes:
 
 
 # -------------------------------------------------------------------------------------------- stack ownership
-
-
-def stack_of(obj: Object) -> str:
-    """Return the stack that an object belongs to, or ""."""
-    return labels_of(obj).get(STACK_LABEL, "")
 
 
 def _shared_with(obj: Object, stack: str) -> bool:

@@ -15,12 +15,12 @@ from typing import cast
 from manager.auth import privileges
 from manager.changes.setting_secrets import BACKUP_SECRET, DNS_SECRET_LABEL
 from manager.planner import Transaction
-from manager.query import labels_of
 from manager.state import View
 from pyswarm.errors import Conflict, Fatal
 from pyswarm.message import Message, own_fields
 from pyswarm.objects import Cluster, GitSource, Secret
-from pyswarm.specs import STACK_LABEL, ClusterSpec, TaskSpec
+from pyswarm.specs import ClusterSpec, TaskSpec
+from pyswarm.stack_names import has_stack_label, stack_of
 
 Unseal = Callable[[bytes], bytes]
 _BACKUP, _DNS = "backup.secret", "dns.secret"
@@ -78,7 +78,7 @@ def _record(tx: Transaction, secrets: Iterable[Secret], unseal: Unseal) -> None:
     for secret in (secret for secret in secrets if not secret.reserved_for):
         if secret.spec.name in named:
             tx.put(replace(secret, reserved_for=named[secret.spec.name]))
-        elif secret.operator or _in_stack(secret):
+        elif secret.operator or has_stack_label(secret):
             continue  # reserving it would confirm an operator's guess of the password
         elif DNS_SECRET_LABEL in secret.spec.labels:
             tx.put(replace(secret, reserved_for=_DNS))
@@ -104,12 +104,8 @@ def _passwords(secrets: Iterable[Secret], unseal: Unseal) -> set[bytes]:
 def record_operator(tx: Transaction, name: str) -> None:
     """Mark the secrets outside any stack that this operator's transaction has created or taken out of a stack."""
     for before, after in [changed.of(Secret) for changed in tx.changes]:
-        if after is not None and not _in_stack(after) and (before is None or _in_stack(before)):
+        if after is not None and not has_stack_label(after) and (before is None or has_stack_label(before)):
             tx.put(replace(after, operator=name))
-
-
-def _in_stack(secret: Secret) -> bool:
-    return STACK_LABEL in secret.spec.labels
 
 
 def check_new(view: View, before: ClusterSpec, after: ClusterSpec) -> None:
@@ -127,10 +123,10 @@ def check_new(view: View, before: ClusterSpec, after: ClusterSpec) -> None:
 def _exposures(view: View, secret: Secret) -> Iterator[str]:
     if secret.operator:
         yield f"the operator {secret.operator} created it or took it out of a stack"
-    if _in_stack(secret):
+    if has_stack_label(secret):
         yield "it belongs to a stack"
     for service in view.services_with_secret(secret.id):
-        stack = labels_of(service).get(STACK_LABEL, "")
+        stack = stack_of(service)
         if _has_operator(view, stack) and not privileges.of_task(service.spec.task):
             yield f"service {service.spec.name} uses it, and its operators may have read it"
     for source in view.all(GitSource):

@@ -10,7 +10,8 @@ from manager.state import View
 from pyswarm.bundles import exceeded_limit
 from pyswarm.errors import Invalid
 from pyswarm.objects import ChunkSummary, Object, Service, StackRevision, StoredBundle, Task, alive
-from pyswarm.specs import STACK_LABEL, TaskSpec
+from pyswarm.specs import TaskSpec
+from pyswarm.stack_names import stack_of
 
 
 def mounted_bundles(specs: Iterable[TaskSpec]) -> set[str]:
@@ -58,7 +59,7 @@ def check_limits(stack: str, chunks: Sequence[ChunkSummary]) -> None:
 
 def _references(obj: Object | None) -> tuple[str, set[str]]:
     if isinstance(obj, Service):
-        return obj.spec.labels.get(STACK_LABEL, ""), mounted_bundles([obj.spec.task])
+        return stack_of(obj), mounted_bundles([obj.spec.task])
     return (obj.stack, set(obj.bundles)) if isinstance(obj, StackRevision) else ("", set())
 
 

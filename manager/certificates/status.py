@@ -21,7 +21,8 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.diagnosis.domains import utc
 from pyswarm.objects import Certificate, DnsName, ProxyReport, Reason, RouteTraffic, Service
 from pyswarm.rules import route_ports
-from pyswarm.specs import STACK_LABEL, ProxySettings, Route
+from pyswarm.specs import ProxySettings, Route
+from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, UI_SERVICE_ID
@@ -191,7 +192,7 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         path=route.path,
         service_id=service.id,
         service=service.spec.name,
-        stack=service.spec.labels.get(STACK_LABEL, ""),
+        stack=stack_of(service),
         state=findings[0][0] if findings else "ready",
         reasons=tuple(dict.fromkeys(why for _, why in findings)),
         tasks=tasks,

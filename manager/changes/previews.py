@@ -9,14 +9,11 @@ from dataclasses import replace
 
 from manager.changes import stacks
 from manager.planner import Transaction
-from manager.query import labels_of
 from manager.state import View
 from pyswarm.api import DeployResponse
 from pyswarm.compatibility import Feature, manager_without
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import (
-    PREVIEW_SEPARATOR,
-    GitSource,
     IdleBranch,
     Preview,
     PreviewSettings,
@@ -25,7 +22,7 @@ from pyswarm.objects import (
     unique_name,
 )
 from pyswarm.rules.previews import LABEL_LENGTH, NAME_LENGTH, slug
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import preview_stack_name, stack_of
 from pyswarm.validation.previews import settings_problems
 
 MAX_NAME = 255
@@ -76,7 +73,7 @@ def open_preview(tx: Transaction, stack: str, name: str, fallback: PreviewSettin
     """Return the stack's preview of that name, which may be new, and postpone its expiry. `fallback` applies if the
     stack's own deploy has no settings."""
     record = record_of(tx.view, stack)
-    if tx.view.preview(stack):
+    if tx.view.stack(stack).preview:
         raise Invalid(f"stack {stack} is a preview, and cannot have previews of its own")
     if not name.strip() or len(name) > MAX_NAME or not name.isprintable():
         raise Invalid(f"a preview's name must have 1 to {MAX_NAME} printable characters")
@@ -101,10 +98,10 @@ def _new(tx: Transaction, record: StackPreviews, name: str, settings: PreviewSet
             f"stack {stack} has reached its limit of {settings.limit} previews: remove one with `pyswarm preview rm`, "
             "or raise x-pyswarm.previews.limit"
         )
-    short, taken = slug(name, NAME_LENGTH), _taken_names(tx.view, stack + PREVIEW_SEPARATOR)
+    short, taken = slug(name, NAME_LENGTH), _taken_names(tx.view, preview_stack_name(stack, ""))
     labels = {each.label for other in tx.view.all(StackPreviews) for each in other.active}
     return Preview(
-        stack=next(own for own in _numbered(stack + PREVIEW_SEPARATOR + short) if own not in taken),
+        stack=next(own for own in _numbered(preview_stack_name(stack, short)) if own not in taken),
         of=stack,
         name=name,
         label=next(
@@ -129,7 +126,7 @@ def _taken_names(view: View, prefix: str) -> set[str]:
         *(name for node in view.nodes() for name in node.description.volumes),
     )
     return {
-        *(labels_of(obj).get(STACK_LABEL, "") for obj in objects),
+        *(stack_of(obj) for obj in objects),
         *(prefix + name.removeprefix(prefix).partition("_")[0] for name in names if name.startswith(prefix)),
         *(preview.stack for record in view.all(StackPreviews) for preview in record.previews),
         *(grant.stack for user in users for grant in user.grants),
@@ -141,7 +138,7 @@ def remove(tx: Transaction, preview: Preview) -> DeployResponse:
     if preview.state != "active":
         return DeployResponse()
     put(tx, replace(preview, state="removing"))
-    if source := tx.view.get(GitSource, preview.stack):
+    if source := tx.view.stack(preview.stack).repository:
         record = record_of(tx.view, preview.of)
         ended = IdleBranch(name=preview.name, commit=source.preparing or source.commit)
         save(tx, replace(record, branches=(*record.branches, ended)))

@@ -10,7 +10,7 @@ from manager.backup_series import destination_of
 from manager.state import View
 from pyswarm.backups.reference import BackupReference
 from pyswarm.objects import Volume, VolumeBackups
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 from pyswarm.volume_owners import display_name
 
 
@@ -31,10 +31,6 @@ def source_of(view: View, target: Volume) -> Volume:
     )
 
 
-def _stack_of(volume: Volume) -> str:
-    return volume.spec.labels.get(STACK_LABEL, "")
-
-
 def sources(view: View, target: Volume, name: str, group: Sequence[Volume]) -> Mapping[str, str]:
     """Return the source's name by id of each volume of `group` that is restored when `target` is restored from `name`.
 
@@ -43,7 +39,7 @@ def sources(view: View, target: Volume, name: str, group: Sequence[Volume]) -> M
     They must be in the same stack as `name`, for which the user was authorized, and have backups."""
     if not name:
         return {volume.id: "" for volume in group if destination_of(view, volume)}
-    prefix, source = f"{_stack_of(target)}_", source_named(view, target, name)
+    prefix, source = f"{stack_of(target)}_", source_named(view, target, name)
     names, key = {target.id: name}, display_name(target).removeprefix(prefix)
     shown = name if source.id == target.id else display_name(source)
     for volume in group if shown.endswith(f"_{key}") else ():
@@ -51,7 +47,7 @@ def sources(view: View, target: Volume, name: str, group: Sequence[Volume]) -> M
         matches = replica_volumes.named(view, ref) if volume.owner else [source_named(view, volume, ref)]
         if volume.id != target.id and display_name(volume).startswith(prefix) and len(matches) == 1:
             paired = matches[0]
-            alike = (paired.id == volume.id, _stack_of(paired)) == (source.id == target.id, _stack_of(source))
+            alike = (paired.id == volume.id, stack_of(paired)) == (source.id == target.id, stack_of(source))
             if alike and destination_of(view, paired):
                 names[volume.id] = paired.spec.name
     return names

@@ -29,9 +29,9 @@ from pyswarm.api import DeployAction, DeployRequest, DeployResponse
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.objects import (
+    KINDS,
     SLOT_OF_LABEL,
     Config,
-    GitSource,
     Kind,
     Network,
     Object,
@@ -47,7 +47,6 @@ from pyswarm.risks.private_domains import bypass_warnings, opened_warnings
 from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
 from pyswarm.risks.traefik_labels import traefik_warnings
 from pyswarm.specs import (
-    STACK_LABEL,
     VERSION_OF_LABEL,
     ConfigSpec,
     FileReference,
@@ -58,6 +57,7 @@ from pyswarm.specs import (
     domain_secrets,
     with_container,
 )
+from pyswarm.stack_names import stack_of
 from pyswarm.validation import validate, volume_groups
 from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
 
@@ -140,7 +140,7 @@ def _deploy_network(tx: Transaction, factory: ObjectFactory, spec: NetworkSpec) 
                 f"network {spec.name} exists with other settings, and a network cannot be changed: "
                 "remove the stack's services and the network first, or give the network another name"
             )
-        same_stack = found.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+        same_stack = stack_of(found) == stack_of(spec)
         if found.spec == spec or not same_stack:
             return DeployAction(kind="network", name=spec.name, id=found.id, action="unchanged")
         tx.put(replace(found, spec=spec))
@@ -157,8 +157,8 @@ def _deploy_volume(
     found = tx.view.by_name(Volume, spec.name)
     if found is None:
         return DeployAction(kind="volume", name=spec.name, id=factory.volume(tx, spec).id)
-    stack = found.spec.labels.get(STACK_LABEL)
-    if found.spec != spec and stack != spec.labels.get(STACK_LABEL):
+    stack = stack_of(found)
+    if found.spec != spec and stack != stack_of(spec):
         warnings.append(
             f"volume {spec.name} exists and does not belong to the stack, so it is left unchanged; "
             "declare it with `external: true`"
@@ -187,7 +187,7 @@ def _in_other_stack(
     derived: Volume | Secret | Config, original: VolumeSpec | SecretSpec | ConfigSpec
 ) -> bool:
     """Return whether an object whose label names `original` belongs to another stack, so that the label is void."""
-    return derived.spec.labels.get(STACK_LABEL) not in (None, original.labels.get(STACK_LABEL))
+    return stack_of(derived) not in ("", stack_of(original))
 
 
 def _deploy_file(
@@ -238,7 +238,7 @@ def _prune_resources(
         "secret": _kept_versions(tx.view, request.stack, "secret", names),
         "config": _kept_versions(tx.view, request.stack, "config", names),
     }
-    if (source := tx.view.get(GitSource, request.stack)) is not None:
+    if (source := tx.view.stack(request.stack).repository) is not None:
         keep["secret"].add(source.settings.secret)
     return [
         action
@@ -352,8 +352,7 @@ def _deploy_service(tx: Transaction, spec: ServiceSpec) -> DeployAction:
 
 
 def _of_stack(view: View, kind: Kind, stack: str) -> list[Object]:
-    found = (o for o in query.objects(view, kind) if not query.removed(o))
-    return [o for o in found if query.labels_of(o).get(STACK_LABEL) == stack]
+    return [member for member in view.stack(stack).members(KINDS[kind]) if not query.removed(member)]
 
 
 def _remove_stack_objects(
@@ -389,7 +388,7 @@ def remove_unused_networks(tx: Transaction, stack: str, keep: set[str]) -> list[
 def remove_stack(tx: Transaction, stack: str) -> DeployResponse:
     """Remove the stack's objects, deployment history and uploads, but keep its volumes. Raises NotFound if there is
     nothing to remove."""
-    history = [*tx.view.revisions(stack), *filter(None, [tx.view.get(GitSource, stack)])]
+    history = [*tx.view.stack(stack).revisions, *filter(None, [tx.view.stack(stack).repository])]
     for record in history:
         tx.delete(record)
     warnings: list[str] = []
@@ -398,7 +397,7 @@ def remove_stack(tx: Transaction, stack: str) -> DeployResponse:
         for kind in ("service", "secret", "config", "network")
         for action in _remove_stack_objects(tx, stack, kind, set(), warnings)
     ]
-    uploads = [b for b in tx.view.all(StoredBundle) if b.stack == stack and b.reserved_until > tx.now]
+    uploads = [b for b in tx.view.stack(stack).members(StoredBundle) if b.reserved_until > tx.now]
     for bundle in uploads:
         tx.put(replace(bundle, reserved_until=0.0))
     if not actions and not warnings and not history and not uploads:

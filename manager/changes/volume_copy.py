@@ -14,7 +14,7 @@ from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Object, Volume, VolumeOwner
 from pyswarm.objects.anonymous_volumes import clean_path, renewal_count, unwritten_paths
 from pyswarm.rules.tasks import age_order
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 from pyswarm.volume_owners import display_name, inherited_volume
 from pyswarm.workloads import keeps_anonymous_volumes
 
@@ -52,6 +52,6 @@ def _record_unwritten(tx: Transaction, ref: str, visible: Callable[[Object], boo
         return None
     renewed, id = renewal_count(service.spec.task.container.labels), tx.view.new_id()
     owner = VolumeOwner(service=name, replica=slot, path=path, renewed=renewed)
-    volume = inherited_volume(f"{name}-{id}", service.spec.labels.get(STACK_LABEL, ""), owner)
+    volume = inherited_volume(f"{name}-{id}", stack_of(service), owner)
     update_service(tx, service, service.spec, force=True)
     return replace(volume, id=id, node_id=task.node_id)

@@ -9,7 +9,6 @@ from contextlib import suppress
 from typing import cast
 
 from manager.auth.command_permissions import Arguments, arguments_of
-from manager.auth.rbac import stack_of
 from manager.state import View
 from pyswarm.api import Demand, EventMessage
 from pyswarm.api.control import CommandAction
@@ -17,6 +16,7 @@ from pyswarm.api.node_commands import PruneImages, ReadFiles, RemoveImages, Writ
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 from pyswarm.remote.node_client import unpacked
+from pyswarm.stack_names import stack_of
 
 COMMAND_KINDS = ("container", "image")
 """The kinds of these events. No stored object has them, so a leader before 0.6.0 skips them in the history."""

@@ -13,7 +13,7 @@ from functools import partial
 from itertools import islice
 
 from manager import query
-from manager.auth.rbac import Access, access_of, stack_of
+from manager.auth.rbac import Access, access_of
 from manager.auth.redaction import box, redacted
 from manager.control.command_events import COMMAND_KINDS
 from manager.controller import Controller
@@ -39,6 +39,7 @@ from pyswarm.objects import (
     kind_of,
 )
 from pyswarm.specs import TaskSpec
+from pyswarm.stack_names import stack_of
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 

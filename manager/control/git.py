@@ -35,7 +35,9 @@ from pyswarm.api import (
 from pyswarm.backups import rehearsal
 from pyswarm.clock import Clock
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
-from pyswarm.objects import PREVIEW_SEPARATOR, GitSource, StackPreviews
+from pyswarm.objects import GitSource, StackPreviews
+from pyswarm.stack_kinds import CHOOSES_REPOSITORY
+from pyswarm.stack_names import previewed_name
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from pyswarm.validation.git import check_settings
@@ -110,11 +112,14 @@ class GitService:
     def _new_source(self, view: View, request: ConnectGitRequest, peer: Peer) -> GitSource:
         access = access_of(view, peer, self.clock.now())
         access.authorize_stack(view, DeployRequest(stack=request.stack))
-        if preview := view.preview(request.stack):
-            raise Invalid(f"stack {request.stack} is a preview: connect {preview.of} with --previews instead")
+        stack = view.stack(request.stack)
+        if not CHOOSES_REPOSITORY.holds(stack.kind):
+            raise Invalid(
+                f"stack {request.stack} is a preview: connect {stack.owner} with --previews instead"
+            )
         if request.settings.privileged:
             access.need("admin", "give a repository access to the nodes")
-        previous = view.get(GitSource, request.stack)
+        previous = stack.repository
         stored = variables.inputs_of(view, self.factory, request.stack)
         recorded = authors.recorded(view, request.stack)
         if previous and _chooses_files(request, previous):
@@ -147,8 +152,8 @@ class GitService:
 
     def _own_source(self, tx: Transaction, stack: str, peer: Peer) -> GitSource:
         access_of(tx.view, peer, tx.now).authorize_stack(tx.view, DeployRequest(stack=stack))
-        source = tx.view.get(GitSource, stack)
-        if source is None and (owner := tx.view.get(StackPreviews, stack.rpartition(PREVIEW_SEPARATOR)[0])):
+        source = tx.view.stack(stack).repository
+        if source is None and (owner := tx.view.get(StackPreviews, previewed_name(stack))):
             raise NotFound(
                 f"{stack} is not the preview of a branch: see `pyswarm preview ls {owner.id}`. A branch whose preview "
                 "was removed gets a new one with its next push"
@@ -177,7 +182,7 @@ class GitService:
                         trouble="",
                     )
                 )
-            elif source.preview_of:
+            elif not CHOOSES_REPOSITORY.holds(tx.view.stack(request.stack).kind):
                 raise Invalid(
                     f"a preview follows its branch for as long as --previews of stack {source.preview_of} matches it"
                 )
@@ -208,7 +213,7 @@ class GitService:
     async def webhook(self, request: GitWebhookRequest, peer: Peer) -> Empty:
         """Verify a webhook's signature and poll the repository now. The payload is ignored, so a replayed request
         cannot choose what is deployed."""
-        source = await self.controller.read(lambda view: view.get(GitSource, request.stack))
+        source = await self.controller.read(lambda view: view.stack(request.stack).repository)
         if source is None or not _signed(request, self.factory.unseal(source.webhook_key)):
             raise PermissionDenied(
                 "the webhook's signature is wrong, or this stack has no repository: sign the request with the "

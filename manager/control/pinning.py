@@ -6,7 +6,6 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from manager.auth.rbac import stack_of
 from manager.control.permissions import Permissions
 from manager.controller import Controller
 from manager.image_lookup import Images, marked_as_built
@@ -14,6 +13,7 @@ from manager.state import View
 from pyswarm.api import DeployRequest
 from pyswarm.objects import Reason
 from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import stack_of
 from pyswarm.transport.rpc import Peer
 
 

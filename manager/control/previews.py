@@ -17,7 +17,8 @@ from manager.routing.previews import passwords
 from manager.state import View
 from pyswarm.api import AllowInPreviewsRequest, DeployRequest, Empty, PreviewRequest, PreviewsResponse
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
-from pyswarm.objects import PREVIEW_SEPARATOR, Preview, StackPreviews
+from pyswarm.objects import Preview, StackPreviews
+from pyswarm.stack_names import previewed_name
 from pyswarm.transport.rpc import Peer
 
 
@@ -68,7 +69,7 @@ def open_preview(tx: Transaction, access: Access, request: PreviewRequest) -> Pr
 
 def may_miss(access: Access, stack: str) -> bool:
     """Return whether the caller may be told that `stack` is not a preview, which shows that a preview is absent."""
-    return any(access.may("operator", name) for name in (stack, stack.rpartition(PREVIEW_SEPARATOR)[0]))
+    return any(access.may("operator", name) for name in (stack, previewed_name(stack)))
 
 
 def access_for(view: View, access: Access, request: DeployRequest) -> Access:

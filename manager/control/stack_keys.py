@@ -15,8 +15,9 @@ from pyswarm.clock import Clock
 from pyswarm.compatibility import Feature, manager_without
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import StackVariables
-from pyswarm.rules.previews import owner_of
 from pyswarm.sops import age
+from pyswarm.stack_kinds import HAS_OWN_KEY
+from pyswarm.stack_names import owner_of
 from pyswarm.transport.rpc import Peer
 
 
@@ -35,9 +36,10 @@ class StackKeyService:
             record = _record(tx.view, access, request.stack)
             if not record.age_key:
                 check_stack_name(owner_of(request.stack))
-                if preview := tx.view.preview(request.stack):
+                stack = tx.view.stack(request.stack)
+                if not HAS_OWN_KEY.holds(stack.kind):
                     raise Invalid(
-                        f"all previews share one key: run `pyswarm stack key --previews {preview.of}`"
+                        f"all previews share one key: run `pyswarm stack key --previews {stack.owner}`"
                     )
                 if manager_without(tx.view.nodes(), Feature.STACK_KEYS):
                     raise Invalid(
@@ -64,4 +66,4 @@ def _record(view: View, access: Access, stack: str) -> StackVariables:
         raise PermissionDenied(
             f"{access.name} may not use the key of stack {stack}: this requires the operator role for it"
         )
-    return view.get(StackVariables, stack) or StackVariables(id=stack)
+    return view.stack(stack).variables or StackVariables(id=stack)

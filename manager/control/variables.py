@@ -13,7 +13,7 @@ from random import SystemRandom
 
 from manager.auth import authors
 from manager.auth.previews import refuse_if_removed
-from manager.auth.rbac import Access, access_of, stack_of
+from manager.auth.rbac import Access, access_of
 from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
 from manager.planner import Transaction
@@ -39,7 +39,7 @@ from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PermissionDenied
 from pyswarm.generated_values import is_value, make_value, refuse_placeholders
 from pyswarm.objects import GitSource, PersonRole, StackVariables, Volume
-from pyswarm.rules.previews import owner_of
+from pyswarm.stack_names import owner_of, stack_of
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import from_bytes, to_bytes
 
@@ -134,7 +134,7 @@ class VariableService:
     ) -> None:
         stack, access = request.stack, access_of(tx.view, peer, tx.now)
         _require(access, "operator", "change", stack)
-        if preview := tx.view.preview(stack):
+        if preview := tx.view.stack(stack).preview:
             refuse_if_removed(preview)
         recorded = authors.recorded(tx.view, stack)
         inputs = _changed(
@@ -142,7 +142,7 @@ class VariableService:
         )
         inputs = replace(inputs, generated=(*inputs.generated, *generated))
         recorded = _credited(recorded, access, request)
-        source = tx.view.get(GitSource, stack)
+        source = tx.view.stack(stack).repository
         if source is None:
             _put_record(tx, self.factory, stack, inputs, recorded)
         else:
@@ -153,7 +153,7 @@ class VariableService:
 
 def inputs_of(view: View, factory: ObjectFactory, stack: str) -> GitInputs:
     """Return the stack's variables, with the other inputs of its git connection if it has one."""
-    source, record = view.get(GitSource, stack), view.get(StackVariables, stack)
+    source, record = view.stack(stack).repository, view.stack(stack).variables
     inputs = from_bytes(GitInputs, factory.unseal(source.inputs)) if source and source.inputs else GitInputs()
     if record is None or not record.values:
         return inputs
@@ -194,7 +194,7 @@ def attach(tx: Transaction, factory: ObjectFactory, source: GitSource) -> None:
 
 def detach(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
     """Save the variables of a git connection that this transaction is about to delete."""
-    if (source := tx.view.get(GitSource, stack)) is not None:
+    if (source := tx.view.stack(stack).repository) is not None:
         others = [name for each in source.authors for name in each.inputs if not name.startswith("variable ")]
         inputs = inputs_of(tx.view, factory, stack)
         _put_record(tx, factory, stack, inputs, authors.without(source.authors, others))
@@ -203,7 +203,7 @@ def detach(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
 def _put_record(
     tx: Transaction, factory: ObjectFactory, stack: str, inputs: GitInputs, recorded: authors.Authors
 ) -> None:
-    record = tx.view.get(StackVariables, stack)
+    record = tx.view.stack(stack).variables
     if inputs.variables or recorded or (record and record.age_key):
         sealed = factory.seal(to_bytes(VariableValues(values=inputs.variables, generated=inputs.generated)))
         tx.put(replace(record or StackVariables(id=stack), values=sealed, authors=recorded))

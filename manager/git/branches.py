@@ -59,7 +59,7 @@ def synchronize(
 
 def _request(tx: Transaction, source: GitSource, preview: Preview, commit: str) -> bool:
     """Keep the preview's `GitSource` current, and return whether a deploy is requested."""
-    stored = tx.view.get(GitSource, preview.stack)
+    stored = tx.view.stack(preview.stack).repository
     own = replace(
         stored or GitSource(id=preview.stack, preview_of=source.id),
         settings=replace(

@@ -9,7 +9,7 @@ from dataclasses import replace
 from manager.auth import authors
 from manager.auth.builds import privileged_options
 from manager.auth.previews import refuse_if_removed
-from manager.auth.rbac import is_privileged, stack_of
+from manager.auth.rbac import is_privileged
 from manager.changes.factory import ObjectFactory
 from manager.state import View
 from pyswarm.api import GitInputs, NodeCommand
@@ -17,8 +17,9 @@ from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, 
 from pyswarm.backups.image_rules import images_of
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.images.references import parse
-from pyswarm.objects import GitSource, Preview
+from pyswarm.objects import Preview
 from pyswarm.rules.previews import image_prefix, sandbox_of
+from pyswarm.stack_names import stack_of
 from pyswarm.transport.wire import from_bytes
 
 
@@ -34,11 +35,11 @@ def confined(view: View, factory: ObjectFactory, command: NodeCommand) -> NodeCo
     stack = read(BuildSubject, command.args).stack
     if not stack:
         return command
-    if preview := view.preview(stack):
+    if preview := view.stack(stack).preview:
         _check_preview_build(view, preview, read(BuildImage, command.args))
         # A copy of production's cache spares the shared steps, and nothing that a branch does leads back to it.
         return _in_sandbox(command, owner=sandbox_of(preview.of, previews=True), seed=sandbox_of(preview.of))
-    source = view.get(GitSource, stack)
+    source = view.stack(stack).repository
     if source is None:
         raise Conflict(f"stack {stack} was disconnected from its repository")
     request = read(BuildImage, command.args)

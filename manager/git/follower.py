@@ -37,7 +37,8 @@ from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import BrokenCommit, Cluster, GitSource, StackPreviews, StackRevision
-from pyswarm.rules.previews import owner_of, shared_name
+from pyswarm.stack_kinds import GETS_GIT_INPUTS, StackKind, classify_stack
+from pyswarm.stack_names import owner_of, shared_name
 from pyswarm.transport.wire import from_bytes, to_bytes
 
 log = logging.getLogger(__name__)
@@ -86,8 +87,8 @@ class GitFollower:
         """When to check each stack next, by the monotonic clock. A stack without an entry is due. The list of a
         stack's branches is checked apart from its own deploys, under its `shared_name`."""
         self._failures: dict[str, int] = {}
-        self._checks, self._deploys = asyncio.Semaphore(MAX_CHECKS), asyncio.Semaphore(MAX_DEPLOYS)
-        self._preview_deploys = asyncio.Semaphore(MAX_DEPLOYS)
+        self._checks = asyncio.Semaphore(MAX_CHECKS)
+        self._slots = {kind: asyncio.Semaphore(MAX_DEPLOYS) for kind in StackKind}
         """Previews have slots of their own, so that they never delay production."""
         self._plans, self._plan_numbers = asyncio.Semaphore(MAX_DEPLOYS), itertools.count()
         self.preparations: dict[str, Preparation] = {}
@@ -101,7 +102,7 @@ class GitFollower:
 
     def cancel(self, tx: Transaction, stack: str, user: str) -> bool:
         """Stop the stack's fetch or build, and return whether there was one. Its commit is not tried again."""
-        source, pending = tx.view.get(GitSource, stack), self.preparations.get(stack)
+        source, pending = tx.view.stack(stack).repository, self.preparations.get(stack)
         if source is None:
             return False
         commit = source.preparing or (pending.commit if pending else "")
@@ -195,7 +196,7 @@ class GitFollower:
         that they stop neither the other stacks nor the leader."""
         self._due[stack] = self._clock.monotonic() + SLOW_RETRY
         with suppress(Unavailable, Conflict):
-            source = await self._controller.read(lambda view: view.get(GitSource, owner_of(stack)))
+            source = await self._controller.read(lambda view: view.stack(owner_of(stack)).repository)
             if source is None:
                 return
             if stack != source.id:
@@ -217,7 +218,7 @@ class GitFollower:
         """Compare the stack's previews with the repository's branches. If these cannot be read, nothing changes."""
 
         def write(commits: dict[str, str], existing: Collection[str], tx: Transaction) -> list[str]:
-            stored = tx.view.get(GitSource, source.id)
+            stored = tx.view.stack(source.id).repository
             return (
                 branches.synchronize(tx, stored, commits, existing)
                 if stored and stored.settings == source.settings
@@ -257,7 +258,7 @@ class GitFollower:
         """Update the stored `GitSource` and return it. Raises Conflict if a user has replaced or removed it."""
 
         def write(tx: Transaction) -> GitSource:
-            stored = tx.view.get(GitSource, source.id)
+            stored = tx.view.stack(source.id).repository
             if stored is None or _connection(stored) != _connection(source):
                 raise Conflict(
                     f"the git settings of stack {source.id} were changed or removed meanwhile by another request"
@@ -285,7 +286,7 @@ class GitFollower:
     @asynccontextmanager
     async def _preparing(self, source: GitSource, commit: str) -> AsyncGenerator[tuple[Preparation, Path]]:
         """List the commit in `preparations`, wait for its turn, and yield it with a directory for its files."""
-        stack, slots = source.id, self._preview_deploys if source.preview_of else self._deploys
+        stack, slots = source.id, self._slots[_kind_of(source)]
         self.preparations[stack] = Preparation(commit)
         try:
             async with slots, self._directory(stack) as directory:
@@ -337,7 +338,7 @@ class GitFollower:
         inputs = from_bytes(GitInputs, self._factory.unseal(owner.inputs))
         job = GitJob(
             source=sources.without_content(source),
-            inputs=GitInputs(logins=inputs.logins) if source.preview_of else inputs,
+            inputs=inputs if GETS_GIT_INPUTS.holds(_kind_of(source)) else GitInputs(logins=inputs.logins),
             subject=pending.subject,
             commit_author=pending.author,
             checkout=str(checkout),
@@ -383,9 +384,13 @@ def _wanted(view: View) -> tuple[dict[str, object], set[str]]:
     return {each.id: _connection(each) for each in found} | listed, ready
 
 
+def _kind_of(source: GitSource) -> StackKind:
+    return classify_stack(is_preview=bool(source.preview_of), from_git=True)
+
+
 def _owner(source: GitSource, view: View) -> GitSource:
     """Return the connection that has the credentials: for a branch's preview, that of its stack."""
-    owner = view.get(GitSource, source.preview_of) if source.preview_of else source
+    owner = view.stack(source.preview_of).repository if source.preview_of else source
     if owner is None:
         raise GitFailed(f"stack {source.preview_of} was disconnected from its repository")
     return owner

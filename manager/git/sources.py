@@ -90,7 +90,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
     attempt = request.release.git_attempt
     if request.dry_run and attempt in (PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT):
         return _deploy(tx, factory, request, access, privileged=attempt == PRIVILEGED_PLAN_ATTEMPT)
-    source = tx.view.get(GitSource, request.stack)
+    source = tx.view.stack(request.stack).repository
     if source is None or source.attempt != attempt:
         raise Conflict(f"stack {request.stack}: the deploy of this commit was cancelled")
     tx.by = source.requested_by or access.name
@@ -144,7 +144,7 @@ def _deploy(
 def with_note(view: View, stack: str, response: DeployResponse) -> DeployResponse:
     """Add a warning to the response of a manual deploy if the stack is deployed automatically from git, because the
     next commit will overwrite the manual deploy."""
-    source = view.get(GitSource, stack)
+    source = view.stack(stack).repository
     if source is None or not following(source):
         return response
     note = (
@@ -156,7 +156,7 @@ def with_note(view: View, stack: str, response: DeployResponse) -> DeployRespons
 
 def pause_after_rollback(tx: Transaction, stack: str, response: DeployResponse) -> DeployResponse:
     """Pause deploys from git after a manual rollback, because the next commit would bring the bad change back."""
-    source = tx.view.get(GitSource, stack)
+    source = tx.view.stack(stack).repository
     if source is None:
         return response
     tx.put(replace(idle(source), paused=source.settings.follow))

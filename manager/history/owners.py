@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pyswarm.objects import Node, Object, Service, Task, Volume, kind_of
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import read_stack_label, stack_of
 from pyswarm.workloads import ONE_OFF, RUN, workload_of
 
 
@@ -17,9 +17,9 @@ def owner_of(obj: Object) -> str:
         case Node():
             return obj.id
         case Volume():
-            return f"volumes:{obj.spec.labels.get(STACK_LABEL, '')}"
+            return f"volumes:{stack_of(obj)}"
         case _:
             return f"{kind_of(obj)}s:"
     if kind is RUN:
         return f"containers:{spec.container.image.partition('@')[0][:100]}"
-    return f"jobs:{labels.get(STACK_LABEL, '')}" if kind is ONE_OFF else name
+    return f"jobs:{read_stack_label(labels)}" if kind is ONE_OFF else name

@@ -8,9 +8,9 @@ from manager.notifications.quoting import body_of
 from manager.state import View
 from pyswarm.diagnosis.failed_releases import advice_for, failure_text, output_origin, rollback_hint
 from pyswarm.docker import human
-from pyswarm.objects import GitSource, Notice, StackRevision
+from pyswarm.objects import GitSource, Notice, Service, StackRevision
 from pyswarm.rules.jobs import has_replicas
-from pyswarm.rules.revisions import author_of, description, in_progress, recorded_stack, short_commit
+from pyswarm.rules.revisions import author_of, description, in_progress, short_commit
 
 LOG_LINES = 5
 
@@ -59,9 +59,9 @@ def _succeeded(view: View, revision: StackRevision) -> Notice:
     took = human.duration(revision.finished_at - revision.started_at).lower()
     changed = f"It changed {', '.join(revision.changed)}" if revision.changed else "It changed no service"
     title, lines = f"{revision.stack}: revision {revision.number} is live", list[str]()
-    if preview := view.preview(revision.stack):
+    if preview := view.stack(revision.stack).preview:
         title = f"{preview.of}: preview {preview.name} is live"
-        specs = (service.spec for service in view.services() if recorded_stack(service.spec) == preview.stack)
+        specs = (service.spec for service in view.stack(preview.stack).members(Service))
         lines = sorted(
             {route.url for spec in specs for route in spec.domains}, key=lambda url: (len(url), url)
         )

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from manager.planner import Transaction
 from pyswarm.objects import Channel, Notice
+from pyswarm.stack_kinds import REPORTS_PROBLEMS
 
 MAX_WAITING = 50
 """The most messages that wait for one channel. Past that, the oldest are dropped."""
@@ -30,10 +31,10 @@ def post(tx: Transaction, notice: Notice, channels: Iterable[Channel] | None = N
     """Queue the message for each of the `channels` (by default, all) whose filters it passes.
 
     Of a preview, only good news is sent. It counts as news of the stack that the preview is a copy of."""
-    if preview := tx.view.preview(notice.stack):
-        if notice.level != "success":
-            return
-        notice = replace(notice, stack=preview.of)
+    stack = tx.view.stack(notice.stack)
+    if notice.level != "success" and not REPORTS_PROBLEMS.holds(stack.kind):
+        return
+    notice = replace(notice, stack=stack.owner)
     candidates = tx.view.all(Channel) if channels is None else channels
     queue(tx, notice, (channel for channel in candidates if wants(channel, notice)))
 

@@ -51,7 +51,8 @@ from pyswarm.rules.tasks import (
     running,
 )
 from pyswarm.rules.up_to_date import Known
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_kinds import REPORTS_PROBLEMS
+from pyswarm.stack_names import read_stack_label, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.wording import advice
 from pyswarm.volume_owners import display_name
@@ -126,7 +127,7 @@ def find(
         *_long_holds(view, cluster),
         *_expiring_contexts(view, now),
     )
-    return {each.key: each for each in found if not (each.notice and view.preview(each.notice.stack))}
+    return {each.key: each for each in found if not each.notice or _is_reported(view, each.notice.stack)}
 
 
 def _notice(topic: Topic, title: str, answer: Answer, stack: str = "") -> Notice:
@@ -188,7 +189,7 @@ def _service_problems(view: View, service: Service, cluster: Snapshot) -> Iterat
         return
     progress = health.progress_of(service, tasks, cluster.now, cluster.known)
     answer = explanations.judged(service, tasks, progress, cluster)
-    name, stack = service.spec.name, service.spec.labels.get(STACK_LABEL, "")
+    name, stack = service.spec.name, stack_of(service)
     if unplaced and _blamed_on_deploy(view, service, answer.health.since, by_name=True):
         yield Problem(f"{key}/unplaced")  # it may be older than the deploy, and has not ended
     elif unplaced:
@@ -218,7 +219,7 @@ def _job_problems(service: Service, tasks: Sequence[Task], cluster: Snapshot) ->
     if service.pending_delete or service.spec.stopped:
         return
     answer = explanations.service(service, replace(cluster, tasks=tasks))
-    key, name, stack = f"service/{service.id}", service.spec.name, service.spec.labels.get(STACK_LABEL, "")
+    key, name, stack = f"service/{service.id}", service.spec.name, stack_of(service)
     if answer.health.level == "unhealthy":
         if jobs.cannot_run(service, tasks, cluster.known):
             title = f"Job {name} cannot run"
@@ -247,7 +248,7 @@ def _long_holds(view: View, cluster: Snapshot) -> Iterator[Problem]:
         if any(task.held and cluster.now - ended_at(task) >= LONG_HOLD for task in newest):
             answer = explanations.service(service, replace(cluster, tasks=tasks))
             title = f"Service {service.spec.name} has a stopped replica"
-            notice = _notice("service", title, answer, service.spec.labels.get(STACK_LABEL, ""))
+            notice = _notice("service", title, answer, stack_of(service))
             yield Problem(f"service/{service.id}/held", None if answer.well else notice)
 
 
@@ -325,7 +326,7 @@ def _volume_problems(cluster: Snapshot) -> Iterator[Problem]:
                 title = f"The backup of volume {volume.spec.name} is unreadable"
             elif kind in failed and failed[kind].code == Code.PRUNE_FAILED:
                 title = f"Old backups of volume {volume.spec.name} were not removed"
-            stack = volume.spec.labels.get(STACK_LABEL, "")
+            stack = stack_of(volume)
             yield Problem(
                 f"volume/{volume.id}/{kind}",
                 _notice("backup", title, explanations.volume(volume, cluster), stack),
@@ -358,7 +359,7 @@ def _empty_starts(cluster: Snapshot) -> Iterator[Problem]:
             notice = Notice(
                 topic="service",
                 level="warning",
-                stack=labels.get(STACK_LABEL, ""),
+                stack=read_stack_label(labels),
                 title=title,
                 body="\n".join(reason.text for reason in notices),
             )
@@ -368,11 +369,11 @@ def _empty_starts(cluster: Snapshot) -> Iterator[Problem]:
 def _failovers(view: View, cluster: Snapshot) -> Iterator[Problem]:
     for volume in cluster.volumes:
         if volume.started_from and volume.failed_over_from:
-            newest = view.revisions(volume.spec.labels.get(STACK_LABEL, ""))[-1:]
+            newest = view.revisions(stack_of(volume))[-1:]
             notice = Notice(
                 topic="service",
                 level="warning",
-                stack=volume.spec.labels.get(STACK_LABEL, ""),
+                stack=stack_of(volume),
                 title=f"Volume {display_name(volume)} failed over to its copy from {domains.utc(volume.started_from)}",
                 body=explanations.lost_writes(volume, replace(cluster, revisions=newest)),
                 final=True,
@@ -437,7 +438,7 @@ def _dns_stop(view: View) -> Iterator[Problem]:
 def _dns_problems(view: View) -> Iterator[Problem]:
     """Yield one problem for each name's conflict, and one for each zone at which the provider fails."""
     failures_by_zone: dict[str, dict[str, Notice]] = {}
-    for name in sorted((n for n in view.all(DnsName) if not view.preview(n.stack)), key=lambda each: each.id):
+    for name in sorted((n for n in view.all(DnsName) if _is_reported(view, n.stack)), key=lambda n: n.id):
         key, state = f"dns/name/{name.id}", dns.name_state(name)
         body = body_of(str(name.reason), advice(name.reason, name=name.id))
         notice = Notice(topic="certificate", stack=name.stack, body=body)
@@ -468,3 +469,7 @@ def _update_problems(view: View) -> Iterator[Problem]:
                 f"image/{watch.id}",
                 Notice(topic="deploy-failure", stack=stack, title=title, body=body_of(watch.trouble)),
             )
+
+
+def _is_reported(view: View, stack: str) -> bool:
+    return REPORTS_PROBLEMS.holds(view.stack(stack).kind)

@@ -12,7 +12,8 @@ from typing import TypeVar
 
 from manager.state import Changed, Key, Plan, View, base_name
 from pyswarm.objects import Config, Secret, Service, StackRevision, Task, alive
-from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec, domain_secrets
+from pyswarm.specs import VERSION_OF_LABEL, ServiceSpec, domain_secrets
+from pyswarm.stack_names import has_stack_label, stack_of
 
 _File = TypeVar("_File", bound=Secret | Config)
 
@@ -39,7 +40,7 @@ class VersionCollector:
 
     def everything(self, view: View) -> Iterable[Key]:
         objects = [*view.secrets(), *view.configs()]
-        return [_key(obj) for obj in objects if STACK_LABEL in obj.spec.labels]
+        return [_key(obj) for obj in objects if has_stack_label(obj)]
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan = Plan()
@@ -77,8 +78,8 @@ def versions(view: View, kind: type[_File], name: str) -> list[_File]:
 
 def _in_its_stack(view: View, obj: Secret | Config) -> list[Secret | Config]:
     """Return all versions of the secret or config that belong to its stack, including this one."""
-    stack = obj.spec.labels.get(STACK_LABEL)
-    return [o for o in versions(view, type(obj), base_name(obj)) if o.spec.labels.get(STACK_LABEL) == stack]
+    stack = stack_of(obj)
+    return [o for o in versions(view, type(obj), base_name(obj)) if stack_of(o) == stack]
 
 
 def _siblings(view: View, obj: Secret | Config) -> list[Key]:
@@ -90,7 +91,7 @@ def _siblings(view: View, obj: Secret | Config) -> list[Key]:
 def _superseded(view: View, obj: Secret | Config) -> bool:
     """Return whether a newer version of the secret or config exists. Objects that were not created by a stack deploy
     never count as superseded."""
-    if STACK_LABEL not in obj.spec.labels:
+    if not has_stack_label(obj):
         return False
     age = (obj.meta.created_at, obj.id)
     return any((other.meta.created_at, other.id) > age for other in _in_its_stack(view, obj))

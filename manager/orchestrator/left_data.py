@@ -24,7 +24,8 @@ from pyswarm.objects.anonymous_volumes import clean_path, is_anonymous, mounts_o
 from pyswarm.risks.left_data import MountTable
 from pyswarm.rules.revisions import recorded_stack
 from pyswarm.rules.tasks import live
-from pyswarm.specs import STACK_LABEL, Mount
+from pyswarm.specs import Mount
+from pyswarm.stack_names import has_stack_label, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.volume_owners import display_name
@@ -42,7 +43,7 @@ class LeftData:
         match change.before, change.obj:
             case _, Task() as task if task.status.started_at:
                 # Without volumes of its own, it still shows whether its image could take over left data.
-                stack = task.service_labels.get(STACK_LABEL, "")
+                stack = stack_of(task)
                 relevant = task.inherited_volumes or any(_written(task)) or view.has_unmounted_data(stack)
                 return [("stack", stack)] if relevant else ()
             case Service() as old, Service() as new if (old.spec, _stays(old)) == (new.spec, _stays(new)):
@@ -262,7 +263,7 @@ def _named_successor(view: View, source: Volume, use: VolumeUse, now: float) -> 
     target = earlier if abandoned else homes.settled(task, name, mount)
     if rivals != [source] or target is None or target.uses or target.scattered:
         return None
-    same_stack = target.spec.labels.get(STACK_LABEL) == use.stack
+    same_stack = has_stack_label(target) and stack_of(target) == use.stack
     has_data = any(name in node.description.volumes for node in view.nodes())
     tied_elsewhere = any(node_id != source.node_id for _, node_id in homes.of(task))
     if (

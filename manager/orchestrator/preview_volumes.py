@@ -8,7 +8,8 @@ from dataclasses import replace
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Volume
 from pyswarm.rules.previews import restricted_volume
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_kinds import IS_BACKED_UP
+from pyswarm.stack_names import stack_of
 
 
 class PreviewVolumes:
@@ -24,5 +25,5 @@ class PreviewVolumes:
 
 
 def _keys(view: View, volumes: Iterable[Volume]) -> list[Key]:
-    of_previews = (volume for volume in volumes if view.preview(volume.spec.labels.get(STACK_LABEL, "")))
-    return [("volume", volume.id) for volume in of_previews if volume.spec != restricted_volume(volume.spec)]
+    excluded = (volume for volume in volumes if not IS_BACKED_UP.holds(view.stack(stack_of(volume)).kind))
+    return [("volume", volume.id) for volume in excluded if volume.spec != restricted_volume(volume.spec)]

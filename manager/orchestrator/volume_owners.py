@@ -14,7 +14,7 @@ from manager.scheduler.usage import volumes_of
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Service, Volume, VolumeOwner
 from pyswarm.project_volumes import project_volumes
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 from pyswarm.volume_owners import claimed_owner, with_owner
 from pyswarm.workloads import is_project_service
 
@@ -62,9 +62,9 @@ def _credible_claim(view: View, volume: Volume) -> VolumeOwner | None:
 
 def _project_owner(view: View, volume: Volume) -> VolumeOwner | None:
     """Return the replica of a Compose project whose spec mounts the volume. `migrate` creates such volumes."""
-    name, stack = _GENERATED_NAME.fullmatch(volume.spec.name), volume.spec.labels.get(STACK_LABEL)
+    name, stack = _GENERATED_NAME.fullmatch(volume.spec.name), stack_of(volume)
     if name is None or not name["slot"]:
         return None
-    services = (service.spec for service in view.services() if service.spec.labels.get(STACK_LABEL) == stack)
+    services = (service.spec for service in view.services() if stack_of(service) == stack)
     mounted = (record for service in services for record in project_volumes(service, int(name["slot"])))
     return next((record.owner for record in mounted if record.spec.name == volume.spec.name), None)

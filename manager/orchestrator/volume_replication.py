@@ -38,7 +38,8 @@ from pyswarm.objects import (
 )
 from pyswarm.rules.generations import generation_of, has_data, outdated_replicas
 from pyswarm.rules.tasks import holds_resources, lost, running
-from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
+from pyswarm.specs import COPY_EVERY, VERSION_OF_LABEL, ServiceSpec
+from pyswarm.stack_names import has_stack_label, member_name, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason, same, with_copy_failure
 from pyswarm.validation.volume_groups import (
@@ -419,16 +420,14 @@ def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
 def backup_secret(view: View, volume: Volume) -> Secret | None:
     """Return the secret that holds the credentials in a volume's own backup settings. They may give its full name,
     or its key in the Compose file of the volume's stack. For the stack's own secrets, the newest version is used."""
-    backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
+    backup, stack = volume.spec.backup, stack_of(volume)
     if backup is None:
         return None
     named = view.by_name(Secret, backup.secret)
-    if not stack or (named is not None and STACK_LABEL not in named.spec.labels):
+    if not stack or (named is not None and not has_stack_label(named)):
         return named
-    for name in (backup.secret, f"{stack}_{backup.secret}"):
-        if in_stack := [
-            each for each in versions(view, Secret, name) if each.spec.labels.get(STACK_LABEL) == stack
-        ]:
+    for name in (backup.secret, member_name(stack, backup.secret)):
+        if in_stack := [each for each in versions(view, Secret, name) if stack_of(each) == stack]:
             return in_stack[-1]
     return named
 
@@ -438,6 +437,6 @@ def meant_for_backups(secret: Secret, volume: Volume) -> bool:
 
     Several secrets can match, such as the old and new versions of one secret. `backup_secret` picks the one to use.
     """
-    backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
+    backup, stack = volume.spec.backup, stack_of(volume)
     names = {secret.spec.name, secret.spec.labels.get(VERSION_OF_LABEL)}
-    return backup is not None and bool(names & {backup.secret, f"{stack}_{backup.secret}"})
+    return backup is not None and bool(names & {backup.secret, member_name(stack, backup.secret)})

@@ -11,6 +11,7 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Service, StackRevision, alive
 from pyswarm.rules.revisions import current, in_progress, last_good, recorded_stack, rollback_target
 from pyswarm.specs import ServiceSpec
+from pyswarm.stack_kinds import KEEPS_IMAGE_COPIES
 
 COPIES = 2
 
@@ -27,17 +28,15 @@ def needed_images(view: View) -> set[str]:
 
 
 def protected_images(view: View) -> set[str]:
-    """Return the images that must survive the loss of a node: those that stacks run, or would roll back to.
-    Previews have no copies."""
+    """Return the images that must survive the loss of a node: those that stacks run, or would roll back to."""
     images: set[str] = set()
-    stacks = {each.stack: list[str]() for each in view.all(StackRevision) if not view.preview(each.stack)}
-    for service in view.services():
-        if (stack := recorded_stack(service.spec)) in stacks:
-            stacks[stack].append(service.spec.name)
-            images |= _service_images(service)
-    for stack, names in stacks.items():
-        history = view.revisions(stack)
-        good = (last_good(history, name) for name in names)
+    for stack in map(view.stack, {revision.stack for revision in view.all(StackRevision)}):
+        if not KEEPS_IMAGE_COPIES.holds(stack.kind):
+            continue
+        services = [service for service in stack.members(Service) if recorded_stack(service.spec)]
+        images.update(*map(_service_images, services))
+        history = stack.revisions
+        good = (last_good(history, service.spec.name) for service in services)
         revisions = (current(history), rollback_target(history), *good, *filter(in_progress, history))
         images.update(image for revision in revisions if revision for image in revision.images)
     return images

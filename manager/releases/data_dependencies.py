@@ -10,7 +10,6 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from manager.auth.rbac import stack_of
 from manager.changes.factory import ObjectFactory
 from manager.releases.content import unpack
 from manager.state import View
@@ -21,6 +20,7 @@ from pyswarm.objects import Config, Secret, StackRevision, Volume
 from pyswarm.risks.volume_writers import mounts_volume
 from pyswarm.rules.revisions import current, files_revision
 from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import member_key, stack_of
 from pyswarm.volume_owners import display_name
 
 _PASSWORD = re.compile(r"PASS|PWD|SECRET|SALT|(^|_)(KEY|PW)($|_)", re.IGNORECASE)
@@ -67,7 +67,7 @@ def find_dependencies(
         texts = (read_file(file.source_id) for file in (*container.secrets, *container.configs))
         return "\0".join((*container.env, *(container.command or ()), *(container.args or ()), *texts))
 
-    inputs, volumes = [(spec, read_inputs(spec)) for spec in services], _list_volumes(view, stack)
+    inputs, volumes = [(spec, read_inputs(spec)) for spec in services], view.stack(stack).members(Volume)
     secrets = {name: read_file(id) for name, id in sources.secret_variables.items()}
     passwords: dict[str, Password] = {}
     for name, value in sorted({**sources.variables, **secrets}.items()):
@@ -76,7 +76,7 @@ def find_dependencies(
             users = [spec for spec, text in inputs if value in text]
             written = [volume for volume in volumes if any(mounts_volume(spec, volume) for spec in users)]
             passwords[name] = Password(value, is_generated, written)
-    migrations = {spec.name.removeprefix(f"{stack}_"): spec for spec in services if spec.pre_deploy}
+    migrations = {member_key(stack, spec.name): spec for spec in services if spec.pre_deploy}
     return Dependencies(stack, files.number, passwords, migrations)
 
 
@@ -104,10 +104,6 @@ def _mounts(factory: ObjectFactory, revision: StackRevision, volume: Volume) -> 
     return any(mounts_volume(spec, volume) for spec in services)
 
 
-def _list_volumes(view: View, stack: str) -> list[Volume]:
-    return [volume for volume in view.volumes() if stack_of(volume) == stack]
-
-
 def replacement_warnings(
     view: View, change: ChangeVariablesRequest, stored: GitInputs, now: Dependencies | None
 ) -> Iterator[str]:
@@ -118,7 +114,7 @@ def replacement_warnings(
             old, volumes = now.passwords[name].value, now.passwords[name].volumes
         elif now is None and old and (name in stored.generated or _PASSWORD.search(name)):
             # `stack rm` keeps the volumes and deletes the history, so the stored value is the last copy.
-            volumes = _list_volumes(view, change.stack)
+            volumes = view.stack(change.stack).members(Volume)
         is_ignored = new == "" and name in stored.generated
         if volumes and new != old and not is_ignored:
             yield (

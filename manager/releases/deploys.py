@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from manager.auth.rbac import Access, stack_of
+from manager.auth.rbac import Access
 from manager.changes import leftovers, stacks
 from manager.changes.factory import ObjectFactory
 from manager.dns_records import status as dns_status
@@ -34,6 +34,7 @@ from pyswarm.rules.revisions import (
 )
 from pyswarm.rules.tasks import may_be_cut_off
 from pyswarm.specs import STACK_LABEL, SecretSpec
+from pyswarm.stack_names import stack_of
 
 MAX_MESSAGE = 200
 """The maximum length of a revision's commit id and of its description."""

@@ -11,7 +11,6 @@ from manager.releases import content as contents
 from manager.releases import history, order, scope
 from manager.releases.views import RevisionScope, updated
 from pyswarm.objects import (
-    GitSource,
     Service,
     StackRevision,
 )
@@ -73,7 +72,7 @@ def _record_edit(
 def _record_removal(tx: Transaction, stack: str) -> None:
     for revision in tx.view.revisions(stack):
         tx.delete(revision)
-    if (source := tx.view.get(GitSource, stack)) is not None and source.settings.follow:
+    if (source := tx.view.stack(stack).repository) is not None and source.settings.follow:
         # Docker's client removes a stack one service at a time. The next git commit must not deploy it again.
         tx.put(replace(source, paused=True, requested=False, attempt="", preparing=""))
     order.note_removal(tx, stack)

@@ -16,15 +16,14 @@ from manager.changes.volumes import forget_copies
 from manager.controller import Controller
 from manager.image_lookup import Images
 from manager.planner import Transaction
-from manager.query import labels_of
 from manager.state import Changed, View
 from pyswarm.api.node_commands import ForgetPreview
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, NotFound, PyswarmError
-from pyswarm.objects import Certificate, Preview, StackOrder, StackPreviews, StackVariables, Volume
+from pyswarm.objects import Certificate, Preview, Service, StackOrder, StackPreviews, StackVariables, Volume
 from pyswarm.rules.previews import owns_host, sandbox_of
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 
 log = logging.getLogger(__name__)
 
@@ -94,15 +93,13 @@ def _in_states(*states: str) -> Callable[[View], list[Preview]]:
 
 
 def _advance(stack: str, tx: Transaction) -> None:
-    view, preview = tx.view, tx.view.preview(stack)
+    view, preview = tx.view, tx.view.stack(stack).preview
     if preview is None:
         return
     if preview.state == "active" and preview.expires_at <= tx.now:
         log.info("preview %s of stack %s has expired", preview.name, preview.of)
         previews.remove(tx, preview)
-    elif preview.state == "removing" and not any(
-        labels_of(s).get(STACK_LABEL) == stack for s in view.services()
-    ):
+    elif preview.state == "removing" and not view.stack(stack).members(Service):
         _clear(tx, preview)
 
 
@@ -121,7 +118,7 @@ def _clear(tx: Transaction, preview: Preview) -> None:
 
 def _delete_volumes(tx: Transaction, preview: Preview) -> list[str]:
     """Delete the records of the preview's volumes, and return their names."""
-    volumes = [volume for volume in tx.view.volumes() if _is_unshared(tx.view, volume, preview)]
+    volumes = _list_unshared_volumes(tx.view, preview)
     for volume in volumes:
         tx.delete(volume)
     for volume in volumes:
@@ -129,19 +126,18 @@ def _delete_volumes(tx: Transaction, preview: Preview) -> list[str]:
     return sorted(volume.spec.name for volume in volumes)
 
 
-def _is_unshared(view: View, volume: Volume, preview: Preview) -> bool:
-    return labels_of(volume).get(STACK_LABEL) == preview.stack and not view.services_with_volume(
-        volume.spec.name
-    )
+def _list_unshared_volumes(view: View, preview: Preview) -> list[Volume]:
+    volumes = view.stack(preview.stack).members(Volume)
+    return [volume for volume in volumes if not view.services_with_volume(volume.spec.name)]
 
 
 def _work_on_nodes(preview: Preview, view: View) -> tuple[ForgetPreview, list[str]]:
     """Return the request for the nodes, and those that can be asked now. The last preview takes the build cache.
 
     A node that was down first has to end the preview's tasks. Their last reports can add records of volumes."""
-    labelled = [volume for volume in view.volumes() if labels_of(volume).get(STACK_LABEL) == preview.stack]
-    late = {volume.spec.name for volume in labelled if _is_unshared(view, volume, preview)}
-    busy = {task.node_id for task in view.tasks() if task.service_labels.get(STACK_LABEL) == preview.stack}
+    labelled = view.stack(preview.stack).members(Volume)
+    late = {volume.spec.name for volume in _list_unshared_volumes(view, preview)}
+    busy = {task.node_id for task in view.tasks() if stack_of(task) == preview.stack}
     request = ForgetPreview(
         stack=preview.stack,
         volumes=tuple(sorted({*preview.volumes, *late})),
@@ -152,7 +148,7 @@ def _work_on_nodes(preview: Preview, view: View) -> tuple[ForgetPreview, list[st
 
 
 def _note_forgotten(stack: str, done: set[str], tx: Transaction) -> None:
-    if (preview := tx.view.preview(stack)) is None:
+    if (preview := tx.view.stack(stack).preview) is None:
         return
     if nodes := tuple(node for node in preview.nodes if node not in done and tx.view.node(node)):
         previews.put(tx, replace(preview, nodes=nodes))

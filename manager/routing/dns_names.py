@@ -14,7 +14,8 @@ from pyswarm.data_path import TUNNEL_RANGE, is_private_address
 from pyswarm.errors import Invalid
 from pyswarm.node_addresses import advertises_nat_address
 from pyswarm.objects import Node
-from pyswarm.specs import STACK_LABEL, DnsSettings
+from pyswarm.specs import DnsSettings
+from pyswarm.stack_names import stack_of
 from pyswarm.validation.dns import ADDRESS_LABEL, labelled_addresses, zone_of
 
 _SHARED_IPV4, _GLOBAL_IPV6 = ip_network("100.64.0.0/10"), ip_network("2000::/3")
@@ -33,11 +34,7 @@ def hosts(view: View, settings: DnsSettings) -> dict[str, str]:
         *certificate_sources.routes(view),
     ]
     routes.sort(key=lambda each: each[1].path, reverse=True)
-    return {
-        route.host: service.spec.labels.get(STACK_LABEL, "")
-        for service, route in routes
-        if zone_of(settings, route.host)
-    }
+    return {route.host: stack_of(service) for service, route in routes if zone_of(settings, route.host)}
 
 
 def is_public(address: str) -> bool:

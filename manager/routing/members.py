@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from manager.state import View
 from pyswarm.docker.gotemplate.executor import Allowance, Template
-from pyswarm.docker.labels import stack_of
+from pyswarm.docker.labels import project_of
 from pyswarm.docker.replica_names import numbered_name
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
@@ -28,7 +28,7 @@ from pyswarm.objects import (
 )
 from pyswarm.rules import startup
 from pyswarm.rules.tasks import holds_resources, running, wanted
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 from pyswarm.validation.constraints import node_matches
 from pyswarm.validation.templating import task_context
 from pyswarm.workloads import (
@@ -89,7 +89,7 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
         starting=wanted(task) and task.status.state < TaskState.RUNNING and not down,
         names=() if ingress else _member_names(view, task, node, attachment),
         lost=down and not node.status.answers,
-        stack="" if task.service_id else stack_of(task),
+        stack="" if task.service_id else project_of(task),
         fallback=(startup.starting(task) or startup.runs_unhealthy(task))
         and not down
         and not ingress
@@ -196,7 +196,7 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
         vip=vip,
         vip6=vip6,
         names=tuple(names),
-        stack=service.spec.labels.get(STACK_LABEL, ""),
+        stack=stack_of(service),
         resolves_to_self=single,
         replica_addresses=stable,
         replica_hostname=hostname if stable else "",

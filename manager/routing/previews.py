@@ -7,14 +7,15 @@ from dataclasses import replace
 
 from manager.state import View
 from pyswarm.objects import PreviewSettings, Secret, Service
-from pyswarm.specs import STACK_LABEL, Route
+from pyswarm.specs import Route
+from pyswarm.stack_names import stack_of
 
 _ROBOTS = "X-Robots-Tag"
 
 
 def served_route(view: View, service: Service, route: Route) -> Route:
     """Return the route as the proxies serve it."""
-    preview = view.preview(service.spec.labels.get(STACK_LABEL, "")) if service.preview_of else None
+    preview = view.stack(stack_of(service)).preview if service.preview_of else None
     if preview is None:
         return route
     settings, secret = preview.settings, passwords(view, preview.settings)

@@ -52,7 +52,8 @@ from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Generation, Secret, Task, Volume
 from pyswarm.rules.generations import generation_of, to_json
-from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
+from pyswarm.specs import BackupSpec, VolumeSpec
+from pyswarm.stack_names import has_stack_label, stack_of
 
 CAUSE_WAIT = 2.0
 """Seconds to wait, after a volume transfer broke, for the source node to report the cause."""
@@ -100,7 +101,7 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
         series=series_of(volume),
         shared=shared,
         generation=generation_of(volume).id,
-        stack=volume.spec.labels.get(STACK_LABEL, "") if shared else "",
+        stack=stack_of(volume) if shared else "",
     )
 
 
@@ -120,7 +121,7 @@ def _own_secret(view: View, volume: Volume, backup: BackupSpec, unseal: Callable
             f"cannot use the backups of volume {volume.spec.name}: its backup secret {backup.secret} does not exist"
         )
     text = unseal(secret.spec.data).decode(errors="replace")
-    if STACK_LABEL in secret.spec.labels and (name := non_credential_variable(text)):
+    if has_stack_label(secret) and (name := non_credential_variable(text)):
         raise Invalid(
             f"the variable {name} is not allowed in a backup secret that belongs to a stack, because the "
             "stack's operators can change that secret: use a secret made with `pyswarm secret create`"

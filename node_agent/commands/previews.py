@@ -16,7 +16,7 @@ from pyswarm.errors import Conflict, Invalid
 from pyswarm.images.references import HUB_DOMAIN
 from pyswarm.objects import PREVIEW_SEPARATOR
 from pyswarm.rules.previews import image_prefix
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import is_member_name, stack_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,9 +34,7 @@ class PreviewCommands:
         if PREVIEW_SEPARATOR not in request.stack or not f"{request.sandbox}0".isalnum():
             raise Invalid(f"stack {request.stack} is not a preview")
         # The request can overtake the assignments that take the preview's tasks away.
-        if any(
-            task.service_labels.get(STACK_LABEL) == request.stack for task in self.worker.tasks().values()
-        ):
+        if any(stack_of(task) == request.stack for task in self.worker.tasks().values()):
             raise Conflict("its tasks are still being removed")
         await asyncio.to_thread(self._delete_volumes, request)
         await self.worker.bundles.forget(request.stack, self.worker.bundles_in_use())
@@ -52,11 +50,11 @@ class PreviewCommands:
 
     def _delete_volumes(self, request: ask.ForgetPreview) -> None:
         for use in self.storage.uses.list():
-            name, stack = use.volume.name, use.volume.labels.get(STACK_LABEL)
+            name, stack = use.volume.name, stack_of(use.volume)
             if (stack == request.stack or name in request.volumes) and name not in request.keep:
                 self.storage.uses.remove(name)
         for entry in self.storage.trash.entries():
-            if entry.name in request.volumes or entry.origin.startswith(f"{request.stack}_"):
+            if entry.name in request.volumes or is_member_name(request.stack, entry.origin):
                 self.storage.trash.delete(entry.id)
 
     async def _release_images(self, stack: str) -> None:

@@ -516,7 +516,7 @@ class NetworkManager:
                 networks=self._interface_order(task),
                 search=service_names.by_priority(task),
                 links=_links(task),
-                stack=labels.stack_of(task),
+                stack=labels.project_of(task),
                 upstream=dns.upstream(task.spec.container.dns_nameservers, forwards=forwards),
                 netns=self._paths.netns(task.id),
                 udp=sockets.udp,

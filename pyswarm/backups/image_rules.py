@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pyswarm.backups.series import descends_from, own_ids, same_writer
 from pyswarm.objects import Cluster, ImageBackup, Service, Verification
 from pyswarm.specs import ServiceSpec
+from pyswarm.stack_kinds import IS_BACKED_UP, classify_stack
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,7 +35,8 @@ def images_of(spec: ServiceSpec | None) -> set[str]:
 def service_images(services: Iterable[Service]) -> Mapping[str, ServiceSpec]:
     """Return the images that the services use, followed by those that they would roll back to, each with a spec that
     names it. Previews have no backups."""
-    ordered = sorted((s for s in services if not s.preview_of), key=lambda service: service.spec.name)
+    included = (s for s in services if IS_BACKED_UP.holds(classify_stack(is_preview=bool(s.preview_of))))
+    ordered = sorted(included, key=lambda service: service.spec.name)
     previous = (service.previous_spec for service in ordered if service.previous_spec is not None)
     images: dict[str, ServiceSpec] = {}
     for spec in (*(service.spec for service in ordered), *previous):

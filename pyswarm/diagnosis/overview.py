@@ -14,7 +14,7 @@ from pyswarm.diagnosis.health import Level
 from pyswarm.diagnosis.stacks import Problem, ServiceSummary, StackSummary, problem_of
 from pyswarm.docker import human
 from pyswarm.objects import Task
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 from pyswarm.workloads import ONE_OFF, RUN, workload_of
 
 
@@ -33,7 +33,7 @@ def summarize_stacks(names: Iterable[str], cluster: Snapshot, entrance: Entrance
     tasks: dict[str, list[Task]] = defaultdict(list)
     for task in cluster.tasks:
         if service := cluster.known.services.get(task.service_id):
-            for stack in (service.spec.labels.get(STACK_LABEL, ""), service.preview_of):
+            for stack in (stack_of(service), service.preview_of):
                 tasks[stack].append(task)
     return [stacks.summarize(name, replace(cluster, tasks=tasks[name]), entrance) for name in names]
 
@@ -66,7 +66,7 @@ def summarize_cluster(cluster: Snapshot, backups: Iterable[Protection], entrance
 def _services_outside_stacks(cluster: Snapshot, entrance: Entrance) -> Iterator[ServiceSummary]:
     for service in sorted(cluster.known.services.values(), key=lambda each: human.natural(each.spec.name)):
         workload = workload_of(service.spec)
-        if not service.spec.labels.get(STACK_LABEL) and workload is not ONE_OFF:
+        if not stack_of(service) and workload is not ONE_OFF:
             summary = stacks.summarize_service(service, cluster, entrance)
             if workload is not RUN or summary.problem:
                 yield summary

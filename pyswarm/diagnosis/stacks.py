@@ -27,7 +27,7 @@ from pyswarm.rules import revisions
 from pyswarm.rules.pending_reasons import end_reason
 from pyswarm.rules.replica_counts import count_tasks
 from pyswarm.rules.tasks import is_job, lost, running, updating, wanted
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import member_key, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.wording import advice, plain_text
 from pyswarm.volume_owners import display_name
@@ -175,7 +175,7 @@ def worst(levels: Iterable[Level]) -> Level:
 def names(cluster: Snapshot) -> list[str]:
     """Return the names of all stacks, including those whose first deploy has not created a service. Previews are
     part of their stacks' summaries."""
-    stacks = {service.spec.labels.get(STACK_LABEL, "") for service in cluster.known.services.values()}
+    stacks = {stack_of(service) for service in cluster.known.services.values()}
     stacks |= {revision.stack for revision in cluster.revisions if not revision.applied_at}
     stacks |= {source.id for source in cluster.repositories if not explanations.repository(source).well}
     originals = original_stacks(cluster)
@@ -240,7 +240,7 @@ def _summarize(name: str, cluster: Snapshot, entrance: Entrance) -> StackSummary
     members = [
         service
         for service in sorted(cluster.known.services.values(), key=lambda each: human.natural(each.spec.name))
-        if service.spec.labels.get(STACK_LABEL) == name and workload_of(service.spec) is not ONE_OFF
+        if stack_of(service) == name and workload_of(service.spec) is not ONE_OFF
     ]
     services = [summarize_service(service, cluster, entrance) for service in members]
     own_revisions = (revision for revision in cluster.revisions if revision.stack == name)
@@ -331,7 +331,7 @@ def summarize_service(
     return ServiceSummary(
         id=service.id,
         name=spec.name,
-        short_name=spec.name.removeprefix(f"{spec.labels.get(STACK_LABEL, '')}_"),
+        short_name=member_key(stack_of(spec), spec.name),
         level=level,
         state=state,
         running=up,
@@ -506,9 +506,7 @@ def _revision_summary(revision: StackRevision) -> RevisionSummary:
 def _volumes(stack: str, services: Sequence[Service], cluster: Snapshot) -> list[Volume]:
     """Return the volumes that the stack owns or mounts."""
     mounted = {mount.source for service in services for mount in service.spec.task.container.mounts}
-    volumes = (
-        v for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == stack or v.spec.name in mounted
-    )
+    volumes = (v for v in cluster.volumes if stack_of(v) == stack or v.spec.name in mounted)
     return sorted(volumes, key=lambda volume: human.natural(volume.spec.name))
 
 

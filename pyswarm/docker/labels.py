@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from pyswarm import stack_names
 from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import ANONYMOUS as ANONYMOUS
-from pyswarm.specs import PROJECT_LABEL, STACK_LABEL
+from pyswarm.specs import PROJECT_LABEL
 
 LENT_TO = "pyswarm.lent-to"
 """Label that shares a network, volume, secret or config with other stacks. Its value is a comma-separated list of the
@@ -21,9 +22,12 @@ CONTAINER_NAME_LABEL = "pyswarm.container-name"
 """Service label that holds Compose's `container_name`. As a container label, setting it would restart tasks."""
 
 
-def stack_of(task: Task) -> str:
-    """Return the stack of the task's service, or the Compose project of a standalone container."""
-    return task.service_labels.get(STACK_LABEL) or task.spec.container.labels.get(PROJECT_LABEL, "")
+def project_of(task: Task) -> str:
+    """Return the task's stack, or the Compose project of a standalone container. No role depends on the latter."""
+    return stack_names.stack_of(task) or task.spec.container.labels.get(PROJECT_LABEL, "")
+
+
+stack_of = project_of  # its name in earlier releases
 
 
 def carries(labels: Mapping[str, str], wanted: str) -> bool:
@@ -35,10 +39,10 @@ def carries(labels: Mapping[str, str], wanted: str) -> bool:
 def of_container(task: Task) -> dict[str, str]:
     """Return a task's container labels, plus the Swarm labels by which tools and scripts identify its service, node and
     task."""
-    stack = task.service_labels.get(STACK_LABEL)
+    stack = stack_names.stack_of(task)
     return {
         **task.spec.container.labels,
-        **({STACK_LABEL: stack} if stack else {}),
+        **(stack_names.stack_labels(stack) if stack else {}),
         "com.docker.swarm.node.id": task.node_id,
         "com.docker.swarm.service.id": task.service_id,
         "com.docker.swarm.service.name": task.service_name,

@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import is_member_name, read_stack_label
 
 
 def numbered_name(labels: Mapping[str, str], service: str, slot: int) -> str:
     """Return the name that Docker Compose gives a replica's container, such as `shop-web-1`."""
-    return f"{_stem(labels.get(STACK_LABEL, ''), service)}-{slot}"
+    return f"{_stem(read_stack_label(labels), service)}-{slot}"
 
 
 def _stem(stack: str, service: str) -> str:
@@ -28,7 +28,7 @@ class FullNames:
         self._by_stem: dict[str, set[str]] = {}
         self._most_parts = 1
         for stack, service in services:
-            if stack and service.startswith(f"{stack}_"):
+            if stack and is_member_name(stack, service):
                 self._by_name.setdefault(service.lower(), set()).add(stack)
                 self._by_stem.setdefault(_stem(stack, service).lower(), set()).add(stack)
                 self._most_parts = max(self._most_parts, service.count(".") + 1)

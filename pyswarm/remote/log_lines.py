@@ -12,7 +12,8 @@ from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
 from pyswarm.objects import Service, Task
 from pyswarm.remote.failures import past_failure
-from pyswarm.specs import STACK_LABEL, TaskSpec
+from pyswarm.specs import TaskSpec
+from pyswarm.stack_names import member_key, stack_filter, stack_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -47,8 +48,8 @@ class ShortPrefix:
 
     def __init__(self, services: Sequence[Service], tasks: Sequence[Task], nodes: dict[str, str]) -> None:
         self._nodes = nodes
-        stacks = {service.spec.labels.get(STACK_LABEL, "") for service in services}
-        stacks |= {task.service_labels.get(STACK_LABEL, "") for task in tasks}
+        stacks = {stack_of(service) for service in services}
+        stacks |= {stack_of(task) for task in tasks}
         self._stack = stacks.pop() if len(stacks) == 1 else ""
         names = [self._name(task.service_name, task.slot, task.node_id) for task in tasks]
         self._width = max(map(len, names), default=0)
@@ -59,7 +60,7 @@ class ShortPrefix:
         return f"{name:<{self._width}} | "
 
     def _name(self, service: str, slot: int, node_id: str) -> str:
-        service = service.removeprefix(f"{self._stack}_") if self._stack else service
+        service = member_key(self._stack, service) if self._stack else service
         return f"{service}.{slot or self._nodes.get(node_id) or human.short(node_id)}"
 
 
@@ -76,7 +77,7 @@ async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], l
     services: list[Service] = []
     tasks: list[Task] = []
     for name in names:
-        stack = await client.services([("label", f"{STACK_LABEL}={name}")])
+        stack = await client.services([stack_filter(name)])
         if stack:
             services += [each for each in stack if not _keeps_no_logs(each.spec.task)]
             continue

@@ -13,7 +13,7 @@ from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.errors import PyswarmError
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.rules.up_to_date import Known
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_filter
 
 if TYPE_CHECKING:
     from pyswarm.api import DnsResponse, Domain, InfoResponse
@@ -39,7 +39,7 @@ async def fetch_cluster(
     unless the stack has previews.
 
     By default the requests run in turn, which needs no event loop. With `asyncio.gather`, they take two round trips."""
-    label = [("label", f"{STACK_LABEL}={stack}")] if stack else []
+    label = [stack_filter(stack)] if stack else []
     nodes, services, tasks, volumes, revisions, repositories, previews = await gather(
         client.nodes(),
         client.services(label),

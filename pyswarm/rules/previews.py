@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from pyswarm.docker.labels import BACKUP_LABEL, CONTAINER_NAME_LABEL
-from pyswarm.objects import SHARED_SUFFIX, Preview
+from pyswarm.objects import Preview
 from pyswarm.rules.route_ports import published_port
 from pyswarm.specs import JOB_KINDS, NetworkSpec, Route, ServiceMode, ServiceSpec, VolumeSpec, with_container
 
@@ -27,16 +27,6 @@ def slug(text: str, length: int) -> str:
         return plain
     digest = hashlib.sha256(text.encode(errors="replace")).hexdigest()[:5]
     return f"{plain[: length - 6].rstrip('-')}-{digest}".lstrip("-")
-
-
-def shared_name(stack: str) -> str:
-    """Return the name under which the variables and the key for all previews of a stack are stored."""
-    return stack + SHARED_SUFFIX
-
-
-def owner_of(name: str) -> str:
-    """Return the stack whose roles apply to the variables and the key that are stored under a name."""
-    return name.removesuffix(SHARED_SUFFIX)
 
 
 def owns_host(preview: Preview, host: str) -> bool:

@@ -6,7 +6,8 @@ import heapq
 from collections.abc import Mapping, Sequence
 
 from pyswarm.objects import GitSource, StackRevision
-from pyswarm.specs import STACK_LABEL, ServiceSpec
+from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import member_key, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.workloads import HAS_REVISIONS
@@ -15,7 +16,7 @@ from pyswarm.workloads import HAS_REVISIONS
 def recorded_stack(spec: ServiceSpec) -> str:
     """Return the stack whose revisions record this service. Returns "" for services outside stacks, for one-off jobs,
     and for the containers of `compose up`."""
-    return spec.labels.get(STACK_LABEL, "") if HAS_REVISIONS.holds(spec) else ""
+    return stack_of(spec) if HAS_REVISIONS.holds(spec) else ""
 
 
 def in_progress(revision: StackRevision) -> bool:
@@ -134,7 +135,7 @@ def description(revision: StackRevision) -> str:
     if revision.restores:
         return f"Rollback to {revision.restores}"
     if revision.trigger == "service":
-        return "Changed " + ", ".join(name.removeprefix(f"{revision.stack}_") for name in revision.changed)
+        return "Changed " + ", ".join(member_key(revision.stack, name) for name in revision.changed)
     return revision.message or _TRIGGERS.get(revision.trigger, "Deploy")
 
 

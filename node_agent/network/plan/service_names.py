@@ -67,11 +67,11 @@ def zone(table: NetworkTable) -> Zone:
     stacks: dict[str, dict[str, dict[str, None]]] = {"": {}}
     reverse: dict[str, str] = {}
     backends: dict[str, list[str]] = {}
-    stack_of = {entry.service_id: entry.stack for entry in table.services}
+    stacks_by_service = {entry.service_id: entry.stack for entry in table.services}
     full_names = FullNames((entry.stack, entry.name) for entry in table.services)
 
     def add(source: Member | ServiceEntry, name: str, addresses: Iterable[str]) -> None:
-        stack = stack_of.get(source.service_id, source.stack)
+        stack = stacks_by_service.get(source.service_id, source.stack)
         private = stack and full_names.is_foreign(name, stack)
         for part in (stack,) if private else dict.fromkeys(("", source.stack)):
             stacks.setdefault(part, {}).setdefault(name, {}).update(dict.fromkeys(addresses))

@@ -10,10 +10,10 @@ from dataclasses import replace
 import pytest
 import pytest_asyncio
 
-from manager.auth.rbac import stack_of
 from manager.state import View
 from pyswarm import api, specs
 from pyswarm.objects import INTERNAL_KINDS, KINDS
+from pyswarm.stack_names import stack_of
 from tests.unit.access import table
 from tests.unit.access.cluster import SECRET, SHOP, VARIABLE, preview_deploy, preview_request, service, shop
 from tests.unit.access.marked_cluster import ENDPOINT, LOGIN, MARKER, POOLS, PRIVATE, ROUTES, MarkedCluster
