@@ -12,7 +12,8 @@ from manager.backup_series import after_failover, after_restore, with_new_series
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import Generation, GenerationOrigin, Volume, VolumeCopy, VolumeMove
 from pyswarm.rules.generations import continues, generation_of, has_data
-from pyswarm.specs import STACK_LABEL, VolumeSpec
+from pyswarm.specs import VolumeSpec
+from pyswarm.stack_names import stack_labels, stack_of
 
 _KEPT_TIMES = 20
 
@@ -185,6 +186,6 @@ def with_kept_data(volume: Volume, name: str, node_id: str) -> Volume:
 
 def kept_volume(id: str, volume: Volume, name: str, node_id: str) -> Volume:
     """Return the record of the volume `name`, in which a node has kept data of `volume` instead of overwriting it."""
-    stack = {key: value for key, value in volume.spec.labels.items() if key == STACK_LABEL}
+    stack = stack_labels(stack_of(volume)) if stack_of(volume) else {}
     spec = VolumeSpec(name=name, labels={**stack, KEPT_OF: volume.spec.name})
     return Volume(id=id, spec=spec, node_id=node_id, stored_on=node_id)

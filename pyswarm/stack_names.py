@@ -41,9 +41,9 @@ def stack_of(subject: Object | Labelled) -> str:
     return read_stack_label(labels_of(subject))
 
 
-def has_stack_label(subject: Object) -> bool:
-    """Return whether the object has the label, even an empty one."""
-    return STACK_LABEL in labels_of(subject)
+def has_stack_label(labels: Mapping[str, str]) -> bool:
+    """Return whether the label is there, even an empty one."""
+    return STACK_LABEL in labels
 
 
 def read_stack_label(labels: Mapping[str, str]) -> str:

@@ -10,7 +10,7 @@ from cli.migration import swarm_file
 from cli.migration.plan import is_anonymous, is_on_lan
 from cli.migration.swarm_file import Entry, present
 from pyswarm.remote.dockerd import Json
-from pyswarm.stack_names import member_key
+from pyswarm.stack_names import member_key, member_name
 
 DEPENDS_ON_LABEL = "com.docker.compose.depends_on"
 _CONFIG = {
@@ -147,7 +147,7 @@ def _object(project: str, name: str, found: Json, **settings: object) -> Entry:
     """Return the definition of a network or volume. It is external unless the project created it."""
     if (found.get("Labels") or {}).get("com.docker.compose.project") != project:
         return {"name": name, "external": True}
-    return present(name=name if name != f"{project}_{_key(project, name)}" else None, **settings)
+    return present(name=name if name != member_name(project, _key(project, name)) else None, **settings)
 
 
 def _service(

@@ -34,8 +34,8 @@ from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.remote import node_client
 from pyswarm.rules.restarts import followed
 from pyswarm.rules.tasks import last_made
-from pyswarm.specs import OWN_NETWORKS, STACK_LABEL, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
-from pyswarm.stack_names import read_stack_label
+from pyswarm.specs import OWN_NETWORKS, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
+from pyswarm.stack_names import has_stack_label, read_stack_label
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.validation.label_registry import inheritable
@@ -189,7 +189,7 @@ def labels(container: Container) -> dict[str, str]:
 def _labels_with_image(container: Container, image: Json) -> dict[str, str]:
     """Return the container's labels and its image's. An image cannot place a stack's container in another project."""
     own, of_image = labels(container), (image.get("Config") or {}).get("Labels") or {}
-    in_stack = STACK_LABEL in (own if container.service is None else container.service.spec.labels)
+    in_stack = has_stack_label(own if container.service is None else container.service.spec.labels)
     return {**(inheritable(of_image) if in_stack else of_image), **own}
 
 

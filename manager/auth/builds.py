@@ -17,7 +17,7 @@ from pyswarm.api import NodeCommand, node_commands
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.images.references import parse
-from pyswarm.stack_names import stack_of
+from pyswarm.stack_names import member_name, stack_of
 
 
 def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mapping[str, Any]) -> NodeCommand:
@@ -58,7 +58,7 @@ def privileged_options(request: BuildImage) -> list[str]:
 def _authorize_tag(access: Access, view: View, tag: str) -> None:
     stacks, name = access.stacks("operator"), _local_name(tag)
     stack_names = {*stacks, *(stack_of(service) for service in view.services())} - {""}
-    owners = [stack for stack in stack_names if name.startswith((f"{stack}-", f"{stack}_"))]
+    owners = [stack for stack in stack_names if name.startswith((f"{stack}-", member_name(stack, "")))]
     if max(owners, key=len, default="") not in stacks:  # shop-admin-web belongs to shop-admin, not to shop
         raise PermissionDenied(
             f"{access.name} may not build {tag}: name it {stacks[0]}-NAME (with no registry, and not beginning "

@@ -78,7 +78,7 @@ def _record(tx: Transaction, secrets: Iterable[Secret], unseal: Unseal) -> None:
     for secret in (secret for secret in secrets if not secret.reserved_for):
         if secret.spec.name in named:
             tx.put(replace(secret, reserved_for=named[secret.spec.name]))
-        elif secret.operator or has_stack_label(secret):
+        elif secret.operator or has_stack_label(secret.spec.labels):
             continue  # reserving it would confirm an operator's guess of the password
         elif DNS_SECRET_LABEL in secret.spec.labels:
             tx.put(replace(secret, reserved_for=_DNS))
@@ -104,7 +104,11 @@ def _passwords(secrets: Iterable[Secret], unseal: Unseal) -> set[bytes]:
 def record_operator(tx: Transaction, name: str) -> None:
     """Mark the secrets outside any stack that this operator's transaction has created or taken out of a stack."""
     for before, after in [changed.of(Secret) for changed in tx.changes]:
-        if after is not None and not has_stack_label(after) and (before is None or has_stack_label(before)):
+        if (
+            after is not None
+            and not has_stack_label(after.spec.labels)
+            and (before is None or has_stack_label(before.spec.labels))
+        ):
             tx.put(replace(after, operator=name))
 
 
@@ -123,7 +127,7 @@ def check_new(view: View, before: ClusterSpec, after: ClusterSpec) -> None:
 def _exposures(view: View, secret: Secret) -> Iterator[str]:
     if secret.operator:
         yield f"the operator {secret.operator} created it or took it out of a stack"
-    if has_stack_label(secret):
+    if has_stack_label(secret.spec.labels):
         yield "it belongs to a stack"
     for service in view.services_with_secret(secret.id):
         stack = stack_of(service)

@@ -19,6 +19,7 @@ from pyswarm.api.node_commands import DiskUse, ListVolumes, Sizes, Struct, Volum
 from pyswarm.objects import Cluster, Node, NodeDescription, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.objects.nodes import RECORDS_CHECK
+from pyswarm.stack_names import member_name
 
 T = TypeVar("T")
 
@@ -110,7 +111,7 @@ class _Filter:
 
     def copies(self, rows: Sequence[Struct]) -> list[Struct]:
         """The last writer's task may be gone, so its name also shows whose it was."""
-        prefixes = tuple(f"{stack}_" for stack in self.access.stacks("viewer"))
+        prefixes = tuple(member_name(stack, "") for stack in self.access.stacks("viewer"))
 
         def writer(row: Struct) -> dict[str, str]:
             name, id = row.get("Writer", ""), row.get("WriterId", "")

@@ -10,7 +10,7 @@ from manager.backup_series import destination_of
 from manager.state import View
 from pyswarm.backups.reference import BackupReference
 from pyswarm.objects import Volume, VolumeBackups
-from pyswarm.stack_names import stack_of
+from pyswarm.stack_names import member_name, stack_of
 from pyswarm.volume_owners import display_name
 
 
@@ -39,7 +39,7 @@ def sources(view: View, target: Volume, name: str, group: Sequence[Volume]) -> M
     They must be in the same stack as `name`, for which the user was authorized, and have backups."""
     if not name:
         return {volume.id: "" for volume in group if destination_of(view, volume)}
-    prefix, source = f"{stack_of(target)}_", source_named(view, target, name)
+    prefix, source = member_name(stack_of(target), ""), source_named(view, target, name)
     names, key = {target.id: name}, display_name(target).removeprefix(prefix)
     shown = name if source.id == target.id else display_name(source)
     for volume in group if shown.endswith(f"_{key}") else ():

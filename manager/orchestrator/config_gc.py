@@ -40,7 +40,7 @@ class VersionCollector:
 
     def everything(self, view: View) -> Iterable[Key]:
         objects = [*view.secrets(), *view.configs()]
-        return [_key(obj) for obj in objects if has_stack_label(obj)]
+        return [_key(obj) for obj in objects if has_stack_label(obj.spec.labels)]
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan = Plan()
@@ -91,7 +91,7 @@ def _siblings(view: View, obj: Secret | Config) -> list[Key]:
 def _superseded(view: View, obj: Secret | Config) -> bool:
     """Return whether a newer version of the secret or config exists. Objects that were not created by a stack deploy
     never count as superseded."""
-    if not has_stack_label(obj):
+    if not has_stack_label(obj.spec.labels):
         return False
     age = (obj.meta.created_at, obj.id)
     return any((other.meta.created_at, other.id) > age for other in _in_its_stack(view, obj))

@@ -263,7 +263,7 @@ def _named_successor(view: View, source: Volume, use: VolumeUse, now: float) -> 
     target = earlier if abandoned else homes.settled(task, name, mount)
     if rivals != [source] or target is None or target.uses or target.scattered:
         return None
-    same_stack = has_stack_label(target) and stack_of(target) == use.stack
+    same_stack = has_stack_label(target.spec.labels) and stack_of(target) == use.stack
     has_data = any(name in node.description.volumes for node in view.nodes())
     tied_elsewhere = any(node_id != source.node_id for _, node_id in homes.of(task))
     if (

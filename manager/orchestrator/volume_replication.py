@@ -424,7 +424,7 @@ def backup_secret(view: View, volume: Volume) -> Secret | None:
     if backup is None:
         return None
     named = view.by_name(Secret, backup.secret)
-    if not stack or (named is not None and not has_stack_label(named)):
+    if not stack or (named is not None and not has_stack_label(named.spec.labels)):
         return named
     for name in (backup.secret, member_name(stack, backup.secret)):
         if in_stack := [each for each in versions(view, Secret, name) if stack_of(each) == stack]:

@@ -121,7 +121,7 @@ def _own_secret(view: View, volume: Volume, backup: BackupSpec, unseal: Callable
             f"cannot use the backups of volume {volume.spec.name}: its backup secret {backup.secret} does not exist"
         )
     text = unseal(secret.spec.data).decode(errors="replace")
-    if has_stack_label(secret) and (name := non_credential_variable(text)):
+    if has_stack_label(secret.spec.labels) and (name := non_credential_variable(text)):
         raise Invalid(
             f"the variable {name} is not allowed in a backup secret that belongs to a stack, because the "
             "stack's operators can change that secret: use a secret made with `pyswarm secret create`"

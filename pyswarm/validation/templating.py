@@ -15,13 +15,13 @@ from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, volume_
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.specs import (
     PROJECT_LABEL,
-    STACK_LABEL,
     ContainerSpec,
     FileReference,
     Mount,
     Platform,
     ServiceSpec,
 )
+from pyswarm.stack_names import has_stack_label
 from pyswarm.workloads import EXPANDS_TEMPLATES, RUN, workload_of
 
 if TYPE_CHECKING:
@@ -110,7 +110,9 @@ def expand_container(task: Task, node: Node) -> ContainerSpec:
 def _is_template(variable: str, labels: Mapping[str, str]) -> bool:
     if PROJECT_LABEL in labels:
         return bool(_NAMES_TASK.search(variable))
-    return STACK_LABEL not in labels or bool(_NAMES_TASK.search(variable) or _ESCAPED_BRACES.search(variable))
+    return not has_stack_label(labels) or bool(
+        _NAMES_TASK.search(variable) or _ESCAPED_BRACES.search(variable)
+    )
 
 
 def problems(spec: ServiceSpec) -> Sequence[str]:

@@ -38,7 +38,7 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
-from pyswarm.stack_names import stack_of
+from pyswarm.stack_names import member_name, stack_of
 from pyswarm.validation import dns, domains, lan_networks, templating
 from pyswarm.validation.acme import acme_problems
 from pyswarm.validation.capabilities import canonical
@@ -321,7 +321,7 @@ def _service(spec: ServiceSpec) -> Problems:
         yield from _named(re.sub(r"[-_.]\Z", "0", spec.name))
     else:
         # A stack's services reach each other without its prefix, so only the rest must fit in a DNS label.
-        prefix = f"{stack_of(spec)}_"
+        prefix = member_name(stack_of(spec), "")
         extra = min(len(prefix), _SERVICE_NAME_MAX) if spec.name.startswith(prefix) else 0
         yield from _named(spec.name, _SERVICE_NAME_MAX + extra)
     yield from _task(spec.task)
