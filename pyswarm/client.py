@@ -124,7 +124,6 @@ from pyswarm.objects import (
 )
 from pyswarm.rules.replica_counts import ServiceCounts, counts_of
 from pyswarm.specs import (
-    STACK_LABEL,
     ClusterSpec,
     ConfigSpec,
     ExternalCA,
@@ -136,7 +135,7 @@ from pyswarm.specs import (
     VolumeSpec,
     with_replicas,
 )
-from pyswarm.stack_names import stack_of
+from pyswarm.stack_names import IN_ANY_STACK, stack_of
 from pyswarm.volume_owners import as_reported
 
 if TYPE_CHECKING:
@@ -574,9 +573,8 @@ class Client:
 
     async def stacks(self) -> Mapping[str, int]:
         """Return the number of services of each stack."""
-        request = ListRequest(
-            kind="service", filters=(Filter(key="label", value=STACK_LABEL),), by_stack=True
-        )
+        key, value = IN_ANY_STACK
+        request = ListRequest(kind="service", filters=(Filter(key=key, value=value),), by_stack=True)
         answer = await self._stub.unary(methods.LIST, request)
         counted = Counter(stack_of(each) for each in answer.services)  # from an older manager
         return {**counted, **{each.name: each.services for each in answer.stacks}}

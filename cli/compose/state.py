@@ -65,8 +65,7 @@ def short_name(service: Service) -> str:
 
 
 def _short(spec: ServiceSpec) -> str:
-    stack = stack_of(spec)
-    return spec.labels.get(SERVICE_LABEL) or member_key(stack, spec.name)
+    return spec.labels.get(SERVICE_LABEL) or member_key(stack_of(spec), spec.name)
 
 
 def container_name(spec: ServiceSpec, slot: int) -> str:

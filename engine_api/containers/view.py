@@ -35,7 +35,7 @@ from pyswarm.remote import node_client
 from pyswarm.rules.restarts import followed
 from pyswarm.rules.tasks import last_made
 from pyswarm.specs import OWN_NETWORKS, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
-from pyswarm.stack_names import has_stack_label, read_stack_label
+from pyswarm.stack_names import has_stack_label, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.validation.label_registry import inheritable
@@ -77,8 +77,7 @@ class Container:
     @property
     def stack(self) -> str:
         """Return the stack whose roles apply to the container, or ""."""
-        labels = record.service_labels if isinstance(record := self._record, Task) else record.spec.labels
-        return read_stack_label(labels)
+        return stack_of(self._record)
 
     @property
     def spec(self) -> TaskSpec:
