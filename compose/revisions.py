@@ -12,7 +12,7 @@ from typing import TypeVar
 from compose.convert import StackSpecs
 from compose.plan import Key, StackState, Version, Versions
 from pyswarm.api import RevisionContent
-from pyswarm.objects import Network, Secret, Service, Volume
+from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.specs import (
     VERSION_OF_LABEL,
     ConfigSpec,
@@ -35,10 +35,7 @@ def plan_inputs(
     stack: str, old: RevisionContent, new: RevisionContent
 ) -> tuple[StackSpecs, StackState, bool, Versions]:
     """Return the arguments with which `plan_stack` plans the change from `old` to `new`."""
-    secrets, configs = (
-        (s for s in new.secrets if stack_of(s) == stack),
-        (c for c in new.configs if stack_of(c) == stack),
-    )
+    secrets, configs = (s for s in new.secrets if _own(stack, s)), (c for c in new.configs if _own(stack, c))
     versions: dict[Key, Version] = {}
     for each in (*new.secrets, *new.configs):
         kind = "secret" if isinstance(each, Secret) else "config"
@@ -68,6 +65,10 @@ def restored(running: RevisionContent, target: RevisionContent) -> RevisionConte
     """
     volumes = {spec.name: spec for spec in (*target.volumes, *running.volumes)}
     return replace(target, volumes=tuple(volumes[name] for name in sorted(volumes)))
+
+
+def _own(stack: str, obj: Secret | Config) -> bool:
+    return stack_of(obj) == stack
 
 
 def declared_name(spec: SecretSpec | ConfigSpec) -> str:

@@ -221,9 +221,7 @@ class Cutover:
         """Wait until all services are healthy and have kept running for PROBATION seconds. Returns the monotonic time
         at which they became healthy."""
         services = [
-            each
-            for stack in self._record.group
-            for each in await self._client.services([stack_filter(stack.name)])
+            each for stack in self._record.group for each in await self._client.services(_label(stack))
         ]
         ids = [service.id for service in services if not service.spec.stopped]
         watch = _FirstHealthy(self._clock)
@@ -237,11 +235,7 @@ class Cutover:
 
     async def _running_tasks(self) -> dict[str, str]:
         """Return the service names of the running tasks, by task id."""
-        tasks = [
-            task
-            for stack in self._record.group
-            for task in await self._client.tasks([stack_filter(stack.name)])
-        ]
+        tasks = [task for stack in self._record.group for task in await self._client.tasks(_label(stack))]
         return {task.id: task.service_name for task in tasks if running(task)}
 
     async def _revert_after_failure(self, cause: Exception) -> PyswarmError:
@@ -405,11 +399,7 @@ class Cutover:
 
     async def _report_new_volumes(self) -> None:
         """Warn of volumes that have no counterpart in Docker, such as those that a later deploy has added."""
-        tasks = [
-            task
-            for stack in self._record.group
-            for task in await self._client.tasks([stack_filter(stack.name)])
-        ]
+        tasks = [task for stack in self._record.group for task in await self._client.tasks(_label(stack))]
         hosts = {engine.node_id: engine.name for engine in self._record.engines}
         elsewhere = {
             volume.spec.name
@@ -458,9 +448,7 @@ class Cutover:
     async def _stop_pyswarm(self) -> None:
         """Remove the stacks, which keeps their volumes, and wait until their containers are gone."""
         self._report(f"Stopping {self._names} in pyswarm")
-        tasks = {
-            stack.name: await self._client.tasks([stack_filter(stack.name)]) for stack in self._record.group
-        }
+        tasks = {stack.name: await self._client.tasks(_label(stack)) for stack in self._record.group}
         for name in (*tasks, *tasks):  # twice, because a network stays while another stack uses it
             with suppress(NotFound):
                 await self._client.remove_stack(name)
@@ -470,6 +458,10 @@ class Cutover:
 
     def _enter(self, phase: Phase) -> None:
         self._record = self._journal.write(replace(self._record, phase=phase))
+
+
+def _label(stack: Stack) -> list[tuple[str, str]]:
+    return [stack_filter(stack.name)]
 
 
 def _plan_invariants(group: Group) -> object:
