@@ -1,12 +1,9 @@
-// Buttons that fix a problem; web/fixes.py chooses them. The code behind a button is loaded when it is clicked.
+// The actions that fix a problem; web/fixes.py chooses them. The code behind a button is loaded when it is clicked.
 
-import { cluster } from "./cluster.js";
-import { h } from "./dom.js";
 import { go } from "./router.js";
-import { may } from "./session.js";
 
 // `kind`: the type of the object that the action applies to. `when`: whether the action is possible for that object.
-const FIXES = {
+export const FIXES = {
   roll_back: { label: "Roll back", needs: "operator", kind: "service", run: async (service) => (await import("./actions.js")).rollBack(service) },
   roll_back_stack: { label: "Roll back", needs: "operator", run: (_, stack) => go(`/history/${encodeURIComponent(stack)}?rollback`) },
   change_image: { label: "Change image", needs: "operator", kind: "service", run: async (service) => (await import("./actions.js")).updateImage(service) },
@@ -21,13 +18,3 @@ const FIXES = {
   move_volume: { label: "Move volume", needs: "operator", kind: "volume", run: async (volume) => (await import("./volumes.js")).move(volume) },
   back_up_volume: { label: "Back up now", needs: "operator", kind: "volume", run: async (volume) => (await import("./volumes.js")).backUp(volume) },
 };
-
-/** Returns a button for each of the `fixes` (`[action, name or id]`) that the user is allowed to use. */
-export function fixButtons(fixes = []) {
-  return fixes.map(([action, ref]) => {
-    const { label, needs = "viewer", kind, when = () => true, run } = FIXES[action];
-    const object = kind && cluster.named(kind, ref);
-    if (!may(needs) || (kind && !(object && when(object)))) return null;
-    return h("button", { class: "button", key: `${action} ${ref}`, onclick: () => run(object, ref) }, label);
-  });
-}

@@ -5,9 +5,10 @@ import { cluster, nameOf } from "./cluster.js";
 import { followDismissals } from "./dismissed.js";
 import { h, render } from "./dom.js";
 import { find } from "./find.js";
+import { FIXES } from "./fixes.js";
 import { icon } from "./icons.js";
 import { dialog } from "./notices.js";
-import { withCode } from "./parts.js";
+import { registerFixes, withCode } from "./parts.js";
 import { go, start } from "./router.js";
 import { may, session } from "./session.js";
 import { views } from "./views.js";
@@ -226,4 +227,5 @@ function showShortcuts() {
   dialog("Keyboard shortcuts", () => h("dl", { class: "keys" }, rows.map(([key, description]) => [h("dt", {}, key.split(" ").map((each) => h("kbd", {}, each))), h("dd", {}, description)])));
 }
 
+registerFixes(FIXES);
 initialize();

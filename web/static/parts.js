@@ -2,9 +2,9 @@
 
 import { byName, cluster, hostOf, nameOf } from "./cluster.js";
 import { h, withCode } from "./dom.js";
-import { fixButtons } from "./fixes.js";
 import { icon } from "./icons.js";
 import { notify } from "./notices.js";
+import { may } from "./session.js";
 
 export const STACK = "com.docker.stack.namespace";
 const IMAGE = "com.docker.stack.image";
@@ -207,6 +207,23 @@ export { withCode } from "./dom.js";
 export function lastLines(task) {
   import("./lastlines.js").catch(() => {}); // without it, the link to the logs still works
   return h("last-lines", { own: true, key: "last lines", task });
+}
+
+let knownFixes;
+
+/** Takes the table of fixes.js. It is passed in because the fixes load the views, which import this module. */
+export function registerFixes(fixes) {
+  knownFixes = fixes;
+}
+
+/** Returns a button for each of the `fixes` (`[action, name or id]`) that the user is allowed to use. */
+export function fixButtons(fixes = []) {
+  return fixes.map(([action, ref]) => {
+    const { label, needs = "viewer", kind, when = () => true, run } = knownFixes[action];
+    const object = kind && cluster.named(kind, ref);
+    if (!may(needs) || (kind && !(object && when(object)))) return null;
+    return h("button", { class: "button", key: `${action} ${ref}`, onclick: () => run(object, ref) }, label);
+  });
 }
 
 /** A problem: its `description`, the failed task's last log lines and advice, then the buttons that fix it and `extraButton`. */
