@@ -4,7 +4,7 @@ import { fetchJson, socket } from "./api.js";
 import { h, withCode } from "./dom.js";
 import { icon } from "./icons.js";
 import { dialog, form, notify, notifyError } from "./notices.js";
-import { since } from "./parts.js";
+import { listTable, since } from "./parts.js";
 
 const timeOf = (backup) => new Date(backup.time * 1000).toLocaleString();
 
@@ -80,12 +80,11 @@ export function backupsCard(volume, name, others, listed) {
       h("td", { "data-label": "ID", class: "mono muted" }, backup.id.slice(0, 8)),
       h("td", { class: "end" }, h("button", { class: "button", disabled: Boolean(volume.move), "aria-label": `Restore backup ${backup.id.slice(0, 8)}`, onclick: () => restore(volume, name, others, backup) }, icon("back"), "Restore")),
     );
-  const head = h("tr", {}, ["Time", "Age", "ID"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")));
   const note = listed.error ?? (listed.backups ? "There are no backups yet." : "Reading the destination …");
   return h(
     "section",
     { class: "card", key: "backups", "aria-label": "Backups" },
     h("h2", {}, "Backups"),
-    listed.backups?.length ? h("table", { class: "list folds" }, h("thead", {}, head), h("tbody", {}, listed.backups.map(row))) : h("p", { class: listed.error ? "bad-text break" : "muted" }, withCode(note)),
+    listed.backups?.length ? listTable(["Time", "Age", "ID"], listed.backups.map(row), { actions: true }) : h("p", { class: listed.error ? "bad-text break" : "muted" }, withCode(note)),
   );
 }

@@ -4,7 +4,7 @@ import { act, posting } from "./api.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { commaSeparated, confirm, form } from "./notices.js";
-import { badge, plural, since } from "./parts.js";
+import { badge, listTable, plural, since } from "./parts.js";
 import { Poll } from "./poll.js";
 
 const COLUMNS = ["Channel", "State", "Topics", "Stacks", "Last delivery"];
@@ -25,12 +25,11 @@ export function channelsCard(poll, stack = "") {
   if (!poll.loaded) return null;
   const channels = poll.value.filter(({ stacks }) => !stack || stacks.length === 0 || stacks.includes(stack));
   const changed = () => poll.refresh();
-  const head = h("tr", {}, COLUMNS.map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")));
   return h(
     "section",
     { class: "card", key: "notification channels", "aria-label": "Notification channels" },
     h("div", { class: "row" }, h("h2", { class: "grow" }, "Notification channels"), h("button", { class: "button", onclick: () => add(stack).then(changed) }, icon("plus"), "New channel")),
-    channels.length === 0 ? h("p", { class: "muted" }, "Nobody is notified of failed deploys or outages.") : h("table", { class: "list folds" }, h("thead", {}, head), h("tbody", {}, channels.map((channel) => row(channel, changed)))),
+    channels.length === 0 ? h("p", { class: "muted" }, "Nobody is notified of failed deploys or outages.") : listTable(COLUMNS, channels.map((channel) => row(channel, changed)), { actions: true }),
   );
 }
 

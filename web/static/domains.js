@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { domains, followDomains, hasDomains } from "./domain-status.js";
 import { icon } from "./icons.js";
 import { confirm, form, notify, notifyError } from "./notices.js";
-import { badge, empty, plural, withCode } from "./parts.js";
+import { badge, empty, listTable, plural, withCode } from "./parts.js";
 import { may, session } from "./session.js";
 import { View } from "./view.js";
 
@@ -44,9 +44,7 @@ function problem(domain) {
 }
 
 function list(found) {
-  const columns = ["Domain", "State", "Service", "DNS records", "Certificate", "Traffic"];
-  const head = h("tr", {}, columns.map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")));
-  return h("table", { class: "list folds" }, h("thead", {}, head), h("tbody", {}, found.map(row)));
+  return listTable(["Domain", "State", "Service", "DNS records", "Certificate", "Traffic"], found.map(row), { actions: true });
 }
 
 const serves = (service) => !service.spec.mode?.kind?.endsWith("-job");

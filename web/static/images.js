@@ -6,7 +6,7 @@ import { byName, cluster, hostOf, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { confirm, form, notify, notifyError } from "./notices.js";
-import { elapsed, empty, plural, since, size, stateOfNode } from "./parts.js";
+import { elapsed, empty, listTable, plural, since, size, stateOfNode } from "./parts.js";
 import { go } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
@@ -87,12 +87,7 @@ customElements.define(
       return h(
         "section",
         { class: "card", key: "images", "aria-label": `Images on ${nameOf(node)}` },
-        h(
-          "table",
-          { class: "list folds" },
-          h("thead", {}, h("tr", {}, ["Image", "ID", "Created", "Size", "Used by"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
-          h("tbody", {}, this.#images.map((image) => this.#row(node, image))),
-        ),
+        listTable(["Image", "ID", "Created", "Size", "Used by"], this.#images.map((image) => this.#row(node, image)), { actions: true }),
       );
     }
 

@@ -5,7 +5,7 @@ import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { confirm, form } from "./notices.js";
-import { alive, badge, conditionOf, empty, facts, linkTo, nodeLink, stackOf } from "./parts.js";
+import { alive, badge, conditionOf, empty, facts, linkTo, listTable, nodeLink, stackOf } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
@@ -46,23 +46,17 @@ customElements.define(
           h(
             "section",
             { class: "card", "aria-label": "Networks" },
-            h(
-              "table",
-              { class: "list folds" },
-              h("thead", {}, h("tr", {}, ["Network", "Stack", "Subnet", "Services", "Type"].map((each) => h("th", { scope: "col" }, each)))),
-              h(
-                "tbody",
-                {},
-                networks.map((network) =>
-                  h(
-                    "tr",
-                    { key: network.id },
-                    h("td", {}, h("a", { class: "strong break", href: linkTo.network(network) }, network.spec.name)),
-                    h("td", { "data-label": "Stack" }, stackOf(network) && h("a", { href: linkTo.stack(stackOf(network)) }, stackOf(network))),
-                    h("td", { "data-label": "Subnet", class: "mono" }, (network.pools ?? []).map((pool) => pool.subnet).join(", ")),
-                    h("td", { "data-label": "Services" }, String(servicesUsing(network).length)),
-                    h("td", { "data-label": "Type", class: "muted" }, kindOf(network)),
-                  ),
+            listTable(
+              ["Network", "Stack", "Subnet", "Services", "Type"],
+              networks.map((network) =>
+                h(
+                  "tr",
+                  { key: network.id },
+                  h("td", {}, h("a", { class: "strong break", href: linkTo.network(network) }, network.spec.name)),
+                  h("td", { "data-label": "Stack" }, stackOf(network) && h("a", { href: linkTo.stack(stackOf(network)) }, stackOf(network))),
+                  h("td", { "data-label": "Subnet", class: "mono" }, (network.pools ?? []).map((pool) => pool.subnet).join(", ")),
+                  h("td", { "data-label": "Services" }, String(servicesUsing(network).length)),
+                  h("td", { "data-label": "Type", class: "muted" }, kindOf(network)),
                 ),
               ),
             ),
@@ -94,22 +88,16 @@ customElements.define(
             h("h2", {}, "Attached tasks"),
             found.length === 0
               ? h("p", { class: "muted" }, "No tasks are attached.")
-              : h(
-                  "table",
-                  { class: "list folds" },
-                  h("thead", {}, h("tr", {}, ["Task", "Address", "Node", "State"].map((each) => h("th", { scope: "col" }, each)))),
-                  h(
-                    "tbody",
-                    {},
-                    found.map(({ task, address }) =>
-                      h(
-                        "tr",
-                        { key: task.id },
-                        h("td", {}, h("a", { class: "strong break", href: linkTo.task(task) }, nameOf(task))),
-                        h("td", { "data-label": "Address", class: "mono" }, address),
-                        h("td", { "data-label": "Node" }, nodeLink(task.node_id)),
-                        h("td", { "data-label": "State" }, badge(conditionOf(task))),
-                      ),
+              : listTable(
+                  ["Task", "Address", "Node", "State"],
+                  found.map(({ task, address }) =>
+                    h(
+                      "tr",
+                      { key: task.id },
+                      h("td", {}, h("a", { class: "strong break", href: linkTo.task(task) }, nameOf(task))),
+                      h("td", { "data-label": "Address", class: "mono" }, address),
+                      h("td", { "data-label": "Node" }, nodeLink(task.node_id)),
+                      h("td", { "data-label": "State" }, badge(conditionOf(task))),
                     ),
                   ),
                 ),

@@ -8,7 +8,7 @@ import { follow, usageOfNode } from "./usage.js";
 import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
 import { confirm, dialog, form, notify, notifyError } from "./notices.js";
-import { alive, badge, conditionOf, conditionOfNode, copyable, empty, facts, linkTo, nodeMeters, plural, problemCard, quoted, shouldRun, since, size, stateOfNode, withCode } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfNode, copyable, empty, facts, linkTo, listTable, nodeMeters, plural, problemCard, quoted, shouldRun, since, size, stateOfNode, withCode } from "./parts.js";
 import { pathsCard } from "./paths.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
@@ -70,12 +70,7 @@ customElements.define(
         h(
           "section",
           { class: "card scroll", key: "nodes", "aria-label": "Nodes" },
-          h(
-            "table",
-            { class: "list folds nodes" },
-            h("thead", {}, h("tr", {}, ["Node", "State", "Role", "Tasks", "CPU", "Memory", "Disk", "Version", "Address"].map((each) => h("th", { scope: "col" }, each)))),
-            h("tbody", {}, nodes.map((node) => this.#row(node))),
-          ),
+          listTable(["Node", "State", "Role", "Tasks", "CPU", "Memory", "Disk", "Version", "Address"], nodes.map((node) => this.#row(node)), { class: "list folds nodes" }),
         ),
         nodes.length > 1 && pathsCard(),
       ];
@@ -154,21 +149,15 @@ customElements.define(
             { class: "card", key: "tasks", "aria-label": "Tasks" },
             h("h2", {}, plural(tasks.length, "task")),
             tasks.length > 0 &&
-              h(
-                "table",
-                { class: "list folds" },
-                h("thead", {}, h("tr", {}, ["Task", "State", "Age"].map((each) => h("th", { scope: "col" }, each)))),
-                h(
-                  "tbody",
-                  {},
-                  tasks.map((task) =>
-                    h(
-                      "tr",
-                      { key: task.id },
-                      h("td", {}, h("a", { class: "strong break", href: linkTo.task(task) }, nameOf(task))),
-                      h("td", { "data-label": "State" }, badge(conditionOf(task)), !shouldRun(task) && h("span", { class: "muted" }, boundToNode(task, node) ? " is waiting for its volume" : " is being rescheduled")),
-                      h("td", { "data-label": "Age", class: "muted" }, since(task.status?.timestamp)),
-                    ),
+              listTable(
+                ["Task", "State", "Age"],
+                tasks.map((task) =>
+                  h(
+                    "tr",
+                    { key: task.id },
+                    h("td", {}, h("a", { class: "strong break", href: linkTo.task(task) }, nameOf(task))),
+                    h("td", { "data-label": "State" }, badge(conditionOf(task)), !shouldRun(task) && h("span", { class: "muted" }, boundToNode(task, node) ? " is waiting for its volume" : " is being rescheduled")),
+                    h("td", { "data-label": "Age", class: "muted" }, since(task.status?.timestamp)),
                   ),
                 ),
               ),

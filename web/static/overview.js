@@ -6,7 +6,7 @@ import { cached, h } from "./dom.js";
 import { domainProblems, followDomains } from "./domain-status.js";
 import { follow, usageOfNode } from "./usage.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, conditionOfNode, conditionOfSummary, linkTo, nodeMeters, plural, shouldRun, stackOf, stacks, stateOf, stateOfNode, updateOf, withCode, withRemedies } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfNode, conditionOfSummary, linkTo, listTable, nodeMeters, plural, shouldRun, stackOf, stacks, stateOf, stateOfNode, updateOf, withCode, withRemedies } from "./parts.js";
 import { Poll } from "./poll.js";
 import { go } from "./router.js";
 import { addressList, revisionText } from "./summary.js";
@@ -150,7 +150,7 @@ customElements.define(
       return h(
         "section",
         { class: "card applications", key: "stacks", "aria-label": "Stacks" },
-        h("table", { class: "list folds" }, h("thead", {}, h("tr", {}, ["Stack", "State", "Addresses", "Deployed"].map((name) => h("th", { scope: "col" }, name)))), h("tbody", {}, listed.map(row))),
+        listTable(["Stack", "State", "Addresses", "Deployed"], listed.map(row)),
         all.length > listed.length && h("p", {}, h("a", { href: "/stacks" }, `All ${all.length} stacks`)),
       );
     }

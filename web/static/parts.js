@@ -203,6 +203,13 @@ export function copyable(text, label = "Copy") {
 
 export { withCode } from "./dom.js";
 
+/** A table that folds on a narrow screen. With `actions`, it has a last column for buttons. */
+export function listTable(columns, rows, { actions = false, ...attributes } = /** @type {Record<string, unknown>} */ ({})) {
+  const headings = columns.map((name) => h("th", { scope: "col" }, name));
+  if (actions) headings.push(h("th", {}, h("span", { class: "visually-hidden" }, "Actions")));
+  return h("table", { class: "list folds", ...attributes }, h("thead", {}, h("tr", {}, headings)), h("tbody", {}, rows));
+}
+
 /** The last log lines of a task that has stopped. */
 export function lastLines(task) {
   import("./lastlines.js").catch(() => {}); // without it, the link to the logs still works

@@ -1,7 +1,7 @@
 // The paths between nodes, as web/nodes.py describes them.
 
 import { h } from "./dom.js";
-import { badge, nodeLink, withCode } from "./parts.js";
+import { badge, listTable, nodeLink, withCode } from "./parts.js";
 import { Poll } from "./poll.js";
 import { View } from "./view.js";
 
@@ -34,10 +34,9 @@ class NodePaths extends View {
 
   render() {
     const { title = "Paths", paths = [], notes = [] } = this.#poll.value;
-    const columns = ["Between", "Path", "Encrypted", "Cause"].map((name) => h("th", { scope: "col" }, name));
     return [
       h("h2", {}, title),
-      paths.length > 0 && h("table", { class: "list folds", key: "paths" }, h("thead", {}, h("tr", {}, columns)), h("tbody", {}, paths.map(pathRow))),
+      paths.length > 0 && listTable(["Between", "Path", "Encrypted", "Cause"], paths.map(pathRow), { key: "paths" }),
       notes.map((note) => h("p", { class: "muted small above", key: note }, withCode(`${note}.`))),
     ];
   }

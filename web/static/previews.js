@@ -5,7 +5,7 @@ import { byName, cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { confirm } from "./notices.js";
-import { badge, conditionOfSummary, formatDuration, linkTo, since, withCode } from "./parts.js";
+import { badge, conditionOfSummary, formatDuration, linkTo, listTable, since, withCode } from "./parts.js";
 import { may } from "./session.js";
 import { addressList } from "./summary.js";
 
@@ -58,9 +58,8 @@ export function previewList(stack) {
   const { waiting_branches: waiting = [], preview_obstacle: obstacle = "" } = cluster.get("stack", stack) ?? {};
   if (previews.length === 0 && !obstacle) return null;
   const names = waiting.slice(0, SHOWN_BRANCHES).join(", ") + (waiting.length > SHOWN_BRANCHES ? " and others" : "");
-  const headings = ["Preview", "State", "Addresses", "Branch", "Age", "Expires"].map((name) => h("th", { scope: "col" }, name));
   return [
-    previews.length > 0 && h("table", { class: "list folds", key: "previews", "aria-label": `Previews of ${stack}` }, h("thead", {}, h("tr", {}, headings, h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))), h("tbody", {}, previews.map(row))),
+    previews.length > 0 && listTable(["Preview", "State", "Addresses", "Branch", "Age", "Expires"], previews.map(row), { actions: true, key: "previews", "aria-label": `Previews of ${stack}` }),
     obstacle && h("p", { class: "muted break", key: "obstacle" }, `No preview${names && ` of ${names}`}: `, withCode(obstacle)),
   ];
 }

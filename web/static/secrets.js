@@ -5,7 +5,7 @@ import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { confirm, dialog, form } from "./notices.js";
-import { empty, linkTo, since, stackOf } from "./parts.js";
+import { empty, linkTo, listTable, since, stackOf } from "./parts.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
 
@@ -38,12 +38,7 @@ customElements.define(
         h("div", { class: "row" }, h("h2", { class: "grow" }, KINDS[kind].title), may("operator") && h("button", { class: "button", onclick: () => create(kind) }, icon("plus"), kind === "secret" ? "New secret" : "New config")),
         all.length === 0
           ? h("p", { class: "muted" }, KINDS[kind].none)
-          : h(
-              "table",
-              { class: "list folds" },
-              h("thead", {}, h("tr", {}, ["Name", "Stack", "Used by", "Created"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
-              h("tbody", {}, all.map((object) => this.#row(kind, object))),
-            ),
+          : listTable(["Name", "Stack", "Used by", "Created"], all.map((object) => this.#row(kind, object)), { actions: true }),
       );
     }
 

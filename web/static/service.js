@@ -11,7 +11,7 @@ import { pollRepositories } from "./repository.js";
 import { follow, usageOf } from "./usage.js";
 import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, isLost, linkTo, nodeLink, plural, problemCard, quoted, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, isLost, linkTo, listTable, nodeLink, plural, problemCard, quoted, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { addressList } from "./summary.js";
@@ -125,12 +125,7 @@ customElements.define(
         h("div", { class: "row" }, h("h2", { class: "grow" }, "Tasks"), h("a", { class: "small", href: history ? serviceUrl : `${serviceUrl}?history` }, history ? "Hide stopped tasks" : "Show stopped tasks")),
         shown.length === 0
           ? h("p", { class: "muted" }, "No tasks are running or requested.")
-          : h(
-              "table",
-              { class: "list folds tasks" },
-              h("thead", {}, h("tr", {}, ["Task", "State", "Node", "Age", "Usage"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
-              h("tbody", {}, shown.map((task) => this.#task(task))),
-            ),
+          : listTable(["Task", "State", "Node", "Age", "Usage"], shown.map((task) => this.#task(task)), { actions: true, class: "list folds tasks" }),
       );
     }
 

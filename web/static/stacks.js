@@ -9,7 +9,7 @@ import { follow, usageOf } from "./usage.js";
 import { graph } from "./graph.js";
 import { icon } from "./icons.js";
 import { outsideFilesCard, pollOutsideFiles } from "./outside-files.js";
-import { badge, conditionOfService, conditionOfSummary, empty, imageOf, linkTo, plural, problemBox, problemCard, shortName, since, size, stacks } from "./parts.js";
+import { badge, conditionOfService, conditionOfSummary, empty, imageOf, linkTo, listTable, plural, problemBox, problemCard, shortName, since, size, stacks } from "./parts.js";
 import { previewList, previewText, removePreview } from "./previews.js";
 import { pollHistory, releaseCard } from "./release.js";
 import { pollRepositories, repositoryBadge, repositoryCard } from "./repository.js";
@@ -145,12 +145,7 @@ customElements.define(
 
     #table(services) {
       if (services.length === 0) return h("p", { class: "muted" }, "No services are deployed.");
-      return h(
-        "table",
-        { class: "list folds services" },
-        h("thead", {}, h("tr", {}, ["Service", "State", "Image", "Addresses", "Usage"].map((name) => h("th", { scope: "col" }, name)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
-        h("tbody", {}, services.map((service) => this.#row(service))),
-      );
+      return listTable(["Service", "State", "Image", "Addresses", "Usage"], services.map((service) => this.#row(service)), { actions: true, class: "list folds services" });
     }
 
     #row(service) {

@@ -4,7 +4,7 @@ import { fetchJson } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, desiredStateOf, empty, facts, lastLines, linkTo, nodeLink, since, stateOf } from "./parts.js";
+import { alive, badge, conditionOf, desiredStateOf, empty, facts, lastLines, linkTo, listTable, nodeLink, since, stateOf } from "./parts.js";
 import { title } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
@@ -91,22 +91,16 @@ customElements.define(
         "section",
         { class: "card", key: "before", "aria-label": "Other tasks in this slot" },
         h("h2", {}, "Other tasks in this slot"),
-        h(
-          "table",
-          { class: "list folds" },
-          h("thead", {}, h("tr", {}, ["Created", "State", "Node", "Reason"].map((name) => h("th", { scope: "col" }, name)))),
-          h(
-            "tbody",
-            {},
-            others.map((each) =>
-              h(
-                "tr",
-                { key: each.id },
-                h("td", {}, h("a", { href: linkTo.task(each) }, since(each.meta?.created_at), " ago")),
-                h("td", { "data-label": "State" }, badge(conditionOf(each))),
-                h("td", { "data-label": "Node" }, nodeLink(each.node_id)),
-                h("td", { "data-label": "Reason", class: "muted break" }, conditionOf(each).reason || (alive(each) ? "" : each.status?.message)),
-              ),
+        listTable(
+          ["Created", "State", "Node", "Reason"],
+          others.map((each) =>
+            h(
+              "tr",
+              { key: each.id },
+              h("td", {}, h("a", { href: linkTo.task(each) }, since(each.meta?.created_at), " ago")),
+              h("td", { "data-label": "State" }, badge(conditionOf(each))),
+              h("td", { "data-label": "Node" }, nodeLink(each.node_id)),
+              h("td", { "data-label": "Reason", class: "muted break" }, conditionOf(each).reason || (alive(each) ? "" : each.status?.message)),
             ),
           ),
         ),

@@ -4,7 +4,7 @@ import { act, fetchJson, posting } from "./api.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { confirm, form } from "./notices.js";
-import { empty, since } from "./parts.js";
+import { empty, listTable, since } from "./parts.js";
 import { roleFields, withRoles } from "./role-fields.js";
 import { View } from "./view.js";
 
@@ -43,12 +43,7 @@ customElements.define(
     }
 
     #list() {
-      const table = h(
-        "table",
-        { class: "list folds" },
-        h("thead", {}, h("tr", {}, ["Name", "Roles", "Created"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
-        h("tbody", {}, this.#users.map((user) => this.#row(user))),
-      );
+      const table = listTable(["Name", "Roles", "Created"], this.#users.map((user) => this.#row(user)), { actions: true });
       return h("section", { class: "card", "aria-label": "Users" }, table);
     }
 

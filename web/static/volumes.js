@@ -6,7 +6,7 @@ import { cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { confirm, form, notifyError } from "./notices.js";
-import { badge, elapsed, empty, fixButtons, formatDuration, linkTo, nodeLink, since, size, stackOf, stateOfNode } from "./parts.js";
+import { badge, elapsed, empty, fixButtons, formatDuration, linkTo, listTable, nodeLink, since, size, stackOf, stateOfNode } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
@@ -68,8 +68,7 @@ function otherBackups(entries) {
       h("td", { "data-label": "Backup" }, h("div", {}, describeProtection(entry))),
     ),
   );
-  const head = h("tr", {}, ["State, bind mounts and images", "Destination", "Backup"].map((each) => h("th", { scope: "col" }, each)));
-  return h("section", { class: "card", "aria-label": "Other backups" }, h("table", { class: "list folds" }, h("thead", {}, head), h("tbody", {}, rows)));
+  return h("section", { class: "card", "aria-label": "Other backups" }, listTable(["State, bind mounts and images", "Destination", "Backup"], rows));
 }
 
 customElements.define(
@@ -149,12 +148,7 @@ customElements.define(
       return h(
         "section",
         { class: "card", "aria-label": "Volumes" },
-        h(
-          "table",
-          { class: "list folds" },
-          h("thead", {}, h("tr", {}, ["Volume", "Data", "Backup", "Used by", "Last written"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
-          h("tbody", {}, volumes.map((volume) => this.#row(volume))),
-        ),
+        listTable(["Volume", "Data", "Backup", "Used by", "Last written"], volumes.map((volume) => this.#row(volume)), { actions: true }),
       );
     }
 
