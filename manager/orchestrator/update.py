@@ -34,6 +34,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from enum import Enum, auto
 
 from manager.orchestrator import preflight
 from manager.orchestrator.autoscale import carried_status
@@ -96,68 +97,117 @@ PAUSED_CHECK_PERIOD = 60.0
 """Seconds between checks for free capacity once the update is paused for lack of it."""
 
 
+class UpdateState(Enum):
+    """Where a service's update or rollback stands."""
+
+    IDLE = auto()  # none has begun, or the last one is complete
+    ROLLING = auto()  # it replaces tasks, runs a canary or monitors the new tasks
+    HELD_UP = auto()  # paused for lack of progress; it resumes by itself
+    PAUSED = auto()  # paused by failed tasks; it waits for the user
+
+
+def _classify_update(service: Service) -> UpdateState:
+    if service.update_status is not None and service.update_status.state in PAUSED_UPDATE:
+        return UpdateState.HELD_UP if held_up(service) else UpdateState.PAUSED
+    return UpdateState.ROLLING if updating(service) else UpdateState.IDLE
+
+
 def advance(context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequence[Slot] = ()) -> None:
     """Start, continue, pause or complete the service's rolling update. Call this after `slots.settle`.
 
     `paused_slots` are the slots (replicas) on nodes with availability `pause`. They get no new tasks, but a task that
     is already starting there still counts towards the update's `parallelism`.
     """
-    status = context.service.update_status
-    if status is not None and status.state in PAUSED_UPDATE:
-        if not held_up(context.service):
-            return
-        if not _can_resume(context, slots, paused_slots, status):
-            if not any(_failure(context, slot, status) for slot in slots) and _free_capacity(context, slots):
-                # The status now has the stop-first note
-                _resume(context, context.service.update_status or status)
-            return
-        status = _resume(context, status)
+    state = _classify_update(context.service)
+    if state is UpdateState.PAUSED:
+        return
+    all_slots = (*slots, *paused_slots)
     todo = [slot for slot in slots if _outdated(context, slot)]
-    if not updating(context.service):
-        inherited = (
-            sum(_unfinished(context, slot) for slot in (*slots, *paused_slots)) if status is None else 0
-        )
-        if not todo and not inherited and context.canary is None:
-            _switch_over(context, (*slots, *paused_slots))  # for tasks that the last update left waiting
-            _free_capacity(context, slots)
-            return
-        status = _begin(context, len(todo) + inherited, status)
-        _begin_canary(context, (*slots, *paused_slots))
-        if inherited:
-            _record_exclusive_volume(context)
-    assert status is not None
-    if not status.total and todo:
-        status = _write(
-            context, replace(status, total=len(todo), started_at=status.started_at or context.now)
-        )
+    match state:
+        case UpdateState.IDLE:
+            status = _begin_if_needed(context, slots, all_slots, todo)
+        case UpdateState.HELD_UP:
+            status = _resume_if_possible(context, slots, all_slots, todo)
+        case UpdateState.ROLLING:
+            status = context.service.update_status
+    if status is None:
+        return
+    if not status.total and todo:  # a rollback begins without a count
+        started_at = status.started_at or context.now
+        status = _write(context, replace(status, total=len(todo), started_at=started_at))
     status = _extend_deadline_for_data(context, status)
-    in_flight_tasks = [
-        task for slot in (*slots, *paused_slots) if (task := _in_flight(context, slot, status)) is not None
-    ]
-    failures = [
-        task for slot in (*slots, *paused_slots) if (task := _failure(context, slot, status)) is not None
-    ]
+    in_flight = _handle_failures(context, slots, all_slots, status)
+    if in_flight is None:
+        return
+    _switch_over(context, all_slots)
+    if not _free_capacity(context, slots):
+        _replace_or_complete(context, slots, todo, status, in_flight)
+
+
+def _begin_if_needed(
+    context: ServiceContext, slots: Sequence[Slot], all_slots: Sequence[Slot], todo: Sequence[Slot]
+) -> UpdateStatus | None:
+    """Begin an update and return its status, or return None if there is nothing to update."""
+    last = context.service.update_status
+    inherited = sum(_unfinished(context, slot) for slot in all_slots) if last is None else 0
+    if not todo and not inherited and context.canary is None:
+        _switch_over(context, all_slots)  # for tasks that the last update left waiting
+        _free_capacity(context, slots)
+        return None
+    status = _begin(context, len(todo) + inherited, last)
+    _begin_canary(context, all_slots)
+    if inherited:
+        _record_exclusive_volume(context)
+    return status
+
+
+def _resume_if_possible(
+    context: ServiceContext, slots: Sequence[Slot], all_slots: Sequence[Slot], todo: Sequence[Slot]
+) -> UpdateStatus | None:
+    """Resume an update that is held up. Return its status if it can continue in this pass."""
+    status = context.service.update_status
+    assert status is not None
+    if _can_resume(context, all_slots, todo, status):
+        return _resume(context, status)
+    # No old task is stopped to make room for a spec that has already failed.
+    if not any(_failure(context, slot, status) for slot in slots) and _free_capacity(context, slots):
+        _resume(context, context.service.update_status or status)  # it now has the stop-first note
+    return None
+
+
+def _handle_failures(
+    context: ServiceContext, slots: Sequence[Slot], all_slots: Sequence[Slot], status: UpdateStatus
+) -> int | None:
+    """Act on failed and stuck tasks. Return how many tasks stay in flight, or None if too many have failed."""
+    in_flight_tasks = [task for slot in all_slots if (task := _in_flight(context, slot, status))]
+    failures = [task for slot in all_slots if (task := _failure(context, slot, status))]
     stuck = _stuck(context, slots, in_flight_tasks, status)
     if _too_many_failures(context, status, len(failures) + len(stuck)):
-        if failures or not _postpones_rollback(context, (*slots, *paused_slots), status):
+        # A task that is only slow may be migrating data, which a rollback would interrupt.
+        if failures or not _postpones_rollback(context, all_slots, status):
             _act_on_failure(context, status, _failure_cause(context, slots, status, failures, stuck))
-        return
-    for task in stuck:
-        _give_up_waiting(context, (*slots, *paused_slots), task)
-    waiting = [task for task in in_flight_tasks if task not in stuck]
-    _switch_over(context, (*slots, *paused_slots))
-    if _free_capacity(context, slots):
-        return
+        return None
+    for task in stuck:  # the update continues without it, though it may still reach RUNNING
+        slot = next(slot for slot in all_slots if slot.key == slot_key(task))
+        context.put(slot, replace(task, rollout="failed"))
+    return len(in_flight_tasks) - len(stuck)
+
+
+def _replace_or_complete(
+    context: ServiceContext, slots: Sequence[Slot], todo: Sequence[Slot], status: UpdateStatus, in_flight: int
+) -> None:
     if context.canary is not None:
         todo = _canary_slots(context, context.canary, slots, todo)
-    obstacle = _start_next(context, slots, todo, len(waiting))
-    if obstacle and not waiting and _past_deadline(context, slots, status):
-        _act_on_failure(context, status, _no_progress(context, obstacle))
+    if todo:
+        obstacle = _start_next(context, slots, todo, in_flight)
+        if obstacle and not in_flight and _past_deadline(context, slots, status):
+            _act_on_failure(context, status, _no_progress(context, obstacle))
+    elif in_flight:
+        return
     elif context.canary is not None:
-        if not todo and not waiting:
-            share, seconds = canary.percent(context.canary.weight), f"{context.canary.duration:g}"
-            _record_obstacle(context, reason(Code.CANARY, share=share, seconds=seconds))
-    elif not todo and not waiting and not _monitored(context, slots, status):
+        share, seconds = canary.percent(context.canary.weight), f"{context.canary.duration:g}"
+        _record_obstacle(context, reason(Code.CANARY, share=share, seconds=seconds))
+    elif not _monitored(context, slots, status):
         _complete(context, status)
 
 
@@ -221,21 +271,21 @@ def _stays_empty(context: ServiceContext, slot: Slot) -> bool:
 
 
 def _can_resume(
-    context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequence[Slot], status: UpdateStatus
+    context: ServiceContext, all_slots: Sequence[Slot], todo: Sequence[Slot], status: UpdateStatus
 ) -> bool:
     """Return whether an update that was paused for lack of progress can resume. It can in either of two cases:
 
     - One of its new tasks is now ready to start, and waits only for the old task to stop.
     - All of its new tasks so far are running, and either no outdated slot (replica) remains or at least one outdated
       slot can now get its new task."""
-    for slot in (*slots, *paused_slots):
-        task = _in_flight(context, slot, status)
-        if task is not None and _ready_to_switch(context, slot, task):
-            return True
-    in_flight_tasks = (_in_flight(context, slot, status) for slot in (*slots, *paused_slots))
-    if any(task is not None and not running(task) for task in in_flight_tasks):
+    all_running = True
+    for slot in all_slots:
+        if task := _in_flight(context, slot, status):
+            if _ready_to_switch(context, slot, task):
+                return True
+            all_running &= running(task)
+    if not all_running:
         return False
-    todo = [slot for slot in slots if _outdated(context, slot)]
     start_first, capacity = context.starts_first, CapacityCheck(context)
     if not todo or any(not _obstacle(context, capacity, slot, start_first) for slot in todo):
         return True
@@ -389,13 +439,6 @@ def _drained_at(context: ServiceContext, slots: Sequence[Slot], late: Sequence[T
     return min(stopped_at, max(task.meta.created_at for task in late) + allowance)
 
 
-def _give_up_waiting(context: ServiceContext, slots: Sequence[Slot], task: Task) -> None:
-    """Count the task as failed, so that the update continues without it. The task may still reach RUNNING."""
-    for slot in slots:
-        if any(t.id == task.id for t in slot.live):
-            context.put(slot, replace(task, rollout="failed"))
-
-
 def _deadline(context: ServiceContext) -> float:
     """Return the seconds without progress after which the update fails; 0 means never."""
     configured = rollout_config(context.service).progress_deadline
@@ -405,14 +448,10 @@ def _deadline(context: ServiceContext) -> float:
 def _past_deadline(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> bool:
     """Return whether the update has been blocked past its progress deadline. If not, schedule another check."""
     seconds = _deadline(context)
-    last = _last_progress(context, slots, status) + seconds
-    if not seconds or last > context.now:
-        context.wake_at(
-            context.service_key,
-            min(last, context.now + CHECK_PERIOD) if seconds else context.now + CHECK_PERIOD,
-        )
-        return False
-    return True
+    deadline = _last_progress(context, slots, status) + (seconds or math.inf)
+    if deadline > context.now:
+        context.wake_at(context.service_key, min(deadline, context.now + CHECK_PERIOD))
+    return deadline <= context.now
 
 
 def _last_progress(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> float:
@@ -499,8 +538,6 @@ def _start_next(
     """Replace the tasks of the next slots (replicas), up to the update's parallelism. If no task could be replaced,
     return the reason."""
     parallelism = rollout_config(context.service).parallelism
-    if not todo:
-        return None
     free_slots = len(todo) if parallelism == 0 else max(0, parallelism - in_flight)
     if free_slots >= len(todo) and any(slot.runs for slot in todo) and _on_probation(context, slots):
         free_slots = len(todo) - 1
