@@ -236,50 +236,48 @@ def shut_down_exited(context: ServiceContext, slot: Slot) -> None:
 
 
 def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
-    """Stop the redundant tasks of a slot (one replica of a service) that has several live tasks. These tasks are kept:
-
-    - The newest running task of the service's current spec, and any newer tasks that are still starting.
-    - Possibly one running task of an older spec, if no task of the current spec is running yet.
-    - The old running task while its replacement is on probation (see `_kept_for_probation`).
-    - The oldest running task during an update's canary phase, in which the old and new versions run side by side.
-
-    A running task without data gives way to one that has the replica's anonymous volumes.
-    """
-    tasks = slot.live
-    if len(tasks) < 2:
+    """Stop the redundant tasks of a slot (one replica of a service) that has several live tasks."""
+    if len(slot.live) < 2:
         return
-    clean = [t for t in tasks if context.clean(t)]
-    serving = [t for t in tasks if running(t)]
-    serving = [
-        t for t in serving if t.status.written_volumes or not _lacks_replica_data(context, slot, t)
-    ] or serving
-    best = next((t for t in reversed(serving) if t in clean), None)
-    stable = (
-        next(filter(running, tasks), None)
-        if context.canary is not None and not context.exclusive_volume
-        else None
-    )
-    newest_running = serving[-1:]
-    released = [t for t in clean if holds_resources(t) and t.desired_state > TaskState.READY]
-    if stable is not None and not context.clean(stable):
-        keep = [stable, *clean]
-    elif best is not None:
-        keep = [t for t in clean if age_order(t) >= age_order(best)]
-        keep += _kept_for_probation(context, slot, best)
-    elif newest_running and any(_lacks_replica_data(context, slot, t) for t in released):
+    kept = _choose_tasks_to_keep(context, slot)
+    for task in slot.live:
+        if task not in kept:
+            context.set_desired_state(slot, task, TaskState.SHUTDOWN)
+
+
+def _choose_tasks_to_keep(context: ServiceContext, slot: Slot) -> list[Task]:
+    new = list(filter(context.clean, slot.live))
+    serving = list(filter(running, slot.live))
+    # A canary runs beside the old version, unless both would write to a volume that allows only one task.
+    if context.canary is not None and not context.exclusive_volume and serving and serving[0] not in new:
+        return [serving[0], *new]
+    # A task with an empty volume gives way to one that has written data, or has the replica's anonymous volumes.
+    with_data = [t for t in serving if t.status.written_volumes or not _lacks_replica_data(context, slot, t)]
+    serving = with_data or serving
+    successor = next(filter(context.clean, reversed(serving)), None)
+    if successor is None:
+        return _choose_tasks_before_switch(context, slot, serving[-1:], new)
+    # The successor takes over. Any newer task is on its way to replace it in turn.
+    kept = [task for task in new if age_order(task) >= age_order(successor)]
+    return kept + _kept_for_probation(context, slot, successor)
+
+
+def _choose_tasks_before_switch(
+    context: ServiceContext, slot: Slot, old: list[Task], new: list[Task]
+) -> list[Task]:
+    """Return the tasks to keep while none of the `new` ones can take over from the `old` running task, if any."""
+    released = [task for task in new if holds_resources(task) and task.desired_state > TaskState.READY]
+    if old and any(_lacks_replica_data(context, slot, task) for task in released):
         # The old task first wrote to an anonymous volume during a start-first update. The update replaces it again, in
         # stop-first order, with a task that inherits the volume.
-        keep = newest_running
-    elif context.exclusive_volume and released and _share_volume(tasks):
-        # The service was scaled to one during a start-first update, so only one task may use its volume. A new task
-        # that is not prepared yet gives way, and the update replaces the old task again, in stop-first order.
-        prepared = any(t.status.state >= TaskState.READY for t in released)
-        keep = newest_running if newest_running and not prepared else clean
-    else:
-        keep = [*clean, *newest_running] or tasks[-1:]
-    for task in tasks:
-        if task not in keep:
-            context.set_desired_state(slot, task, TaskState.SHUTDOWN)
+        return old
+    if context.exclusive_volume and released and _share_volume(slot.live):
+        # The service was scaled to one during a start-first update, so only one task may use its volume. A prepared
+        # new task may already be writing. Any other gives way, and the update tries again in stop-first order.
+        prepared = any(task.status.state >= TaskState.READY for task in released)
+        return old if old and not prepared else new
+    # No data is at risk, so the old task serves until a new one runs. The slot is never left empty.
+    return [*new, *old] or slot.live[-1:]
 
 
 def _kept_for_probation(context: ServiceContext, slot: Slot, new: Task) -> list[Task]:
