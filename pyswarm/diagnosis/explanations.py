@@ -64,7 +64,7 @@ from pyswarm.rules.tasks import (
     wanted,
 )
 from pyswarm.rules.up_to_date import Known
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error, update_state
 from pyswarm.status.wording import advice, plain_text
@@ -197,63 +197,85 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: S
         # It comes before any other problem, because it destroys data for as long as it lasts.
         state, todo = Health("unhealthy", (shared,)), (advice(shared, name=name),)
         return Answer(about=name, well=False, said=(_sentence(shared),), todo=todo, health=state)
-    if state.notice is None and (unused := unused_inherited_volume(found, tasks, cluster.volumes)):
-        state = replace(state, notice=unused)
-    failed = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)
-    last = failed[0] if failed else None
+    notices = list(_find_notices(found, tasks, state, cluster))
+    state = replace(state, notice=next(iter(notices), None))
+    notes = (*map(_notice, notices), *_describe_operation(found, tasks, progress, cluster))
     volumes = _volumes_of(found, tasks, cluster)
-    data = tuple(text for each in volumes for text in _failover(each, cluster))
-    notice = (_notice(state.notice),) if state.notice else ()
-    left = [text for each in volumes for text in left_data.notices(each, cluster.known.nodes)]
-    if left := left + left_data.in_volumes(cluster.volumes, service=name):
-        notice, state = (*notice, *map(_sentence, left)), replace(state, notice=state.notice or left[0])
-    if progress.restart_loop is not None:
-        notice = (*notice, _sentence(progress.restart_loop))
-    hosts = {task.node_id for task in tasks if not terminal(task.status.state)}
-    nodes = [node for node in cluster.known.nodes.values() if node.id in hosts]
-    notice = (*notice, *map(_sentence, limit_warnings(nodes, [found])))
-    if schedule := summarize_schedule(found, cluster.now):
-        notice = (*notice, *(f"{label}: {text}" for label, text in schedule.facts(cluster.now).items()))
+    failovers = tuple(text for volume in volumes for text in _failover(volume, cluster))
+    failed = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)
     if state.healthy:
         nodes = cluster.known.nodes.values()
-        skipped = map(
-            _sentence, (*notes_on_sockets(nodes, [found]), *notes_on_platforms(nodes, [found.spec]))
-        )
-        sentences = (
-            _healthy(found, progress, cluster),
-            *notice,
-            *skipped,
-            *_recent_failures(failed, cluster),
-            *data,
-        )
-        return Answer(about=name, well=True, said=sentences, of_data=data, health=state)
+        skipped = (*notes_on_sockets(nodes, [found]), *notes_on_platforms(nodes, [found.spec]))
+        details = (*notes, *map(_sentence, skipped), *_recent_failures(failed, cluster), *failovers)
+        headline = _healthy(found, progress, cluster)
+        return Answer(about=name, well=True, said=(headline, *details), of_data=failovers, health=state)
     shortfall = tuple(_shortfall(found, progress, state, cluster))
     attempts = tuple(_attempts(failed, tasks, cluster, " ".join(shortfall)))
     update = _update(found, progress, " ".join((*shortfall, *attempts)))
-    sentences = (*shortfall, *data, *attempts, *update, *notice)
-    waits_for_volume = any(each.find(Code.WAITING_FOR_VOLUME_NODE) for each in state.reasons)
-    unrestored = any(why.find(Code.WAITING_FOR_CLUSTER_RESTORE) for why in state.reasons)
-    image_lost = last is not None and _lacks_built_image(last, found)
-    held_back = (each for task in tasks for each in obstacles(task, cluster.now))
-    reasons = (*state.reasons, _canary(found), task_error(last.status) if last else None)
-    if found.spec.cron is not None and progress.running:  # do not advise a run beside the active one
-        unfinished = (Code.RUN_LOST, Code.RUN_UNREACHABLE, Code.RUN_DRAINED, Code.RUN_INTERRUPTED)
-        reasons = [why for why in reasons if why and not any(map(why.find, unfinished))]
-    todo = (
-        _REBUILD if image_lost else advice(*reasons, name=name) or advice(*held_back, name=name),
-        _dependency_advice(state),
-        *(_restore_advice(each, cluster) for each in volumes if not unrestored),
-        "" if waits_for_volume or unrestored or image_lost else _rollback_advice(found),
-    )
+    last = failed[0] if failed else None
+    remedies = tuple(filter(None, _suggest_remedies(found, tasks, last, progress, state, cluster)))
     return Answer(
         about=name,
         well=False,
-        said=sentences,
-        todo=tuple(filter(None, todo)) or (f"Follow its progress with `pyswarm service ps {name}`.",),
+        said=(*shortfall, *failovers, *attempts, *update, *notes),
+        todo=remedies or (f"Follow its progress with `pyswarm service ps {name}`.",),
         log_of=last.id if last is not None and last.status.container_id else "",
-        of_data=data,
+        of_data=failovers,
         health=state,
     )
+
+
+def _find_notices(
+    service: Service, tasks: Sequence[Task], state: Health, cluster: Snapshot
+) -> Iterable[Reason]:
+    """Yield the notices, most important first. Data that was left behind gets one even if the service is healthy."""
+    if notice := state.notice or unused_inherited_volume(service, tasks, cluster.volumes):
+        yield notice
+    for volume in _volumes_of(service, tasks, cluster):
+        yield from left_data.notices(volume, cluster.known.nodes)
+    yield from left_data.in_volumes(cluster.volumes, service=service.spec.name)
+
+
+def _describe_operation(
+    service: Service, tasks: Sequence[Task], progress: Progress, cluster: Snapshot
+) -> Iterable[str]:
+    if progress.restart_loop is not None:
+        yield _sentence(progress.restart_loop)
+    node_ids = {task.node_id for task in tasks if not terminal(task.status.state)}
+    nodes = [node for node in cluster.known.nodes.values() if node.id in node_ids]
+    yield from map(_sentence, limit_warnings(nodes, [service]))
+    if schedule := summarize_schedule(service, cluster.now):
+        yield from (f"{label}: {text}" for label, text in schedule.facts(cluster.now).items())
+
+
+def _suggest_remedies(
+    service: Service,
+    tasks: Sequence[Task],
+    failed: Task | None,
+    progress: Progress,
+    state: Health,
+    cluster: Snapshot,
+) -> Iterable[str]:
+    name = service.spec.name
+    reasons = (*state.reasons, _canary(service), task_error(failed.status) if failed else None)
+    if service.spec.cron is not None and progress.running:  # do not advise a run beside the active one
+        unfinished = (Code.RUN_LOST, Code.RUN_UNREACHABLE, Code.RUN_DRAINED, Code.RUN_INTERRUPTED)
+        reasons = [why for why in reasons if why and not any(map(why.find, unfinished))]
+    held_back = (obstacle for task in tasks for obstacle in obstacles(task, cluster.now))
+    image_lost = failed is not None and _lacks_built_image(failed, service)
+    yield _REBUILD if image_lost else advice(*reasons, name=name) or advice(*held_back, name=name)
+    if unmet := _find_reason(state, Code.DEPENDENCY_UNMET):
+        yield f"Check {unmet.argument('service')} first: `pyswarm why {unmet.argument('service')}`."
+    if _find_reason(state, Code.WAITING_FOR_CLUSTER_RESTORE):
+        return  # the cluster's restore brings the data back
+    yield from (_restore_advice(volume, cluster) for volume in _volumes_of(service, tasks, cluster))
+    # A rollback brings back neither a volume's node nor an image.
+    if can_roll_back(service) and not image_lost and not _find_reason(state, Code.WAITING_FOR_VOLUME_NODE):
+        yield f"To return to the previous version, run `{rollback_command(service)}`."
+
+
+def _find_reason(state: Health, code: Code) -> Reason | None:
+    return next(filter(None, (reason.find(code) for reason in state.reasons)), None)
 
 
 def _notice(notice: Reason) -> str:
@@ -339,13 +361,6 @@ def _canary(found: Service) -> Reason | None:
     return found.update_status.reason if found.update_status is not None and found.in_canary else None
 
 
-def _dependency_advice(state: Health) -> str:
-    unmet = next(filter(None, (each.find(Code.DEPENDENCY_UNMET) for each in state.reasons)), None)
-    if unmet is None:
-        return ""
-    return f"Check {unmet.argument('service')} first: `pyswarm why {unmet.argument('service')}`."
-
-
 def can_roll_back(found: Service) -> bool:
     """Return whether the service was updated, and could go back to its previous version."""
     status = found.update_status
@@ -359,12 +374,6 @@ def _lacks_built_image(failed: Task, service: Service) -> bool:
     error, template = task_error(failed.status), service.spec.task
     built = template.pull_policy == "build" and failed.spec.container.image == template.container.image
     return built and error is not None and bool(error.find(Code.IMAGE_UNAVAILABLE))
-
-
-def _rollback_advice(found: Service) -> str:
-    if not can_roll_back(found):
-        return ""
-    return f"To return to the previous version, run `{rollback_command(found)}`."
 
 
 # ---------------------------------------------------------------------------------------------- tasks
@@ -455,27 +464,24 @@ def _dns_addresses(found: Node, state: DnsResponse | None) -> list[str]:
 def stack(name: str, cluster: Snapshot) -> list[Answer]:
     """Return the diagnoses of the stack's services and volumes that need attention. Services that only wait for other
     services come last."""
-    services = [each for each in cluster.known.services.values() if each.spec.labels.get(STACK_LABEL) == name]
-    answers = [service(each, cluster) for each in services]
-    answers += [listed_volume(v, cluster) for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == name]
-    answers += [domain(each, cluster) for each in cluster.domains if each.stack == name]
-    answers += [repository(each) for each in cluster.repositories if each.id == name]
+    services = [member for member in cluster.known.services.values() if stack_of(member) == name]
+    revisions = [revision for revision in cluster.revisions if revision.stack == name]
+    answers = [service(member, cluster) for member in services]
+    answers += [listed_volume(member, cluster) for member in cluster.volumes if stack_of(member) == name]
+    answers += [domain(member, cluster) for member in cluster.domains if member.stack == name]
+    answers += [repository(source) for source in cluster.repositories if source.id == name]
     if all(service.pending_delete for service in services):
-        answers += [_never_started(r) for r in cluster.revisions if r.stack == name and r.state == "failed"]
+        answers += [_never_started(revision) for revision in revisions if revision.state == "failed"]
     answers.sort(key=lambda answer: (waits_for_others(answer), answer.about))
-    healthy = Answer(about=name, well=True, said=("All services are healthy.",))
-    newest = max(
-        (each for each in cluster.revisions if each.stack == name), key=lambda each: each.number, default=None
-    )
+    said, todo = ("All services are healthy.",), ()
+    newest = max(revisions, key=lambda revision: revision.number, default=None)
     if newest and newest.state == "failed" and not newest.applied_at:
-        failure = _sentence(f"Revision {newest.number} failed, and changed nothing: {failure_text(newest)}")
-        healthy = replace(healthy, said=(*healthy.said, failure), todo=(advice_for(newest),))
+        said += (_sentence(f"Revision {newest.number} failed, and changed nothing: {failure_text(newest)}"),)
+        todo = (advice_for(newest),)
     elif newest and newest.automatic:
-        failure = f"The last deploy failed, and the stack returned to revision {newest.restores}."
-        healthy = replace(
-            healthy, said=(*healthy.said, failure), todo=(f"`pyswarm stack history {name}` shows why.",)
-        )
-    return _noteworthy(answers, healthy)
+        said += (f"The last deploy failed, and the stack returned to revision {newest.restores}.",)
+        todo = (f"`pyswarm stack history {name}` shows why.",)
+    return _noteworthy(answers, Answer(about=name, well=True, said=said, todo=todo))
 
 
 def _never_started(revision: StackRevision) -> Answer:
@@ -502,7 +508,7 @@ def repository(found: GitSource) -> Answer:
 
 
 def waits_for_others(answer: Answer) -> bool:
-    return any(each.find(Code.WAITING_FOR_DEPENDENCIES) for each in answer.health.reasons)
+    return _find_reason(answer.health, Code.WAITING_FOR_DEPENDENCIES) is not None
 
 
 def everything(cluster: Snapshot) -> list[Answer]:
@@ -714,7 +720,7 @@ def lost_writes(volume: Volume, cluster: Snapshot) -> str:
         is_fenced = volume.spec.failover and previous.status.since + volume.spec.failover <= cluster.now
         if may_be_cut_off(previous) and not is_fenced:
             text += " That node is unreachable, and may still be writing."
-    stack, failed_over_at = volume.spec.labels.get(STACK_LABEL), max(volume.replaced_at, default=0.0)
+    stack, failed_over_at = stack_of(volume), max(volume.replaced_at, default=0.0)
     for revision in cluster.revisions:
         if revision.stack == stack and volume.started_from < revision.applied_at < failed_over_at:
             text += (
