@@ -9,7 +9,7 @@ from __future__ import annotations
 import graphlib
 import os
 import posixpath
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -35,7 +35,8 @@ from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.images.references import tagged
 from pyswarm.objects.anonymous_volumes import SLOT
 from pyswarm.remote.dockerd import Json
-from pyswarm.specs import Mount, PortConfig, ServiceSpec, with_container
+from pyswarm.specs import ContainerSpec, Mount, PortConfig, ServiceSpec, with_container
+from pyswarm.stack_names import member_name
 from pyswarm.validation import docker_socket
 
 ENV_FILES_LABEL = "com.docker.compose.project.environment_file"
@@ -107,7 +108,7 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
             *dict.fromkeys(copy for each in services.values() for copy in _anonymous_copies(each, host)),
         ),
         images={
-            f"{name}_{key}": Image.of(first["Config"]["Image"], id=first["Image"], node=host)
+            member_name(name, key): Image.of(first["Config"]["Image"], id=first["Image"], node=host)
             for key, (first, *_) in services.items()
         },
         ports=tuple(
@@ -265,40 +266,60 @@ def _why_not_own_files(stack: Stack, details: Mapping[str, Json]) -> str:
     except ComposeErrors as errors:
         return f"its own files cannot be loaded ({str(errors).splitlines()[0]})"
     for key, containers in by_service(stack.containers).items():
-        spec = specs.get(f"{stack.name}_{key}")
+        spec = specs.get(member_name(stack.name, key))
         if spec is None:
             return f"{files[0]} no longer has the service {key}"
         for container in containers:
-            if found := differences(spec, container, details.get(container["Image"], {})):
-                return f"service {key} differs from {files[0]} in {', '.join(found)}"
+            if settings := list_differences(spec, container, details.get(container["Image"], {})):
+                return f"service {key} differs from {files[0]} in {', '.join(settings)}"
     return ""
 
 
-def differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
+def list_differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
     """List the settings in which a container differs from its service in the Compose file.
 
     Differences arise if the file was edited after the container was created, or if the file refers to variables that
     were set only in the shell that ran `docker compose up`.
     """
-    wanted, config, base = spec.task.container, container["Config"], image.get("Config") or {}
-    has, inherited = set(config.get("Env") or ()), set(base.get("Env") or ())
-    variables = ({each for each in wanted.env if "=" in each} - has) | (has - inherited - set(wanted.env))
-    found = [f"the variable {name}" for name in sorted({each.partition("=")[0] for each in variables})]
-    if wanted.image not in (tagged(config["Image"]), tagged(config["Image"].replace("_", "-"))):
-        found.append("its image")
-    default = () if wanted.command is not None else base.get("Cmd") or ()
-    if list(default if wanted.args is None else wanted.args) != (config.get("Cmd") or []):
-        found.append("its command")
-    entrypoint = base.get("Entrypoint") if wanted.command is None else wanted.command
-    if [*filter(None, entrypoint or ())] != [*filter(None, config.get("Entrypoint") or ())]:
-        found.append("its entrypoint")
-    if (wanted.user or base.get("User") or "") != (config.get("User") or ""):
-        found.append("its user")
-    found += [
-        f"the label {name}"
-        for name, value in sorted(wanted.labels.items())
-        if config["Labels"].get(name) != value and not name.startswith(_OWN_LABELS)
+    wanted, config, defaults = spec.task.container, container["Config"], image.get("Config") or {}
+    return [
+        *_compare_variables(wanted, config, defaults),
+        *_compare_process(wanted, config, defaults),
+        *_compare_labels(wanted, config),
+        *_compare_mounts(wanted, container),
+        *_compare_ports(spec, container),
     ]
+
+
+def _compare_variables(wanted: ContainerSpec, config: Json, defaults: Json) -> list[str]:
+    actual = set(config.get("Env") or ())
+    missing = {entry for entry in wanted.env if "=" in entry} - actual
+    extra = actual.difference(wanted.env, defaults.get("Env") or ())
+    return [f"the variable {name}" for name in sorted({entry.partition("=")[0] for entry in missing | extra})]
+
+
+def _compare_process(wanted: ContainerSpec, config: Json, defaults: Json) -> Iterator[str]:
+    if wanted.image not in (tagged(config["Image"]), tagged(config["Image"].replace("_", "-"))):
+        yield "its image"
+    entrypoint, command = wanted.command, ()
+    if entrypoint is None:  # the image's command applies only with the image's entrypoint
+        entrypoint, command = defaults.get("Entrypoint") or (), defaults.get("Cmd") or ()
+    if list(command if wanted.args is None else wanted.args) != (config.get("Cmd") or []):
+        yield "its command"
+    if [*filter(None, entrypoint)] != [*filter(None, config.get("Entrypoint") or ())]:
+        yield "its entrypoint"
+    if (wanted.user or defaults.get("User") or "") != (config.get("User") or ""):
+        yield "its user"
+
+
+def _compare_labels(wanted: ContainerSpec, config: Json) -> Iterator[str]:
+    for name, value in sorted(wanted.labels.items()):
+        if config["Labels"].get(name) != value and not name.startswith(_OWN_LABELS):
+            yield f"the label {name}"
+
+
+def _compare_mounts(wanted: ContainerSpec, container: Json) -> list[str]:
+    # Anonymous volumes have no name in the file; `_as_running` carries them over.
     mounted = {
         (mount["Destination"], mount.get("Name") or mount["Source"])
         for mount in container["Mounts"]
@@ -309,9 +330,13 @@ def differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
         for mount in wanted.mounts
         if mount.type in ("volume", "bind") and mount.source
     }
-    files = {posixpath.join("/run/secrets", each.target) for each in wanted.secrets}
-    files |= {posixpath.join("/", each.target) for each in wanted.configs}
-    found += [f"the mount at {path}" for path in sorted({path for path, _ in mounted ^ declared} - files)]
+    # Docker Compose binds secrets and configs, which a spec does not list among its mounts.
+    files = {posixpath.join("/run/secrets", secret.target) for secret in wanted.secrets}
+    files |= {posixpath.join("/", config.target) for config in wanted.configs}
+    return [f"the mount at {path}" for path in sorted({path for path, _ in mounted ^ declared} - files)]
+
+
+def _compare_ports(spec: ServiceSpec, container: Json) -> list[str]:
     published = {
         (target, _address(binding["HostIp"]), binding["HostPort"])
         for target, bindings in (container["HostConfig"].get("PortBindings") or {}).items()
@@ -323,7 +348,7 @@ def differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
         for p in spec.endpoint.ports
         if p.published_port
     }
-    return found if ports == published else [*found, "its ports"]
+    return [] if ports == published else ["its ports"]
 
 
 def specs_of(stack: Stack, node_id: str) -> StackSpecs:
@@ -333,7 +358,7 @@ def specs_of(stack: Stack, node_id: str) -> StackSpecs:
     containers.
     """
     project, specs = _load(stack)
-    containers = {f"{stack.name}_{key}": each for key, each in by_service(stack.containers).items()}
+    containers = {member_name(stack.name, key): group for key, group in by_service(stack.containers).items()}
     running = {name for name, container in containers.items() if is_running(container[0])}
     services = local.localized(specs, project, node_id).services
     services = (_as_running(service, containers[service.name], running) for service in services)
