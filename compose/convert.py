@@ -9,10 +9,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Literal, cast
 
-from compose import convert_domains, convert_fields, model, previews, spec_validation
+from compose import convert_domains, convert_fields, model, spec_validation
 from compose.builds import Build, Builds, image_name
 from compose.errors import Position, Problem, Report
 from compose.generate import hidden_in_errors, without_values
+from compose.previews import read_settings
 from compose.project import Project
 from compose.short_syntax import MAX_PORTS
 from compose.support import without_effect
@@ -138,7 +139,8 @@ class _Converter:
         configs = self._file_objects("config", self._project.configs)
         builder = Builds(self._project, self._stack, self._report)
         builds = [build for name in sorted(self._services) if (build := builder.of(name)) is not None]
-        preview_settings = previews.read_settings(self._project, self._secret_name, self._report)
+        if (previews := read_settings(self._project.tree, self._report)) and previews.basic_auth:
+            previews = replace(previews, basic_auth=self._secret_name(previews.basic_auth))
         self._report.check()
         return StackSpecs(
             stack=self._stack,
@@ -152,7 +154,7 @@ class _Converter:
             external_secrets=self._external("secret", self._project.secrets),
             external_configs=self._external("config", self._project.configs),
             builds=tuple(builds),
-            previews=preview_settings,
+            previews=previews,
             warnings=(*self._project.warnings, *self._report.warnings),
         )
 

@@ -91,9 +91,13 @@ class Problem:
 class ComposeErrors(Invalid):
     """All errors in a project's files, in file order, and the warnings up to the point where loading stopped."""
 
-    def __init__(self, problems: Iterable[Problem], warnings: Iterable[Problem] = ()) -> None:
+    def __init__(
+        self, problems: Iterable[Problem], warnings: Iterable[Problem] = (), ungenerated: Iterable[str] = ()
+    ) -> None:
         self.problems: tuple[Problem, ...] = tuple(problems)
         self.warnings: tuple[Problem, ...] = tuple(warnings)
+        self.ungenerated = frozenset(ungenerated)
+        """The variables of `x-pyswarm.generate` that had no value when loading stopped."""
         super().__init__("\n".join(str(problem) for problem in self.problems))
 
     def pretty(self) -> str:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from compose import model
 from compose.errors import ComposeErrors, Problem, Report
 from compose.tree import Node, below, mapping, sequence
-from pyswarm.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_VARIABLES, hide_values
+from pyswarm.generated_values import ALPHABETS, DEFAULT_LENGTH, MAX_VARIABLES, hide_values, is_value
 
 _PATH = "x-pyswarm.generate"
 
@@ -58,4 +58,4 @@ def hidden_in_errors(values: Mapping[str, str]) -> Generator[None]:
         if not values:
             raise
         problems, warnings = without_values(errors.problems, values), without_values(errors.warnings, values)
-        raise ComposeErrors(problems, warnings) from None
+        raise ComposeErrors(problems, warnings, (n for n in values if not is_value(values[n]))) from None

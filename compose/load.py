@@ -276,11 +276,15 @@ class _Loader:
             self._report.warn('there are no services: "services" is missing or empty', "", root.pos)
         if self._passes.consistency:
             check(root, self._report, disabled)
+        if below(root, "x-pyswarm", "previews") is not None:
+            from compose.previews import read_settings  # imported lazily: it needs the cluster's object types
+
+            read_settings(root, self._report)
         if use is not None and 0 < self._report.passed_over == len(self._report.problems):
             try:
                 use(self._project(root, disabled_node, name))
             except ComposeErrors as more:
-                self._report.problems += more.problems
+                self._report.problems += [new for new in more.problems if new not in self._report.problems]
         self._report.check()
         if strict and self._report.warnings:
             raise ComposeErrors(self._report.warnings)

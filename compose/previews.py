@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 from typing import Literal, cast
 
 from compose import model
 from compose.errors import Report
 from compose.project import Project
-from compose.tree import Node, below, mapping
+from compose.tree import Node, below, mapping, place
 from compose.typed import Typed
 from pyswarm.objects import PreviewSettings
 from pyswarm.validation.domains import canonical_host
@@ -18,11 +17,9 @@ from pyswarm.validation.previews import settings_problems
 _PATH = ("x-pyswarm", "previews")
 
 
-def read_settings(
-    project: Project, secret_name: Callable[[str], str], report: Report
-) -> PreviewSettings | None:
-    """Return the project's settings for previews. `secret_name` maps a secret's key to its name in the cluster."""
-    node = below(project.tree, *_PATH)
+def read_settings(root: Node, report: Report) -> PreviewSettings | None:
+    """Validate and return the merged files' settings for previews."""
+    node = below(root, *_PATH)
     if node is None or node.value is None:
         return None
     known_problems = len(report.problems)
@@ -33,21 +30,21 @@ def read_settings(
         Typed(Node({"previews": node}), model.Previews, "x-pyswarm")["previews"],
         PreviewSettings(),
     )
-    if written.basic_auth and written.basic_auth not in project.secrets:
+    if written.basic_auth and written.basic_auth not in mapping(root.get("secrets")):
         message = f'undefined secret "{written.basic_auth}": declare it under the top-level "secrets"'
-        report.error(message, *project.place(*_PATH, "basic_auth"))
+        report.error(message, *place(root, *_PATH, "basic_auth"))
     settings = PreviewSettings(
         domain=canonical_host(written.domain),
         expire_after=default.expire_after if written.expire_after is None else written.expire_after,
         limit=written.limit or default.limit,
         # Validated against the schema's enum.
         tls=cast(Literal["auto", "acme", "cluster", "off"], written.tls or default.tls),
-        basic_auth=written.basic_auth and secret_name(written.basic_auth),
+        basic_auth=written.basic_auth,
         allow=tuple(written.allow),
         sign_in=tuple(written.sign_in),
     )
     for problem in settings_problems(settings):
-        report.error(problem.text, *project.place(*_PATH, *problem.path))
+        report.error(problem.text, *place(root, *_PATH, *problem.path))
     return settings
 
 

@@ -13,7 +13,7 @@ import yaml
 from compose.errors import Position, Problem
 from compose.generate import Recipe
 from compose.interpolate import Variable
-from compose.tree import Node, below, child_path, mapping, plain, sequence
+from compose.tree import Node, below, mapping, place, plain, sequence
 from pyswarm.generated_values import is_value
 
 if TYPE_CHECKING:
@@ -80,24 +80,12 @@ class Project:
 
     def position(self, *path: str | int) -> Position:
         """Return the source position of the value at `path`: `position("services", "web", "ports", 0)`."""
-        node = self.tree
-        position = node.pos
-        for key in path:
-            if isinstance(key, int) and key < len(items := sequence(node)):
-                node, position = items[key], items[key].pos
-            elif isinstance(key, str) and (child := node.get(key)) is not None:
-                node, position = child, node.key_position(key)
-            else:
-                break
-        return position
+        return place(self.tree, *path)[1]
 
     def place(self, *steps: str | int) -> tuple[str, Position]:
         """Return the dotted path (`services.web.ports[0]`) and the file position of a value, for reporting an error or
         warning about it."""
-        path = ""
-        for step in steps:
-            path = f"{path}[{step}]" if isinstance(step, int) else child_path(path, step)
-        return path, self.position(*steps)
+        return place(self.tree, *steps)
 
     def canonical(self, *, escape: bool = True, keep_env_files: bool = False) -> dict[str, object]:
         """Return the project as plain dicts and lists, in the form that `docker compose config --format json` prints.

@@ -164,3 +164,18 @@ def child_path(path: str, key: str) -> str:
     if "." in key or " " in key or not key:
         key = f'"{key}"'
     return f"{path}.{key}" if path else key
+
+
+def place(node: Node, *steps: str | int) -> tuple[str, Position]:
+    """Return the dotted path of a value below `node`, and its position or that of its nearest existing parent."""
+    path, position = "", node.pos
+    for step in steps:
+        path = f"{path}[{step}]" if isinstance(step, int) else child_path(path, step)
+    for step in steps:
+        if isinstance(step, int) and step < len(items := sequence(node)):
+            node, position = items[step], items[step].pos
+        elif isinstance(step, str) and (child := node.get(step)) is not None:
+            node, position = child, node.key_position(step)
+        else:
+            break
+    return path, position

@@ -46,9 +46,8 @@ def hidden_in_errors(values: Collection[str]) -> Generator[None]:
     except ComposeErrors as errors:
         if not values:
             raise
-        raise ComposeErrors(
-            hide_in_problems(errors.problems, values), hide_in_problems(errors.warnings, values)
-        ) from None
+        problems, warnings = (hide_in_problems(part, values) for part in (errors.problems, errors.warnings))
+        raise ComposeErrors(problems, warnings, errors.ungenerated) from None
 
 
 def hide_in_plan(plan: StackPlan, values: Collection[str]) -> StackPlan:

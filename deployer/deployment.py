@@ -20,6 +20,7 @@ from deployer.builds.kept_listings import KeptListings
 from deployer.builds.node_choice import choose_build_node
 from deployer.builds.platforms import platform_warnings, with_build_platforms
 from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, ignore
+from deployer.fetching import complete_stack
 from deployer.loading import Stack
 from deployer.previews import conversion as previews
 from deployer.rollout import Rollout
@@ -36,7 +37,8 @@ from pyswarm.remote.volume_warnings import (
     without_writers,
 )
 from pyswarm.rules.revisions import in_progress
-from pyswarm.specs import STACK_LABEL
+from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import stack_filter
 from pyswarm.status.reasons import unresolved_image
 from pyswarm.workloads import ONE_OFF, workload_of
 
@@ -116,12 +118,12 @@ class Deployment:
     stack: Stack
     options: Options
     on_event: Listener
-    files: project_files.ProjectFiles
+    files: project_files.ProjectFiles = field(default_factory=project_files.ProjectFiles)
     start: DeployStart | None = field(default=None, kw_only=True)
     build_log: BoundedLog = field(default_factory=BoundedLog, kw_only=True)
     build_node: str = field(default="", kw_only=True)
-    _loaded: Stack | None = field(default=None, kw_only=True, repr=False)
-    """The stack before `prepare` fitted it to the cluster."""
+    running: Sequence[ServiceSpec] = field(default=(), kw_only=True, repr=False)
+    """The stack's services when the deploy was prepared."""
     _digests: Mapping[str, str] | None = field(default=None, init=False, repr=False)
     """The result of `build`."""
     added_writers: Sequence[Reason] = field(default=(), init=False)
@@ -134,27 +136,37 @@ class Deployment:
         """Fit the stack to what the cluster runs under its name. Raises Invalid if that is another project."""
         options = options or Options()
         start = options.release.start or await client.deploy_start(stack.name)
-        stack = loaded = await variables.applied(client, stack)
+        stack = await complete_stack(client, stack)
         await target.check_cluster(client, stack.project)
         for notice in stack.notices:
             on_event(notice)
-        in_stack = [("label", f"{STACK_LABEL}={stack.name}")]
-        services = await client.services(in_stack)
+        services = await client.services([stack_filter(stack.name)])
         running = [s.spec for s in services if workload_of(s.spec) is not ONE_OFF and not s.pending_delete]
         await ownership.check(client, stack, running, on_event)
-        stack = replace(stack, specs=defaults.applied(stack, running))
+        options = replace(options, prune=True) if stack.preview else options
+        deployment = cls(client, stack, options, on_event, start=start, running=running)
+        await deployment._fit(stack, on_event)
+        if not await generation.refusal(client, deployment.stack):
+            for notice in generation.notices(
+                deployment.stack, [copy.volume for copy in deployment.files.copies]
+            ):
+                on_event(notice)
+        return deployment
+
+    async def _fit(self, loaded: Stack, on_event: Listener) -> None:
+        """Set `stack` and `files` to the loaded stack's, with its defaults, binds, platforms and logins."""
+        client, options, running = self.client, self.options, self.running
+        stack = replace(loaded, specs=defaults.applied(loaded, running))
         if stack.preview is not None:
-            options = replace(options, prune=True)
             stack = replace(stack, specs=await asyncio.to_thread(previews.convert, stack, stack.preview))
             for notice in previews.notices(loaded.specs, stack.specs):
                 on_event(notice)
-        specs, files = await project_files.convert(client, stack, running, options.binds, on_event)
+        specs, self.files = await project_files.convert(client, stack, running, options.binds, on_event)
         specs = previews.restricted(specs, stack.preview) if stack.preview else specs  # it has new volumes
         specs = await with_build_platforms(client, specs) if options.build else replace(specs, builds=())
         specs = await nodes.place(client, specs, running, on_event, stack.project)
-        specs = with_renewal(
-            specs, running, await client.volumes(in_stack) if options.renew_anon_volumes else None
-        )
+        renewed = await client.volumes([stack_filter(stack.name)]) if options.renew_anon_volumes else None
+        specs = with_renewal(specs, running, renewed)
         if stack.reader is not None and stack.reader.is_local:
             for text in await asyncio.to_thread(lfs.build_warnings, specs.builds):
                 on_event(Notice(text))
@@ -164,11 +176,7 @@ class Deployment:
             )
             for text in credentials.expiry_warnings(specs.services):
                 on_event(Notice(text))
-        stack = replace(stack, specs=specs)
-        if not await generation.refusal(client, stack):
-            for notice in generation.notices(stack, [copy.volume for copy in files.copies]):
-                on_event(notice)
-        return cls(client, stack, options, on_event, files, start=start, _loaded=loaded)
+        self.stack = replace(stack, specs=specs)
 
     async def plan(self, *, skips_builds: bool = False) -> requests.Planned:
         """Return what the deploy would change. Before `build`, the plan uses the images that were last built.
@@ -219,14 +227,11 @@ class Deployment:
 
     async def generate(self) -> None:
         """Store the missing values of `x-pyswarm.generate`, and use them. `submit` does this if it is still needed."""
-        if self._loaded is None or not generation.missing(self.stack):
+        if not generation.missing(self.stack):
             return
         if refusal := await generation.refusal(self.client, self.stack):
             raise Invalid(refusal)
-        filled = await self.prepare(
-            self.client, await generation.generate(self.client, self._loaded), self.options
-        )
-        self.stack, self.files = filled.stack, filled.files
+        await self._fit(await generation.generate(self.client, self.stack), ignore)
         if self._digests is not None:
             self.stack = replace(self.stack, specs=with_built_images(self.stack.specs, self._digests))
 

@@ -8,7 +8,6 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from compose.convert import StackSpecs
 from compose.generate import Recipe
 from deployer import variables
 from deployer.events import Notice
@@ -22,10 +21,10 @@ from pyswarm.generated_values import (
     PLACEHOLDER,
     hide_values,
     is_value,
-    placeholder,
 )
 from pyswarm.risks.volume_writers import mounts_volume
-from pyswarm.specs import STACK_LABEL, ServiceSpec
+from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import stack_filter
 
 if TYPE_CHECKING:
     from compose.plan import FieldChange, StackPlan
@@ -51,7 +50,7 @@ def notices(stack: Stack, copied_volumes: Collection[str]) -> list[Notice]:
                 f"that with `pyswarm stack env set {stack.name} --stdin {name}`"
             )
             for name in names
-            for spec in _users(stack.specs, name)
+            for spec in _users(stack, name)
             for mount in spec.task.container.mounts
             if mount.source in copied_volumes or (mount.type == "bind" and not mount.read_only)
         ),
@@ -65,12 +64,12 @@ async def refusal(client: Client, stack: Stack) -> str:
     causes: dict[str, str] = {}
     volumes = await client.volumes()
     for name in recipes:
-        users = _users(stack.specs, name)
+        users = _users(stack, name)
         if used := [
             volume.spec.name for volume in volumes if any(mounts_volume(spec, volume) for spec in users)
         ]:
             causes[name] = f"volume {', '.join(sorted(used))} may hold data that needs an older one"
-    if await client.services([("label", f"{STACK_LABEL}={stack.name}")]):
+    if await client.services([stack_filter(stack.name)]):
         number, sources = await variables.deployed_sources(client, stack.name)
         earlier = await asyncio.to_thread(variables.values_in, sources)
         causes |= {
@@ -95,23 +94,13 @@ def _flags(recipe: Recipe) -> str:
     return "" if is_default else f" --length {recipe.length} --alphabet {recipe.alphabet}"
 
 
-def _users(specs: StackSpecs, name: str) -> list[ServiceSpec]:
-    """Return the services that get the variable, directly or in a secret or config."""
-    mark = placeholder(name)
-    files = {spec.name for spec in (*specs.secrets, *specs.configs) if mark.encode() in spec.data}
-    return [
-        spec
-        for spec in specs.services
-        if mark in repr(spec)
-        or any(
-            file.source_name in files for file in (*spec.task.container.secrets, *spec.task.container.configs)
-        )
-    ]
+def _users(stack: Stack, name: str) -> list[ServiceSpec]:
+    return [spec for spec in stack.specs.services if name in stack.placeholders.get(spec.name, ())]
 
 
 async def generate(client: Client, stack: Stack) -> Stack:
     """Have the leader store a value for each missing variable, and return the stack as loaded with those values."""
-    if stack.reload is None or (await asyncio.to_thread(stack.reload, {})).specs != stack.specs:
+    if stack.origin is None:
         raise Invalid(
             f"stack {stack.name} needs generated values, and its specs changed after loading: call "
             "`Client.generate_variables` first, and pass the variables to `load` as `stored`"
@@ -119,7 +108,9 @@ async def generate(client: Client, stack: Stack) -> Stack:
     recipes = [VariableRecipe(name=name, **recipe._asdict()) for name, recipe in missing(stack).items()]
     await client.generate_variables(stack.name, recipes)
     stored = await client.variables(stack.name, reveal=True)
-    loaded = await asyncio.to_thread(stack.reload, {name: stored.get(name, "") for name in missing(stack)})
+    loader, inputs, _ = stack.origin
+    values = {**inputs.stored, **{name: stored.get(name, "") for name in missing(stack)}}
+    loaded = await asyncio.to_thread(loader.load, replace(inputs, stored=values))
     return replace(stack, specs=loaded.specs, project=loaded.project, sources=loaded.sources)
 
 

@@ -10,7 +10,6 @@ import asyncio
 import os
 import sys
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 
 from compose.errors import ComposeErrors
@@ -20,12 +19,12 @@ from deployer.binds import device_volumes
 from deployer.binds.content import DiskReader
 from deployer.builds.images import log_line
 from deployer.checkout import Checkout
-from deployer.decryption import load_with_keys
 from deployer.deployment import Deployment, Options
 from deployer.events import BindDecided, Event, Notice
+from deployer.fetching import fetch_inputs, load_stack
+from deployer.inputs import StackInputs
 from deployer.loading import Loader, Stack
 from deployer.plan_report import plan_report
-from deployer.previews.loading import load_preview
 from deployer.variables import git_env_files
 from pyswarm.api import (
     PLAN_ATTEMPT,
@@ -100,13 +99,12 @@ async def _load(client: Client, job: GitJob, checkout: Checkout) -> Stack:
         disk=checkout,
     )
     if job.source.preview_of:
-        stack = await load_preview(client, loader, settings.ref.removeprefix("refs/heads/"))
+        inputs = await fetch_inputs(client, stack_name, settings.ref.removeprefix("refs/heads/"))
     else:
         # As under Compose, a variable from `--env-file` reaches only the services that read that file.
-        load = partial(
-            loader.load, job.inputs.variables, job.inputs.variables.keys() - set(job.inputs.edited)
-        )
-        stack = await load_with_keys(client, job.source.id, loader.keyring, load)
+        unedited = frozenset(job.inputs.variables).difference(job.inputs.edited)
+        inputs = StackInputs(stored=job.inputs.variables, key_owner=stack_name, interpolate_only=unedited)
+    stack = await load_stack(client, loader, inputs)
     if not stack.specs.services:
         raise Invalid("the Compose file has no services")
     assert stack.project is not None

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from copy import copy
 from dataclasses import dataclass, field, replace
-from functools import cache, cached_property, partial
+from functools import cache, partial
 from pathlib import Path
-from typing import Literal, TypeVar
+from typing import Literal, NamedTuple, TypeVar
 
 from compose.convert import StackSpecs
 from compose.deployment import specs_of
@@ -27,14 +28,16 @@ from compose.start import (
     find_files,
     keyring_of,
     load_environment,
+    read_bytes,
     read_variables,
 )
 from deployer.binds.content import DiskReader, Reader
 from deployer.decrypted_values import build_warnings, hidden_in_errors, hide_in_problems
 from deployer.events import Notice
+from deployer.inputs import StackInputs
 from pyswarm import sops
 from pyswarm.api import KEPT_SECRET, StackSources
-from pyswarm.generated_values import is_value, placeholder
+from pyswarm.generated_values import find_placeholders, is_value
 from pyswarm.objects import Preview
 from pyswarm.sops.keyring import Keyring
 from pyswarm.validation.stacks import check_name
@@ -43,6 +46,14 @@ T = TypeVar("T")
 
 PREVIEW_FILES = ("compose.preview.yml", "compose.preview.yaml")
 """The first of these in the project's directory is merged into a preview."""
+
+
+class Origin(NamedTuple):
+    """The loader and inputs that a stack came from, and its specs before anything edited them."""
+
+    loader: Loader
+    inputs: StackInputs
+    specs: StackSpecs
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,16 +70,17 @@ class Stack:
     """Whether the stack gets Compose's defaults instead of Swarm's, if this deploy creates it."""
     reader: Reader | None = None
     """Reads what the project's relative binds refer to."""
-    loader: Loader | None = field(default=None, compare=False, repr=False)
-    """Loads the stack again with its stored variables. None once they have been applied."""
+    origin: Origin | None = field(default=None, compare=False, repr=False)
+    lacks_inputs: bool = field(default=False, compare=False)
+    """Whether the deploy must still fetch the stored variables and keys."""
     notices: tuple[Notice, ...] = ()
     """Which stored variables override local values, are overridden by them, or are not used."""
-    reload: Callable[[Mapping[str, str]], Stack] | None = field(default=None, compare=False, repr=False)
-    """Loads the stack again with values in place of the placeholders of `x-pyswarm.generate`."""
+    placeholders: Mapping[str, Collection[str]] = field(default_factory=dict[str, Collection[str]])
+    """For each service, the variables that it uses and that are still to be generated."""
     decrypted_values: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
     """The values from env files that are encrypted with SOPS."""
     preview: Preview | None = None
-    """Set if the stack is a preview; see `deployer.previews.loading`."""
+    """Set if the stack is a preview; see `deployer.previews`."""
     absent_files: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
     """The files that would have been read if they existed."""
 
@@ -100,68 +112,55 @@ def load(
     Raises ComposeErrors with every problem found. With `strict`, warnings are problems too.
     """
     loader = Loader(
-        paths,
-        project_name=project_name,
-        stack_name=stack_name,
-        project_directory=project_directory,
-        env_files=env_files,
-        profiles=profiles,
-        environ=environ,
-        strict=strict,
-        stdin=stdin,
-        disk=disk,
+        paths, project_name, stack_name, project_directory, env_files, profiles, environ, strict, stdin, disk
     )
-    return loader.load(stored)
+    inputs = StackInputs(stored=stored or {})
+    stack = loader.load(inputs)
+    if stack.project and (completed := inputs.add_declarations(stack.project)) != inputs:
+        stack = loader.load(completed)
+    return replace(stack, lacks_inputs=stored is None)
 
 
+@dataclass(eq=False, repr=False)
 class Loader:
-    """Loads one project, before and after its stored variables are known. See `load` for the arguments."""
+    """Loads one project with given inputs, and reads each of its files only once. See `load` for the arguments."""
 
-    def __init__(
-        self,
-        paths: Sequence[str | Path],
-        *,
-        project_name: str = "",
-        stack_name: str | None = None,
-        project_directory: Path | None = None,
-        env_files: Sequence[str | Path] = (),
-        profiles: Sequence[str] = (),
-        environ: Mapping[str, str] | None = None,
-        strict: bool = False,
-        stdin: Callable[[], str] | None = None,
-        disk: Files = DISK,
-    ) -> None:
-        if stack_name is not None:
-            check_name(stack_name)
-        self._environ = dict(os.environ if environ is None else environ)
-        self._compose_style = stack_name is None or not paths or bool(project_name)
-        if project_name:  # as a variable, it is recorded if the files use it
-            self._environ["COMPOSE_PROJECT_NAME"] = project_name
-        self._env_files = [Path(path).absolute() for path in env_files]
-        self._local = disk is DISK
+    paths: Sequence[str | Path]
+    project_name: str = ""
+    stack_name: str | None = None
+    project_directory: Path | None = None
+    env_files: Sequence[str | Path] = ()
+    profiles: Sequence[str] = ()
+    environ: Mapping[str, str] | None = None
+    strict: bool = False
+    stdin: Callable[[], str] | None = None
+    disk: Files = DISK
+
+    def __post_init__(self) -> None:
+        if self.stack_name is not None:
+            check_name(self.stack_name)
+        self._name = self.stack_name
+        self._environ = dict(os.environ if self.environ is None else self.environ)
+        self._compose_defaults = self.stack_name is None or not self.paths
+        self._compose_style = self._compose_defaults or bool(self.project_name)
+        if self.project_name:  # as a variable, it is recorded if the files use it
+            self._environ["COMPOSE_PROJECT_NAME"] = self.project_name
+        self._env_files = [Path(path).absolute() for path in self.env_files]
         # On a manager, `environ` comes from a remote user, who must not choose a key file there.
-        self.keyring = keyring_of(disk) or Keyring(self._environ if self._local else None)
-        self._is_preview, self._compose_defaults = False, stack_name is None or not paths
-        self._disk = _ReadOnce(disk, self.keyring)
+        self.keyring = keyring_of(self.disk) or Keyring(self._environ if self.disk is DISK else None)
+        self._disk = _ReadOnce(self.disk, self.keyring)
+        self._stdin = self.stdin and cache(self.stdin)
         self._located_while_locked: list[tuple[Callable[[Files], object], object]] = []
-        if self._local and len(paths) == 1 and Path(paths[0]).is_dir():
-            self._environ["PWD"] = os.path.normpath(Path(paths[0]).absolute())
-            paths = self._locate(partial(_files_in, Path(paths[0]), self._env_files, self._environ))
-        self._paths = paths
-        self._stack_name = stack_name
-        self._directory = project_directory
-        self._profiles = profiles
-        self._strict = strict
-        self._stdin = stdin and cache(stdin)
+        if self.disk is DISK and len(self.paths) == 1 and (directory := Path(self.paths[0])).is_dir():
+            self._environ["PWD"] = os.path.normpath(directory.absolute())
+            self.paths = self._locate(partial(_files_in, directory, self._env_files, self._environ))
 
     def name(self, *, guess: bool = False) -> str:
         """Return the stack's name, which never depends on stored variables. `guess` tolerates invalid YAML."""
-        if self._stack_name:
-            return self._stack_name
-        return self._locate(
+        self._name = self._name or self._locate(
             lambda disk: load_name(
-                self._paths,
-                project_directory=self._directory,
+                self.paths,
+                project_directory=self.project_directory,
                 env_files=self._env_files,
                 environ=self._environ,
                 stdin=self._stdin,
@@ -169,25 +168,30 @@ class Loader:
                 guess=guess,
             )[0]
         )
+        return self._name
 
-    def of_preview(self, stack: str, variables: Mapping[str, str], keyring: Keyring) -> Loader:
-        """Return a loader of the same project as the preview `stack`, with more variables and with other keys."""
-        start = self._locate(partial(begin, self._paths, self._directory, self._env_files, self._environ))
-        overrides = (str(Path(start.directory, name)) for name in PREVIEW_FILES)
-        loader = Loader(
-            list(dict.fromkeys([*start.files, *list(filter(self._disk.is_file, overrides))[:1]])),
-            stack_name=stack,
-            project_name=stack,
-            project_directory=Path(start.directory),
-            env_files=self._env_files,
-            profiles=self._profiles,
-            environ={**self._environ, **variables},
-            strict=self._strict,
-            stdin=self._stdin,
-            disk=_ReadOnce(self._disk, keyring),
+    def read_texts(self) -> str:
+        """Return the text of all files read so far. Reads the main ones, so that the keyring sees a locked `.env`."""
+        piped = self._stdin() if self._stdin and "-" in map(str, self.paths) else ""
+        with suppress(ComposeErrors):  # `load` reports them
+            for path in begin(
+                self.paths, self.project_directory, self._env_files, self._environ, self._disk
+            ).files:
+                read_bytes(str(Path(path).absolute()), None, disk=self._disk)
+        return piped + b"\n".join(self._disk.contents.values()).decode(errors="replace")
+
+    def of_preview(self, preview: Preview) -> Loader:
+        """Return a loader of the same project as a preview, which has neither the stack's key nor the user's."""
+        start = self._locate(
+            partial(begin, self.paths, self.project_directory, self._env_files, self._environ)
         )
-        loader._is_preview, loader._local = True, self._local
-        loader._compose_style, loader._compose_defaults = self._compose_style, self._compose_defaults
+        overrides = (str(Path(start.directory, name)) for name in PREVIEW_FILES)
+        loader = copy(self)
+        loader.paths = list(dict.fromkeys([*start.files, *list(filter(self._disk.is_file, overrides))[:1]]))
+        loader.project_directory, loader._located_while_locked = Path(start.directory), []
+        loader._name, loader._environ = preview.stack, self._environ | {"COMPOSE_PROJECT_NAME": preview.stack}
+        loader.keyring = Keyring(command=f"pyswarm stack key --previews {preview.of}")
+        loader._disk = _ReadOnce(self._disk, loader.keyring)
         return loader
 
     def _locate(self, find: Callable[[Files], T]) -> T:
@@ -202,83 +206,41 @@ class Loader:
                     return location
             raise
 
-    def load(self, stored: Mapping[str, str] | None = None, interpolate_only: Collection[str] = ()) -> Stack:
-        """Load the stack. A variable comes from the first of: the shell, the named env files, `stored`, `.env`.
-
-        Services with `env_file: .env` get the stored variables too, except those in `interpolate_only`."""
+    def load(self, inputs: StackInputs) -> Stack:
+        """Load the stack in one pass. The result depends only on the files, the inputs and the keyring."""
         if any(find(self._disk) != location for find, location in self._located_while_locked):
             raise refusal(
                 "an encrypted env file changes the project's name or files: set them with -p and -c"
             )
-        return self._first_load if stored is None else self._with_placeholders(stored, interpolate_only)
-
-    @cached_property
-    def _first_load(self) -> Stack:
-        """Stays the same when the keyring gets more keys, so that a deploy can tell whether a caller edited it."""
-        return self._with_placeholders(None, ())
-
-    def _with_placeholders(
-        self, stored: Mapping[str, str] | None, interpolate_only: Collection[str]
-    ) -> Stack:
-        if stored is None or not (stored or self.keyring.stack_key):
-            stack = self._without_stored
-        else:
-            stack = self._with_stored(stored, interpolate_only, self._environ)
-        assert stack.project is not None
-        recipes, names, known = stack.project.recipes, stack.project.ungenerated, stored or {}
-
-        def reload(generated: Mapping[str, str]) -> Stack:
-            """Load with the values as if from the shell, so that they beat empty ones and reach the env files."""
-            given = {name: value for name, value in {**known, **generated}.items() if is_value(value)}
-            values = {name: given.get(name, placeholder(name)) for name in names}
-            return self._with_stored(
-                {**known, **values}, set(interpolate_only) - set(names), self._environ | values
-            )
-
-        if names:
-            stack = replace(reload({}), reload=reload)
-        local = [name for name in recipes if name not in names and name not in known]
-        notes = _notice("variables with a local value are neither generated nor stored", local, "note")
-        return replace(stack, notices=(*stack.notices, *notes), loader=self if stored is None else None)
-
-    def _with_stored(
-        self, stored: Mapping[str, str], interpolate_only: Collection[str], environ: dict[str, str]
-    ) -> Stack:
-        usable = {name: value for name, value in stored.items() if not _locates_project(name)}
-        explicit = read_variables(self._env_files, usable | environ, self._disk) | environ
-        winning = {name: value for name, value in usable.items() if explicit.get(name, value) == value}
-        overrides = {
-            name: explicit.get(name, usable[name]) for name in sorted(usable) if name not in interpolate_only
-        }
-        stack = self._load(winning | environ, self.name(), overrides)
-        assert stack.project is not None
-        in_secrets = {secret.environment for secret in stack.project.secrets.values()}
-        if not in_secrets.isdisjoint(overrides):
-            overrides = {name: value for name, value in overrides.items() if name not in in_secrets}
-            stack = self._load(winning | environ, self.name(), overrides)
+        read_env_files = partial(read_variables, self._env_files, disk=self._disk)
+        environ, overriding = inputs.merge_variables(self._environ, read_env_files)
+        values = inputs.usable_variables | overriding
+        in_dotenv = {name: values[name] for name in sorted(values.keys() - inputs.interpolate_only)}
+        stack = self._load(inputs, environ, in_dotenv)
         assert stack.project is not None and stack.sources is not None
         used = {*stack.sources.variables, *stack.sources.secret_variables}
         passed = {entry for spec in stack.specs.services for entry in spec.task.container.env}
-        used |= {name for name, value in overrides.items() if f"{name}={value}" in passed}
-        applied = used & winning.keys()
-        defaults = self._read_defaults(stack.project)
-        shadowed = {name for name in applied if defaults.get(name, stored[name]) != stored[name]}
-        shadowed -= {name for name in stack.project.recipes if not is_value(defaults.get(name))}
-        kept = {name for name, value in explicit.items() if value.startswith(KEPT_SECRET.decode())}
-        notices = (
-            *stack.notices,
-            *_notice(
-                "local values override stored variables", usable.keys() - winning.keys() - kept, "warning"
-            ),
-            *_notice("stored variables override .env", shadowed, "note"),
-            *_notice("stored variables that the files do not use", winning.keys() - used, "note"),
+        used |= {name for name, value in in_dotenv.items() if f"{name}={value}" in passed}
+        applied = sorted(used & (values.keys() - overriding.keys()))
+        notices = (*stack.notices, *self._describe_variables(stack.project, values, overriding, applied))
+        return replace(
+            stack, sources=replace(stack.sources, stored_variables=tuple(applied)), notices=notices
         )
-        sources = replace(stack.sources, stored_variables=tuple(sorted(applied)))
-        return replace(stack, sources=sources, notices=notices)
 
-    @cached_property
-    def _without_stored(self) -> Stack:
-        return self._load(self._environ, self._stack_name, {})
+    def _describe_variables(
+        self, project: Project, stored: Mapping[str, str], overriding: Mapping[str, str], applied: list[str]
+    ) -> Iterator[Notice]:
+        # An export's stand-in for a secret keeps the deployed value, so it overrides nothing.
+        local = [name for name, value in overriding.items() if not value.startswith(KEPT_SECRET.decode())]
+        yield from _notice("local values override stored variables", local, "warning")
+        defaults = self._read_defaults(project) if applied else {}
+        shadowed = {name for name in applied if defaults.get(name, stored[name]) != stored[name]}
+        shadowed -= {name for name in project.recipes if not is_value(defaults.get(name))}
+        yield from _notice("stored variables override .env", shadowed, "note")
+        unused = stored.keys() - {*overriding, *applied}
+        yield from _notice("stored variables that the files do not use", unused, "note")
+        unstored = project.recipes.keys() - stored.keys()
+        yield from _notice("variables with a local value are neither generated nor stored", unstored, "note")
 
     def _read_defaults(self, project: Project) -> dict[str, str]:
         path = Path(project.directory, ".env")
@@ -287,9 +249,10 @@ class Loader:
                 return read_variables([path], project.environment, self._disk)
         return {}
 
-    def _load(
-        self, environ: Mapping[str, str], name: str | None, dotenv_overrides: Mapping[str, str]
-    ) -> Stack:
+    def _load(self, inputs: StackInputs, environ: Mapping[str, str], in_dotenv: Mapping[str, str]) -> Stack:
+        name = self.name() if inputs.usable_variables else self._name
+        strict = self.strict and not inputs.has_provisional_hosts
+
         def convert(project: Project) -> StackSpecs:
             return specs_of(project, name or project.name, compose_style=self._compose_style)
 
@@ -297,21 +260,21 @@ class Loader:
         decrypted = self.keyring.env_values
         with hidden_in_errors(decrypted), hints_in_errors():
             project = load_project(
-                self._paths,
-                project_directory=self._directory,
+                self.paths,
+                project_directory=self.project_directory,
                 env_files=self._env_files,
-                profiles=self._profiles,
+                profiles=self.profiles,
                 environ=environ,
-                strict=self._strict,
+                strict=strict,
                 stdin=stdin and (lambda: recorder.stdin(stdin())),
                 disk=recorder,
                 use=convert,
-                dotenv_overrides=dotenv_overrides,
+                dotenv_overrides=in_dotenv,
             )
-            project = without_fixed_names(project) if self._is_preview else project
+            project = without_fixed_names(project) if inputs.preview else project
             specs = convert(project)
         specs = replace(specs, warnings=hide_in_problems(specs.warnings, decrypted))
-        if self._strict and specs.warnings:
+        if strict and specs.warnings:
             raise ComposeErrors(specs.warnings)
         specs = replace(specs, warnings=(*specs.warnings, *project.advice))
         if any(map(is_coolify_variable, project.blank_variables)):
@@ -319,16 +282,27 @@ class Loader:
         return Stack(
             specs,
             project,
-            recorder.sources(
-                project, specs, environ, [str(path) for path in self._env_files], self._profiles
-            ),
-            derived_name=not (self._stack_name or environ.get("COMPOSE_PROJECT_NAME")),
+            recorder.sources(project, specs, environ, [str(path) for path in self._env_files], self.profiles),
+            derived_name=not (self.stack_name or environ.get("COMPOSE_PROJECT_NAME")),
             compose_defaults=self._compose_defaults,
-            reader=DiskReader(Path(project.directory)) if self._local else None,
+            reader=DiskReader(Path(project.directory)) if self.disk is DISK else None,
             notices=build_warnings(specs, decrypted),
             decrypted_values=frozenset(decrypted),
             absent_files=frozenset(recorder.absent),
+            origin=Origin(self, inputs, specs),
+            placeholders=_list_placeholders(specs) if project.ungenerated else {},
+            preview=inputs.preview,
         )
+
+
+def _list_placeholders(specs: StackSpecs) -> dict[str, set[str]]:
+    """Return the variables whose placeholders each service gets, directly or in a secret or config."""
+    used: dict[str, set[str]] = {}
+    for spec in specs.services:
+        mounted = {file.source_name for file in (*spec.task.container.secrets, *spec.task.container.configs)}
+        contents = [file.data for file in (*specs.secrets, *specs.configs) if file.name in mounted]
+        used[spec.name] = set(find_placeholders((spec, contents)))
+    return used
 
 
 class _ReadOnce:
@@ -337,10 +311,12 @@ class _ReadOnce:
     def __init__(self, disk: Files, keyring: Keyring) -> None:
         self.keyring = keyring
         self._read = cache(disk.read)
+        self.contents: dict[str, bytes] = {}
         self.has, self.is_file = disk.has, disk.is_file
 
     def read(self, path: str, most: int) -> bytes:
-        return self._read(path, most)
+        self.contents[path] = self._read(path, most)
+        return self.contents[path]
 
 
 class _WithoutEncrypted(_ReadOnce):
@@ -349,11 +325,6 @@ class _WithoutEncrypted(_ReadOnce):
     def read(self, path: str, most: int) -> bytes:
         data = super().read(path, most)
         return b"" if sops.is_encrypted(sops.text_of(data)) else data
-
-
-def _locates_project(name: str) -> bool:
-    """Return whether the variable selects a project's files or name, which only the deploying machine may do."""
-    return name in ("PWD", "HOME") or (name.startswith("COMPOSE_") and name != "COMPOSE_PROFILES")
 
 
 def _notice(text: str, names: Collection[str], level: Literal["note", "warning"]) -> list[Notice]:

@@ -1,4 +1,4 @@
-"""Applies a stack's stored variables to a deploy, and keeps a deploy from blanking a variable."""
+"""Reads a stack's stored variables, and keeps a deploy from blanking a variable."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ import posixpath
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -16,12 +15,11 @@ from compose import dotenv
 from compose.builds import in_order
 from compose.errors import ComposeErrors
 from compose.read import decode
-from deployer.decryption import fetch_keys, load_with_keys
 from deployer.loading import Stack
 from pyswarm import sops
 from pyswarm.api import GitInputs, SourceFile, StackSources
 from pyswarm.compatibility import Feature
-from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.errors import PermissionDenied
 from pyswarm.stack_names import shared_name
 
 if TYPE_CHECKING:
@@ -34,23 +32,6 @@ async def stored(client: Client, stack: str) -> Mapping[str, str]:
         return await client.variables(stack, reveal=True)
     except (Feature.STORED_VARIABLES.refusal, PermissionDenied):
         return {}
-
-
-async def applied(client: Client, stack: Stack) -> Stack:
-    """Return the stack as loaded with its stored variables. Raises ComposeErrors."""
-    if stack.loader is None:
-        return stack
-    values = await stored(client, stack.name)
-    keyring = stack.loader.keyring
-    await fetch_keys(client, stack.name, keyring)
-    if not values and not keyring.stack_key:
-        return replace(stack, loader=None)
-    if stack.loader.load().specs != stack.specs:
-        raise Invalid(
-            f"stack {stack.name} has stored variables, and its specs changed after loading: pass the variables to "
-            "`load` as `stored`"
-        )
-    return await load_with_keys(client, stack.name, keyring, partial(stack.loader.load, values))
 
 
 async def refusal(client: Client, stack: Stack) -> str:

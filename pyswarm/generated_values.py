@@ -6,7 +6,7 @@ import re
 import string
 from base64 import b64encode
 from binascii import crc_hqx
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import fields, is_dataclass, replace
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
@@ -28,6 +28,7 @@ _CLASSES = {
 ALPHABETS = (*_CLASSES, "base64")
 PLACEHOLDER = "pyswarm-generated-value-"
 """The start of every placeholder. It is valid in a name or a URL, as a generated value is."""
+_PLACEHOLDER_NAME = re.compile(rf"{PLACEHOLDER}(\w+)-")
 
 
 def make_value(length: int, alphabet: str, random: Random) -> str:
@@ -56,11 +57,26 @@ def is_value(text: str | None) -> bool:
     return bool(text and not text.startswith(PLACEHOLDER))
 
 
+def find_placeholders(subject: object) -> Iterator[str]:
+    """Yield the variable of each placeholder in text, or in a structure that holds text."""
+    pending = [subject]
+    while pending:
+        item = pending.pop()
+        if isinstance(item, (str, bytes)):
+            yield from _PLACEHOLDER_NAME.findall(item if isinstance(item, str) else item.decode("latin-1"))
+        elif isinstance(item, Mapping):
+            pending += cast("Mapping[object, object]", item).items()
+        elif isinstance(item, (tuple, list, set, frozenset)):
+            pending += filter(None, cast("Iterable[object]", item))
+        elif is_dataclass(item):
+            pending += filter(None, (getattr(item, field.name) for field in fields(item) if field.compare))
+
+
 def refuse_placeholders(*specs: object) -> None:
     """Raise Invalid if something that is about to run contains a placeholder."""
-    if match := re.search(rf"{PLACEHOLDER}(\w+)-", repr(specs)):
+    if name := min(find_placeholders(specs), default=None):
         raise Invalid(
-            f"variable {match[1]} has only a placeholder for its generated value: give it a value, or "
+            f"variable {name} has only a placeholder for its generated value: give it a value, or "
             "deploy the files that have its `x-pyswarm.generate` with `pyswarm stack deploy`"
         )
 

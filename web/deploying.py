@@ -25,7 +25,6 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import DeployStart, StackRevision
 from pyswarm.risks.volume_writers import writer_questions
 from pyswarm.rules.revisions import author_of, description, in_progress
-from pyswarm.sops.keyring import Keyring
 from pyswarm.validation.stacks import action_line, check_name
 from web.forms import Form
 from web.request import Call, Route, json_response
@@ -36,6 +35,7 @@ if TYPE_CHECKING:
     from compose.project import Project
     from deployer.deployment import Deployment
     from deployer.loading import Stack
+    from pyswarm.client import Client
 
 UPLOAD_DIR = "/.files-of-the-page"
 """The virtual directory that holds the uploaded files."""
@@ -201,13 +201,11 @@ class Loaded:
         }
 
 
-def load(
-    given: Submission, stored: Mapping[str, str] | None = None, keyring: Keyring | None = None
-) -> Loaded:
+async def load(client: Client, given: Submission) -> Loaded:
     """Load the uploaded files the same way as `pyswarm stack deploy`."""
     from compose import start
     from compose.errors import ComposeErrors
-    from deployer import loading
+    from deployer import fetching, loading
     from deployer.binds.content import UploadReader
 
     class Sent(start.MemoryDisk):
@@ -216,7 +214,7 @@ def load(
         """
 
         def read(self, path: str, most: int) -> bytes:
-            if not self.has(path):
+            if not self.has(path) and path not in missing:
                 missing.append(path)
             return super().read(path, most)
 
@@ -228,21 +226,21 @@ def load(
     origin = given.origin or StackSources(
         directory=posixpath.dirname(given.main), compose_files=(given.main,)
     )
-    before = stored or {}
-    stored = {**before, **given.variables}
+    inputs = await fetching.fetch_inputs(client, given.stack)
+    stored = {**inputs.stored, **given.variables}
     # The page cannot edit the earlier deploy's shell variables, so stored ones replace them.
     shell = {name: value for name, value in origin.variables.items() if name not in stored}
     try:
-        stack = loading.load(
-            *map(path, origin.compose_files),
+        loader = loading.Loader(
+            [path(name) for name in origin.compose_files],
             stack_name=given.stack or None,
             project_directory=Path(path(origin.directory)),
             env_files=[path(name) for name in origin.env_files],
             profiles=origin.profiles,
             environ={"HOME": f"{UPLOAD_DIR}/~", "PWD": given.root, **shell},
-            stored=stored,
-            disk=Sent(files, keyring),
+            disk=Sent(files),
         )
+        stack = await fetching.load_stack(client, loader, replace(inputs, stored=stored))
     except ComposeErrors as errors:
         return Loaded(
             errors.problems, [each for each in errors.warnings if each.variables], missing, root=given.root
@@ -253,7 +251,7 @@ def load(
     entered = {
         name: given.variables[name] for name in stack.sources.stored_variables if name in given.variables
     }
-    replaced = [name for name, value in entered.items() if before.get(name, value) != value]
+    replaced = [name for name, value in entered.items() if inputs.stored.get(name, value) != value]
     return Loaded(
         (), warnings, missing, replace(stack, reader=reader), given.root, entered=entered, replaced=replaced
     )
@@ -301,20 +299,10 @@ def _serialize_problem(problem: Problem, root: str) -> dict[str, Any]:
 # ------------------------------------------------------------------------------------------- requests
 
 
-async def _load_with_variables(call: Call, given: Submission) -> Loaded:
-    from deployer import decryption, variables
-
-    stored = await variables.stored(call.client, given.stack) if given.stack else None
-    keyring = Keyring()
-    return await decryption.load_with_keys(
-        call.client, given.stack, keyring, lambda: load(given, stored, keyring)
-    )
-
-
 async def check(call: Call) -> web.StreamResponse:
     """Validate the uploaded Compose files, and return their errors and warnings with line numbers. The browser calls
     this while the user types."""
-    found = await _load_with_variables(call, read(await call.body()))
+    found = await load(call.client, read(await call.body()))
     return json_response(found.serialized)
 
 
@@ -345,7 +333,7 @@ async def _prepare(call: Call) -> tuple[Loaded, Deployment]:
 
     given = read(await call.body())
     check_name(given.stack)
-    found = await _load_with_variables(call, given)
+    found = await load(call.client, given)
     if found.problems or found.stack is None:
         raise Invalid("\n".join(_strip_upload_dir(str(problem)) for problem in found.problems))
     options = Options(

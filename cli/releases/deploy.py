@@ -248,14 +248,9 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
         return
     from deployer import deployment
 
-    loaded = _load(sources, name, options, deploying=not options["dry_run"])
-    settings = _deploy_options(loaded, options)
-
-    async def work(client: Client) -> None:
-        async with (
-            nullcontext() if options["dry_run"] else deployment.abandoned_on_error(client, loaded.name)
-        ):
-            stack = await project.with_stored_variables(client, loaded)
+    async def work(client: Client, stack: Stack) -> None:
+        settings = _deploy_options(stack, options)
+        async with nullcontext() if options["dry_run"] else deployment.abandoned_on_error(client, stack.name):
             await project.refuse_foreign_file(client, sources, stack)
         quiet, docker_form = options["quiet"], bool(name and sources.files)
         if options["dry_run"]:
@@ -276,7 +271,7 @@ def deploy(arguments: Sequence[str], **options: Any) -> None:
 
             click.echo(await outcome_json(client, stack.name, response))
 
-    current_app().run(work)
+    project.run_with_stack(sources, name, options["preview"], work, deploying=not options["dry_run"])
 
 
 def _deploy_options(loaded: Stack, options: Mapping[str, Any]) -> Options:
@@ -309,7 +304,12 @@ def _watch(sources: Sources, name: str | None, options: Mapping[str, Any]) -> No
     except ComposeErrors:  # the user may still write one
         files = [Path(sources.directory or Path.cwd())]
     named = [*files, *(file.parent for file in files if file.is_file()), *sources.env_files]
-    load = partial(project.load_connected, sources=sources, name=name, preview=options["preview"])
+
+    async def load(client: Client) -> Stack:
+        stack = await project.load(client, project.make_loader(sources, name), options["preview"])
+        if stack.preview is None:
+            await project.refuse_foreign_file(client, sources, stack)
+        return stack
 
     def options_for(stack: Stack) -> Options:
         settings = _deploy_options(stack, options)
@@ -319,14 +319,6 @@ def _watch(sources: Sources, name: str | None, options: Mapping[str, Any]) -> No
         await Watch(load, options_for, named).run()
 
     asyncio.run(run())
-
-
-def _load(
-    sources: Sources, name: str | None, options: Mapping[str, Any], *, deploying: bool = False
-) -> Stack:
-    if options["preview"] is not None:
-        return project.load_preview(sources, name, options["preview"])
-    return project.load(sources, name, deploying=deploying)
 
 
 async def _show_deployed(client: Client, stack: Stack, response: DeployResponse, docker_form: bool) -> None:
@@ -420,7 +412,8 @@ def plan(
         if options["preview"] is not None:
             _refuse_options(["build"], "cannot be combined with --preview")
         if current_app().has_cluster or options["build"] or options["preview"] is not None:
-            report = _plan_from_files(_load(sources, name, options), options, format, unchanged=unchanged)
+            work = partial(_plan_from_files, options=options, format=format, unchanged=unchanged)
+            report = project.run_with_stack(sources, name, options["preview"], work)
         else:
             from cli.releases.offline_plan import plan_offline
 
@@ -430,21 +423,17 @@ def plan(
         click.get_current_context().exit(3)
 
 
-def _plan_from_files(
-    loaded: Stack, options: Mapping[str, Any], format: str, *, unchanged: bool
+async def _plan_from_files(
+    client: Client, stack: Stack, options: Mapping[str, Any], format: str, *, unchanged: bool
 ) -> PlanReport:
     from deployer.deployment import Deployment
     from deployer.plan_report import plan_report
 
-    async def work(client: Client) -> PlanReport:
-        stack = await project.with_stored_variables(client, loaded)
-        async with deploy_display() as show:
-            deployment = await Deployment.prepare(client, stack, _options(options), show)
-            if options["build"]:
-                await deployment.build()
-        return await plan_report(deployment, format, unchanged=unchanged, built=options["build"])
-
-    return current_app().run(work)
+    async with deploy_display() as show:
+        deployment = await Deployment.prepare(client, stack, _options(options), show)
+        if options["build"]:
+            await deployment.build()
+    return await plan_report(deployment, format, unchanged=unchanged, built=options["build"])
 
 
 def _show_plan(report: PlanReport) -> None:

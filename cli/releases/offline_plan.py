@@ -13,7 +13,7 @@ from cli.output.stack_outline import outline
 from cli.releases import project
 from deployer.deployment import Deployment, Options
 from deployer.events import BindDecided, Event
-from deployer.loading import Stack
+from deployer.loading import Loader
 from deployer.plan_report import plan_report
 from pyswarm.api import PlanReport
 
@@ -22,13 +22,13 @@ _NEXT_STEP = "To deploy, first create a cluster: pyswarm init ssh://root@server"
 
 def plan_offline(sources: Sources, name: str | None, options: Options, format: str) -> PlanReport:
     """Plan a deploy to an empty cluster. The text format also outlines the stack."""
-    stack = project.load(sources, name, cluster="an empty cluster (none is configured)")
-    return asyncio.run(_plan(stack, options, format))
+    return asyncio.run(_plan(project.make_loader(sources, name), options, format))
 
 
-async def _plan(stack: Stack, options: Options, format: str) -> PlanReport:
+async def _plan(loader: Loader, options: Options, format: str) -> PlanReport:
     client = empty_cluster.connect(current_app().clock)
-    stack = await project.with_stored_variables(client, stack)
+    stack = await project.load(client, loader)
+    project.show_loaded(stack, "an empty cluster (none is configured)")
     binds: dict[str, str] = {}
     async with deploy_display() as show:
 

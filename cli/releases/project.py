@@ -3,25 +3,25 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 import click
 
 from cli.app import current_app, warn
 from cli.compose.files import Sources, explained, show_warnings
-from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.specs import STACK_LABEL
-from pyswarm.stack_names import shared_name
+from pyswarm.errors import Invalid, PyswarmError, Unreachable
+from pyswarm.stack_names import shared_name, stack_filter
 
 if TYPE_CHECKING:
     from deployer.loading import Loader, Stack
     from pyswarm.client import Client
 
+T = TypeVar("T")
 
 previews_option = click.option(
     "--previews", is_flag=True, help="Use what all the stack's previews share instead."
@@ -60,63 +60,54 @@ def _is_path(argument: str) -> bool:
     )
 
 
-def load(sources: Sources, name: str | None, *, deploying: bool = False, cluster: str = "") -> Stack:
-    """Load the stack, and print what is used. `cluster` names a cluster other than the selected one. Raises Invalid
-    with all errors found."""
+def run_with_stack(
+    sources: Sources,
+    name: str | None,
+    preview: str | None,
+    work: Callable[[Client, Stack], Awaitable[T]],
+    *,
+    deploying: bool = False,
+) -> T:
+    """Connect, load the stack or its preview, print what is used, and run `work`. Raises Invalid with all errors."""
+    from deployer.inputs import StackInputs
+
+    loader: Loader | None = None
+    loaded: list[Stack] = []
+
+    async def load_and_work(loader: Loader, client: Client) -> T:
+        loaded.append(await load(client, loader, preview))
+        show_loaded(loaded[0])
+        return await work(client, loaded[0])
+
+    try:
+        loader = make_loader(sources, name)
+        return current_app().run(partial(load_and_work, loader))
+    except PyswarmError as error:
+        if loaded or preview is not None:
+            raise
+        if deploying and not isinstance(error, Unreachable):
+            _abandon_deploy(name or sources.project_name, loader)
+        if loader and not isinstance(error, Invalid):
+            with explained():  # errors in the files are reported even without a cluster
+                show_loaded(loader.load(StackInputs()))
+        raise
+
+
+async def load(client: Client, loader: Loader, preview: str | None = None) -> Stack:
+    from deployer.fetching import fetch_inputs, load_stack
+
+    with explained():
+        return await load_stack(client, loader, await fetch_inputs(client, loader.name(), preview))
+
+
+@explained()
+def make_loader(sources: Sources, name: str | None) -> Loader:
     from compose.start import DEFAULT_FILES
+    from deployer.loading import Loader
 
     if name and not sources.files and any(Path(name, file).is_file() for file in DEFAULT_FILES):
         warn(f"note: {name} is taken as the stack's name: write ./{name} for the project in that directory")
-    with explained():
-        loader = None
-        try:
-            loader = _loader(sources, name)
-            stack = _load_or_ask_cluster(loader)
-        except Invalid:
-            if deploying:
-                _abandon_deploy(name or sources.project_name, loader)
-            raise
-    _show_files(stack, cluster)
-    return stack
-
-
-def load_preview(sources: Sources, name: str | None, preview: str) -> Stack:
-    """Load the project as a preview of its stack, and print what is used."""
-    from deployer.previews import loading
-
-    with explained():
-        loader = _loader(sources, name)
-        stack = current_app().run(lambda client: loading.load_preview(client, loader, preview))
-    _show_files(stack, "")
-    if stack.preview and stack.preview.from_branch:
-        warn(f"note: these files replace those of the branch {preview} until its next push")
-    return stack
-
-
-async def load_connected(client: Client, sources: Sources, name: str | None, preview: str | None) -> Stack:
-    """Load the stack or its preview with its stored variables, and print nothing."""
-    from compose.errors import ComposeErrors
-    from deployer import decryption, variables
-    from deployer.previews import loading
-
-    with explained():
-        loader = _loader(sources, name)
-        if preview is not None:
-            return await variables.applied(client, await loading.load_preview(client, loader, preview))
-        try:
-            stack = loader.load()
-        except ComposeErrors:
-            load_stored = partial(loader.load, await variables.stored(client, loader.name()))
-            stack = await decryption.load_with_keys(client, loader.name(), loader.keyring, load_stored)
-        stack = await variables.applied(client, stack)
-    await refuse_foreign_file(client, sources, stack)
-    return stack
-
-
-def _loader(sources: Sources, name: str | None) -> Loader:
-    from deployer.loading import Loader
-
-    return Loader(
+    loader = Loader(
         sources.files,
         stack_name=name,
         project_name=sources.project_name,
@@ -126,9 +117,11 @@ def _loader(sources: Sources, name: str | None) -> Loader:
         strict=sources.strict,
         stdin=sys.stdin.read,
     )
+    loader.read_texts()  # Ctrl-C could not end a wait for standard input or a pipe in a thread
+    return loader
 
 
-def _show_files(stack: Stack, cluster: str) -> None:
+def show_loaded(stack: Stack, cluster: str = "") -> None:
     from compose.start import shown_path
     from deployer import loading
 
@@ -137,6 +130,9 @@ def _show_files(stack: Stack, cluster: str) -> None:
     show_target(" and ".join(files), stack.name, cluster)
     if override := loading.unused_override(stack.project):
         warn(f"note: {override} is not used, because you named the files: name it too, or only the directory")
+    if stack.preview and stack.preview.from_branch:
+        warn(f"note: these files replace those of the branch {stack.preview.name} until its next push")
+    show_warnings(list(dict.fromkeys(stack.specs.warnings)))
 
 
 def _abandon_deploy(name: str, loader: Loader | None) -> None:
@@ -144,36 +140,6 @@ def _abandon_deploy(name: str, loader: Loader | None) -> None:
     with suppress(PyswarmError):
         if stack := name or (loader.name(guess=True) if loader else ""):
             current_app().run(lambda client: client.abandon_deploy(stack))
-
-
-def _load_or_ask_cluster(loader: Loader) -> Stack:
-    """Load the stack without the cluster if possible. Its files may be valid only with its stored variables and key."""
-    from compose.errors import ComposeErrors
-    from deployer import decryption, variables
-
-    try:
-        return loader.load()
-    except ComposeErrors:
-        stored: Mapping[str, str] | None = None
-        with suppress(PyswarmError):  # errors in the files are reported even without a cluster
-            name = loader.name()
-            stored = current_app().run(lambda client: variables.stored(client, name))
-        if stored is None or not (stored or loader.keyring.has_locked_files):
-            raise
-    load_stored = partial(loader.load, stored)
-    return current_app().run(
-        lambda client: decryption.load_with_keys(client, loader.name(), loader.keyring, load_stored)
-    )
-
-
-async def with_stored_variables(client: Client, stack: Stack) -> Stack:
-    """Apply the stack's stored variables, and print the warnings that remain."""
-    from deployer import variables
-
-    with explained():
-        stack = await variables.applied(client, stack)
-    show_warnings(list(dict.fromkeys(stack.specs.warnings)))
-    return stack
 
 
 def show_target(source: str, stack: str, cluster: str = "") -> None:
@@ -193,7 +159,7 @@ async def refuse_foreign_file(client: Client, sources: Sources, stack: Stack) ->
         return
     from pyswarm.workloads import ONE_OFF, workload_of
 
-    services = await client.services([("label", f"{STACK_LABEL}={stack.name}")])
+    services = await client.services([stack_filter(stack.name)])
     deployed = {service.spec.name for service in services if workload_of(service.spec) is not ONE_OFF}
     if missing := sorted(deployed - {spec.name for spec in stack.specs.services}):
         raise Invalid(

@@ -96,7 +96,7 @@ def hints_in_errors() -> Generator[None]:
         yield
     except ComposeErrors as errors:
         if hints := import_hints(problem.position.source for problem in errors.problems):
-            raise ComposeErrors((*errors.problems, *hints), errors.warnings) from None
+            raise ComposeErrors((*errors.problems, *hints), errors.warnings, errors.ungenerated) from None
         raise
 
 

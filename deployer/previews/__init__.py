@@ -1,1 +1,1 @@
-"""Previews: `loading` loads a project as one, and `conversion` turns its specs into those that a preview may have."""
+"""Previews: `inputs` has their variables and hosts, and `conversion` turns specs into those that a preview may have."""

@@ -16,6 +16,7 @@ from pyswarm.objects import Preview
 from pyswarm.rules import previews as rules
 from pyswarm.rules.route_ports import first_http
 from pyswarm.specs import IMAGE_LABEL, Route, ServiceSpec, overlapping_updates, with_container
+from pyswarm.stack_names import member_key, member_name
 
 NAME_VARIABLE, URL_VARIABLE = "PYSWARM_PREVIEW", "PYSWARM_PREVIEW_URL"
 _MAX_LABEL = 63
@@ -42,7 +43,7 @@ def restricted(specs: StackSpecs, preview: Preview) -> StackSpecs:
 
 
 def notices(written: StackSpecs, converted: StackSpecs) -> Iterator[Notice]:
-    if jobs := [spec.name.removeprefix(f"{written.stack}_") for spec in written.services if spec.cron]:
+    if jobs := [member_key(written.stack, spec.name) for spec in written.services if spec.cron]:
         yield Notice(f"a preview has no scheduled jobs, so it leaves out {', '.join(jobs)}", "note")
     if not any(spec.domains for spec in converted.services):
         yield Notice(
@@ -54,11 +55,18 @@ def origin(preview: Preview, host: str) -> str:
     return Route(host=host, tls=preview.settings.tls).url
 
 
+def side_host(preview: Preview, text: str) -> str:
+    suffix = rules.slug(text, _MAX_LABEL - len(preview.label) - 1)
+    return f"{preview.label}-{suffix}.{preview.settings.domain}"
+
+
 def with_own_domains(stack: Stack, preview: Preview) -> StackSpecs:
     """Return the specs without scheduled jobs and redirects, and with one of the preview's hosts for each of the
     project's. If the project has no domain, each service that publishes an HTTP port gets one."""
     assert stack.project is not None
-    positions = {f"{stack.name}_{name}": position for position, name in enumerate(stack.project.services)}
+    positions = {
+        member_name(stack.name, name): position for position, name in enumerate(stack.project.services)
+    }
     kept = {spec.name: spec for spec in stack.specs.services if spec.cron is None}
     routes = {
         name: [r for r in kept[name].domains if not r.redirect]
@@ -92,9 +100,7 @@ def _port_routes(spec: ServiceSpec, stack: str) -> list[Route]:
     port = first_http(each.target_port for each in public if each.protocol == "tcp")
     is_served = port and not spec.mode.kind.endswith("-job")
     protocol = "https" if port == 443 else "http"
-    return (
-        [Route(host=spec.name.removeprefix(f"{stack}_"), port=port, protocol=protocol)] if is_served else []
-    )
+    return [Route(host=member_key(stack, spec.name), port=port, protocol=protocol)] if is_served else []
 
 
 def _hosts(written: list[str], preview: Preview) -> dict[str, str]:
@@ -102,13 +108,8 @@ def _hosts(written: list[str], preview: Preview) -> dict[str, str]:
     hosts = {host: host for host in written if rules.owns_host(preview, host)}
     room = _MAX_LABEL - len(preview.label) - 1
     for host in sorted(written, key=lambda host: ("*" in host, host.count("."))):
-        suffixes = (
-            rules.slug(text, room) for text in (host.partition(".")[0].replace("*", "any"), host, host * room)
-        )
-        candidates = (
-            preview.host,
-            *(f"{preview.label}-{suffix}.{preview.settings.domain}" for suffix in suffixes),
-        )
+        texts = (host.partition(".")[0].replace("*", "any"), host, host * room)
+        candidates = (preview.host, *(side_host(preview, text) for text in texts))
         if host not in hosts:
             hosts[host] = next(candidate for candidate in candidates if candidate not in hosts.values())
     return hosts

@@ -197,7 +197,10 @@ async def test_input_past_the_limits_is_refused(tmp_path: Path, monkeypatch: pyt
             assert words in (await ui("POST", "/api/compose/check", body, status=400))["error"]
 
 
-def test_the_virtual_project_directory_is_never_shown() -> None:
-    found = deploying.load(deploying.Submission("s", "a/b.yml", {"a/b.yml": b"include: [../c.yml]"}))
-    assert deploying.UPLOAD_DIR.strip("/") not in str(found.serialized)
-    assert found.serialized["missing"] == ["c.yml"]
+async def test_the_virtual_project_directory_is_never_shown(tmp_path) -> None:
+    async with web_client_over(tmp_path) as ui:
+        answer = await ui(
+            "POST", "/api/compose/check", {"stack": "s", "files": {"a/b.yml": "include: [../c.yml]"}}
+        )
+    assert deploying.UPLOAD_DIR.strip("/") not in str(answer)
+    assert answer["missing"] == ["c.yml"]

@@ -1,0 +1,85 @@
+"""Fetches a stack's inputs from the managers and loads it with them, for every kind of deploy."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from compose.errors import ComposeErrors
+from deployer import variables
+from deployer.inputs import StackInputs
+from deployer.loading import Loader, Stack
+from deployer.previews import inputs as previews
+from pyswarm.compatibility import Feature
+from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.sops.keyring import Keyring
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+async def fetch_inputs(client: Client, stack: str, preview: str | None = None) -> StackInputs:
+    """Return the inputs of a stack, or of its preview of that name. Neither need exist."""
+    if preview is not None:
+        return await previews.fetch_inputs(client, stack, preview)
+    return (
+        StackInputs(stored=await variables.stored(client, stack), key_owner=stack) if stack else StackInputs()
+    )
+
+
+async def load_stack(client: Client, loader: Loader, inputs: StackInputs) -> Stack:
+    """Load the stack, without changing the cluster. Raises ComposeErrors.
+
+    Only the files say which keys, generated values and hosts they need. A pass that reveals one is provisional, and
+    its result and its errors are dropped."""
+    loader = loader.of_preview(inputs.preview) if inputs.preview else loader
+    inputs = previews.add_stand_ins(inputs, await asyncio.to_thread(loader.read_texts), keep_defaults=True)
+    await _fetch_keys(client, inputs.key_owner, loader.keyring)
+    while True:
+        try:
+            stack = await asyncio.to_thread(loader.load, inputs)
+        except ComposeErrors as errors:
+            has_new_keys = await _fetch_keys(client, inputs.key_owner, loader.keyring)
+            completed = previews.add_stand_ins(inputs, loader.read_texts(), keep_defaults=has_new_keys)
+            completed = replace(completed, generated=inputs.generated | errors.ungenerated)
+            if not has_new_keys and completed == inputs:
+                raise await previews.explain_errors(client, inputs, errors) from None
+        else:
+            assert stack.project is not None
+            completed = await previews.add_hosts(client, inputs.add_declarations(stack.project), stack)
+            if not await _fetch_keys(client, inputs.key_owner, loader.keyring) and completed == inputs:
+                return await previews.add_notices(client, inputs, stack)
+        inputs = completed
+
+
+async def complete_stack(client: Client, stack: Stack) -> Stack:
+    """Give a stack that `loading.load` returned its stored variables and keys. Raises ComposeErrors."""
+    if (origin := stack.origin) is None:
+        return stack
+    is_edited = stack.specs != origin.specs  # another load would drop the caller's edits
+    if stack.lacks_inputs:
+        inputs = await fetch_inputs(client, stack.name)
+        await _fetch_keys(client, stack.name, origin.loader.keyring)
+        if inputs.stored or origin.loader.keyring.stack_key:
+            if is_edited:
+                raise Invalid(
+                    f"stack {stack.name} has stored variables, and its specs changed after loading: pass the "
+                    "variables to `load` as `stored`"
+                )
+            return await load_stack(client, origin.loader, inputs)
+    return replace(stack, origin=None if is_edited else origin, lacks_inputs=False)
+
+
+async def _fetch_keys(client: Client, stack: str | None, keyring: Keyring) -> bool:
+    """Ask the managers for the keys of the locked files, and return whether the answer is new."""
+    before = keyring.key_count, keyring.is_denied
+    if stack and keyring.has_locked_files:
+        try:
+            await keyring.add_stack_key(await client.stack_key(stack), partial(client.data_key, stack))
+        except Feature.DATA_KEYS.refusal:
+            pass
+        except PermissionDenied:
+            keyring.is_denied = True
+    return (keyring.key_count, keyring.is_denied) != before
