@@ -73,7 +73,7 @@ REGRESSIONS = {
     ),
     "two left volumes have one title": History(("second volume",), (Step(actions.rename, 1),) * 2),
     "no command returns to the data on an earlier home": History(
-        (), (Step(volume_actions.reassign_volumes),)
+        (), (Step(actions.cut_power), Step(volume_actions.reassign_volumes))
     ),
     "no command returns to a renewed volume": History((), (Step(actions.renew_volumes),)),
     "no command returns to a cut-off task's first writes": History(
