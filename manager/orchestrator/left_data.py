@@ -170,6 +170,11 @@ def _judge(
     if in_use and use.left and version != use.left_in_version:  # it cannot be removed to end the notice
         return replace(use, left=None, settled=True)
     target = _copy_target(view, heir, use) if heir and not volume_copies.source_obstacle(view, volume) else ""
+    # A task cannot mount the volume again if its other volumes have gone to another node since.
+    homes = (
+        Homes(view).of(next_task(use.stack, use.service, use.slot, "")[0]) if service and not target else ()
+    )
+    move_to = next((id for _, id in homes if volume.node_id not in ("", id)), None)
     notice = reason(
         Code.DATA_LEFT_IN_VOLUME,
         service=use.service,
@@ -180,6 +185,7 @@ def _judge(
         target=target and shlex.quote(target),
         returned="yes" if _has_earlier_data(view, target, use) else "",
         writers=", ".join(in_use),
+        move_to=view.hostname(move_to) if move_to else "",
     )
     return replace(use, left=notice, left_in_version=version)
 

@@ -82,6 +82,7 @@ def _data_left_in_volume(fields: Fields) -> str:
         text += (
             "To use it again, put the mount back" if same_service else "To use it again, put the service back"
         )
+        text += " after `pyswarm volume move {volume} {move_to}`" if fields["move_to"] else ""
     if not fields["writers"]:
         text += ". If {volume} is not needed, run `pyswarm volume rm {volume}`"
     return text.format_map(fields)

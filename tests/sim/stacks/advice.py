@@ -51,6 +51,9 @@ def _mount_paths(team: Team, paths: set[str]) -> None:
     if DATA in paths and features & {"Swarm's rules", "disposable volumes"}:
         needed.add("named volume")
     if database is None or not paths <= database.volumes.keys() or needed - features or team.project.db_node:
+        why = " ".join(report.why for report in team.reports.values())
+        for command in re.findall(r"put the mount back after `pyswarm ([^`]+)`", why):
+            team.run(command)
         team.project = replace(team.project, features=features | needed, db_node=None)
         actions.deploy_files(team)
         team.check()

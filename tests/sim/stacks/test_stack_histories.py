@@ -79,6 +79,10 @@ REGRESSIONS = {
     "no command returns to a cut-off task's first writes": History(
         (), (Step(actions.rename, 56, actions.partition),), 1000117
     ),
+    "a mount cannot be put back after the other volume has moved": History(
+        ("named volume", "second volume"),
+        (Step(volume_actions.unmount_log, 1), Step(volume_actions.move_volume, 3)),
+    ),
     "a replica starts empty beside a cut-off writer": History(
         (), (Step(actions.partition), Step(volume_actions.scale_database, 9))
     ),
