@@ -34,6 +34,7 @@ from pyswarm.objects import (
 )
 from pyswarm.one_off import ONE_OFF_LABEL, without_logging
 from pyswarm.rules import canary
+from pyswarm.rules.rollback import restored_spec
 from pyswarm.rules.tasks import holds_resources, lost
 from pyswarm.specs import (
     JOB_KINDS,
@@ -203,8 +204,8 @@ def _with_new_spec(
 ) -> Service:
     """Replace the service's spec with `spec`, and save the old spec as `previous_spec` for a later rollback.
 
-    The old spec is not saved if its own rolling update never completed. `previous_spec` then remains the last spec that
-    worked.
+    The old spec is not saved if its own rolling update never completed. `previous_spec` then remains the last version
+    that worked, and takes over this change if a rollback keeps it. So it always shows where a rollback leads.
 
     If this change is itself a rollback, `rollback` is the update status to set, and the old spec is always saved.
     """
@@ -223,6 +224,9 @@ def _with_new_spec(
     unfinished = service.update_status is not None and service.update_status.state in ("updating", "paused")
     if rollback is not None or not unfinished or service.previous_spec is None:
         changed = replace(changed, previous_spec=service.spec, previous_spec_version=service.spec_version)
+    else:
+        previous = restored_spec(service.previous_spec, [(service.spec, spec)], protected_as=None)
+        changed = replace(changed, previous_spec=previous)
     tx.put(changed)
     return changed
 

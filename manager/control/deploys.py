@@ -88,10 +88,8 @@ class DeployService:
         access = authors.limited(tx.view, access, request, inputs)
         deploy = git_sources.deploy if request.release.git_attempt else self._deploy_files
         response = deploy(tx, self.factory, request, access)
-        before = previews.record_of(tx.view, request.stack)
         preview_deploys.record_deploy(tx, access, request)
-        notes = previews.setting_notes(before, previews.record_of(tx.view, request.stack))
-        return replace(response, warnings=(*response.warnings, *notes))
+        return response
 
     @staticmethod
     def _deploy_files(

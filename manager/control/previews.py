@@ -93,7 +93,7 @@ def access_for(view: View, access: Access, request: DeployRequest) -> Access:
 
 
 def record_deploy(tx: Transaction, access: Access, request: DeployRequest) -> None:
-    """Postpone a deployed preview's expiry, or store another stack's settings for its previews."""
+    """Postpone a deployed preview's expiry, and authorize the secret in the settings for previews."""
     view = tx.view
     if preview := view.preview(request.stack):
         previews.put(tx, replace(preview, deployed_at=tx.now))
@@ -107,7 +107,6 @@ def record_deploy(tx: Transaction, access: Access, request: DeployRequest) -> No
             raise PermissionDenied(
                 f"{access.name} may not use secret {secret.spec.name} in stack {request.stack}"
             )
-        previews.configure(tx, request.stack, request.previews)
     else:
         return
     access.authorize_secrets(view, [secret.spec.name] if secret else ())

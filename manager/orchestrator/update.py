@@ -54,6 +54,7 @@ from manager.orchestrator.slots import (
 )
 from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus
 from pyswarm.rules import canary, startup
+from pyswarm.rules.rollback import restored_spec
 from pyswarm.rules.stopping import drain_allowance
 from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
@@ -489,16 +490,17 @@ def _act_on_failure(context: ServiceContext, status: UpdateStatus, cause: Reason
 def rolled_back(service: Service, cause: Reason, now: float) -> Service:
     """Return the service with its previous spec restored, because its update has failed."""
     assert service.previous_spec is not None
+    spec = restored_spec(service.previous_spec, (), protected_as=service.spec)
     rollback = UpdateStatus(state="rollback_started", started_at=now, progressed_at=now)
     rollback = with_update_reason(rollback, reason(Code.UPDATE_ROLLED_BACK, cause), None, now)
     return replace(
         service,
-        spec=service.previous_spec,
+        spec=spec,
         spec_version=service.spec_version + 1,
         previous_spec=None,
         previous_spec_version=0,
         update_status=replace(rollback, rollback_reason=rollback.reason),
-        autoscale_status=carried_status(service, service.previous_spec, now),
+        autoscale_status=carried_status(service, spec, now),
         in_canary=False,
     )
 

@@ -12,10 +12,20 @@ from dataclasses import replace
 from typing import TypeVar
 
 from manager.changes.factory import ObjectFactory
+from manager.changes.previews import record_of
 from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, RevisionContent, SourceFile, StackSources
 from pyswarm.errors import Invalid
-from pyswarm.objects import SLOT_OF_LABEL, Config, Meta, Network, Secret, Service, ServiceCount
+from pyswarm.objects import (
+    SLOT_OF_LABEL,
+    Config,
+    Meta,
+    Network,
+    PreviewSettings,
+    Secret,
+    Service,
+    ServiceCount,
+)
 from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets, with_replicas
 from pyswarm.transport.wire import canonical_bytes, from_bytes, to_bytes
@@ -54,6 +64,7 @@ def snapshot(view: View, stack: str) -> RevisionContent:
         ),
         secrets=_without_data(view, Secret, secrets),
         configs=_without_data(view, Config, (each.source_id for c in containers for each in c.configs)),
+        previews=record_of(view, stack).settings or PreviewSettings(),
     )
 
 
@@ -93,9 +104,12 @@ def with_current_scale(
 
 
 def digest(content: RevisionContent) -> str:
-    """Return a digest of the services. Viewers see it, so it does not cover registry logins."""
+    """Return a digest of the services and the previews' settings. Viewers see it, so it omits registry logins."""
     specs = (replace(s, task=replace(s.task, force_update=0, registry_auth="")) for s in content.services)
-    return hashlib.sha256(canonical_bytes(RevisionContent(services=tuple(specs)))).hexdigest()
+    previews = content.previews if content.previews and content.previews.domain else None
+    return hashlib.sha256(
+        canonical_bytes(RevisionContent(services=tuple(specs), previews=previews))
+    ).hexdigest()
 
 
 def comparable_spec(spec: ServiceSpec) -> ServiceSpec:

@@ -15,13 +15,13 @@ from manager.dns_records import status as dns_status
 from manager.orchestrator.config_gc import versions
 from manager.planner import Transaction
 from manager.releases import content as contents
-from manager.releases import declared, history, logs, order, pre_deploy, scope
+from manager.releases import declared, history, logs, order, pre_deploy, scope, stack_settings
 from manager.releases.scope import Baseline
 from manager.releases.views import RevisionProgress, RevisionScope, updated, views
 from manager.state import View
 from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse, Release, RevisionContent
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.objects import Config, Network, Secret, StackRevision, Volume
+from pyswarm.objects import Config, Network, PreviewSettings, Secret, StackRevision, Volume
 from pyswarm.printable import plain
 from pyswarm.rules import outside_changes
 from pyswarm.rules.jobs import overlap_warnings
@@ -64,7 +64,7 @@ def deploy(
     names = tuple(spec.name for spec in request.services if recorded_stack(spec) == stack)
     request = replace(request, secrets=tuple(_with_kept_value(tx.view, factory, s) for s in request.secrets))
     if not names and not (request.prune and tx.view.revisions(stack)):
-        return stacks.deploy(tx, factory, request)
+        return _with_warnings(stacks.deploy(tx, factory, request), _stage_previews(tx, request))
     order.check(order.of_stack(tx.view, stack), release)
     order.refuse_during_pre_deploy(tx.view, stack)
     if release.sources is not None:
@@ -112,6 +112,7 @@ def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, befo
     response = _try_keeping_all_scaling(tx, factory, request, before)
     if response is None:
         response = _stage_keeping_later_scaling(tx, factory, request)
+    response = _with_warnings(response, _stage_previews(tx, request))
     content, response = _deployed(tx.view, factory, request, response)
     commands = pre_deploy.due(tx.changes[mark:], content.services)
     response = _with_warnings(response, _check_leftovers(request, before, commands))
@@ -121,6 +122,12 @@ def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, befo
     response = _with_warnings(response, overlap_warnings(own, unreachable))
     records = tuple(dns_status.planned(tx.view, request.stack, request.services))
     return _Staged(mark, replace(response, dns_records=records), content, commands)
+
+
+def _stage_previews(tx: Transaction, request: DeployRequest) -> list[str]:
+    """Stage the settings for previews. Like a service, they outlast a deploy without them unless it prunes."""
+    settings = request.previews or (PreviewSettings() if request.prune else None)
+    return stack_settings.apply_previews(tx, request.stack, settings)
 
 
 def _try_keeping_all_scaling(
@@ -267,6 +274,8 @@ def _repeated(
     if live.state != "succeeded" and not same_wait:
         return None
     recorded, sources = contents.unpack(factory, live.content), staged.content.sources
+    if recorded.previews not in (None, staged.content.previews):
+        return None
     if _is_new_commit(release, live):
         noted = replace(recorded, sources=sources, declared=staged.content.declared) if sources else recorded
         live = history.with_content(factory, live, noted)

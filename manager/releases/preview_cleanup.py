@@ -23,6 +23,7 @@ from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import Certificate, Preview, Service, StackOrder, StackPreviews, StackVariables, Volume
 from pyswarm.rules.previews import owns_host, sandbox_of
+from pyswarm.rules.revisions import in_progress
 from pyswarm.stack_names import stack_of
 
 log = logging.getLogger(__name__)
@@ -96,7 +97,12 @@ def _advance(stack: str, tx: Transaction) -> None:
     view, preview = tx.view, tx.view.stack(stack).preview
     if preview is None:
         return
-    if preview.state == "active" and preview.expires_at <= tx.now:
+    # A release that may yet be rolled back may have shortened `expire_after`.
+    if (
+        preview.state == "active"
+        and preview.expires_at <= tx.now
+        and not any(map(in_progress, view.revisions(preview.of)))
+    ):
         log.info("preview %s of stack %s has expired", preview.name, preview.of)
         previews.remove(tx, preview)
     elif preview.state == "removing" and not view.stack(stack).members(Service):

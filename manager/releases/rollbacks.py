@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
+from itertools import pairwise
 
 from manager.auth.rbac import Access
 from manager.changes import stacks
@@ -13,13 +14,15 @@ from manager.changes.handover import with_domains
 from manager.changes.stacks import remove_unused_networks
 from manager.planner import Transaction
 from manager.releases import content as contents
-from manager.releases import history, order, rotated_secrets, scope
+from manager.releases import history, order, rotated_secrets, scope, stack_settings
 from manager.releases.scope import Baseline, Specs
 from manager.releases.views import RevisionOutcome, RevisionRequest, RevisionScope, updated
 from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RevisionContent
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.objects import GitSource, StackRevision, UpdateStatus, Volume
+from pyswarm.rules.change_sentences import sentences
+from pyswarm.rules.outside_changes import differences
 from pyswarm.rules.revisions import (
     current,
     failure_is_undone,
@@ -30,9 +33,13 @@ from pyswarm.rules.revisions import (
     rollback_target,
     warnings,
 )
+from pyswarm.rules.rollback import Change, restored_spec, same_version
 from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets, with_replicas
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
+
+_History = list[tuple[bool, Specs]]
+"""For each of several revisions: whether it is an edit of single services, and the stack's services."""
 
 
 def rollback(
@@ -142,6 +149,7 @@ def _restore(
 ) -> DeployResponse:
     target, stack = plan.target, plan.target.stack
     content, notes = _planned_content(tx, factory, plan, before.running)
+    content = _with_restored_settings(tx.view, factory, plan, content, access)
     response = apply_stored(tx, factory, stack, content, plan.removed)
     restored = replace(contents.snapshot(tx.view, stack), sources=content.sources, declared=content.declared)
     revision = StackRevision(
@@ -201,9 +209,17 @@ def _planned_content(
     in_use = contents.snapshot(view, plan.target.stack).secrets
     services: list[ServiceSpec] = []
     notes: set[str] = set()
+    history = _since_last_release(factory, plan)
     for name, origin in sorted(plan.origins.items()):
         content = stored[origin.number]
-        spec = contents.specs_by_name(content)[name]
+        good = contents.specs_by_name(content)[name]
+        protected_as = running.get(name) if plan.automatic else None
+        spec = restored_spec(good, _later_edits(history, good), protected_as=protected_as)
+        spec = replace(
+            spec, mode=good.mode, stopped=good.stopped
+        )  # scaling makes no revision: see `restored_count`
+        if kept := "; ".join(sentences(differences(good, spec), values=False)):
+            notes.add(f"service {name} keeps these later changes: {kept}")
         rotated = rotated_secrets.find(spec, content.secrets, running.get(name), in_use)
         if plan.keep_secrets:
             spec = rotated_secrets.keep(spec, rotated)
@@ -233,6 +249,45 @@ def _planned_content(
         declared=(target.declared or target.services) if target.sources else (),
     )
     return planned, sorted(notes)
+
+
+def _since_last_release(factory: ObjectFactory, plan: _Plan) -> _History:
+    """Return the undone revisions whose edits may stay. A user's rollback also undoes the edits between releases."""
+    history: _History = []
+    for revision in (revision for revision in plan.undone if revision.applied_at):
+        is_edit = revision.trigger == "service"
+        if not (is_edit or plan.automatic):
+            history.clear()
+        history.append((is_edit, contents.specs_by_name(contents.unpack(factory, revision.content))))
+    return history
+
+
+def _later_edits(history: _History, good: ServiceSpec) -> Iterable[Change]:
+    """Yield a service's edits, such as `service update`, that followed the change which is rolled back."""
+    undoes_release = not all(is_edit for is_edit, _ in history)
+    for (_, earlier), (is_edit, later) in pairwise(history):
+        before, after = earlier.get(good.name), later.get(good.name)
+        # If there is neither a release nor a new version to undo, the edits themselves are meant.
+        if is_edit and before and after and (undoes_release or not same_version(before, good)):
+            yield before, after
+
+
+def _with_restored_settings(
+    view: View, factory: ObjectFactory, plan: _Plan, content: RevisionContent, access: Access
+) -> RevisionContent:
+    """Add the settings of previews and volumes. An automatic rollback undoes only those of the failed release."""
+    source = plan.target
+    undone = running = contents.snapshot(view, source.stack)
+    if plan.automatic:
+        source = current(_split(view.revisions(source.stack), plan.undone[0].number)[0]) or source
+        failed = next((revision for revision in reversed(plan.undone) if revision.atomic), plan.undone[-1])
+        undone = contents.unpack(factory, failed.content)
+    good = contents.unpack(factory, source.content)
+    return replace(
+        content,
+        volumes=(*content.volumes, *stack_settings.restored_volumes(view, good, undone, access)),
+        previews=stack_settings.restored_previews(good, undone, running, automatic=plan.automatic),
+    )
 
 
 def _kept_count_warning(recorded: ServiceSpec, count: int) -> str:
@@ -313,4 +368,5 @@ def apply_stored(
     )
     response = stacks.deploy(tx, factory, request)
     removed += remove_unused_networks(tx, stack, {each.name for each in content.networks})
-    return replace(response, actions=(*response.actions, *removed))
+    notes = stack_settings.apply_previews(tx, stack, content.previews)
+    return replace(response, actions=(*response.actions, *removed), warnings=(*response.warnings, *notes))

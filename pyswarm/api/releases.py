@@ -6,7 +6,7 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.message import Message, dataclass
-from pyswarm.objects import Config, DeployStart, RevisionTrigger, Secret, StackRevision
+from pyswarm.objects import Config, DeployStart, PreviewSettings, RevisionTrigger, Secret, StackRevision
 from pyswarm.specs import NetworkSpec, ServiceSpec, StrMap, VolumeSpec
 
 KEPT_SECRET = b"pyswarm-kept-secret:"
@@ -116,6 +116,8 @@ class RevisionContent(Message):
     declared: tuple[ServiceSpec, ...] = ()
     """The services as the stack's files declare them. A stored revision has them only if they may differ from
     `services`. Clients get them only with the stack's current state."""
+    previews: PreviewSettings | None = None
+    """The settings for the stack's previews, without a domain if it has none. None in a revision before 0.7.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

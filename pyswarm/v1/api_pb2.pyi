@@ -506,7 +506,7 @@ class Release(_message.Message):
     def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., git_warnings: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ..., build_node: _Optional[str] = ..., git_given: _Optional[_Iterable[str]] = ..., keep_changes: _Optional[bool] = ..., from_watch: _Optional[bool] = ...) -> None: ...
 
 class RevisionContent(_message.Message):
-    __slots__ = ("services", "networks", "volumes", "secrets", "configs", "sources", "declared")
+    __slots__ = ("services", "networks", "volumes", "secrets", "configs", "sources", "declared", "previews")
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
@@ -514,6 +514,7 @@ class RevisionContent(_message.Message):
     CONFIGS_FIELD_NUMBER: _ClassVar[int]
     SOURCES_FIELD_NUMBER: _ClassVar[int]
     DECLARED_FIELD_NUMBER: _ClassVar[int]
+    PREVIEWS_FIELD_NUMBER: _ClassVar[int]
     services: _containers.RepeatedCompositeFieldContainer[_objects_pb2.ServiceSpec]
     networks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.NetworkSpec]
     volumes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeSpec]
@@ -521,7 +522,8 @@ class RevisionContent(_message.Message):
     configs: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Config]
     sources: StackSources
     declared: _containers.RepeatedCompositeFieldContainer[_objects_pb2.ServiceSpec]
-    def __init__(self, services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.Config, _Mapping]]] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., declared: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ...) -> None: ...
+    previews: _objects_pb2.PreviewSettings
+    def __init__(self, services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.Config, _Mapping]]] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., declared: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., previews: _Optional[_Union[_objects_pb2.PreviewSettings, _Mapping]] = ...) -> None: ...
 
 class RevisionsRequest(_message.Message):
     __slots__ = ("stack",)

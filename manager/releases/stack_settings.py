@@ -1,0 +1,71 @@
+"""Applies and rolls back what a deploy sets besides services: the settings of the stack's previews and volumes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from manager.auth import privileges
+from manager.auth.rbac import Access
+from manager.changes import previews
+from manager.orchestrator.volume_replication import backup_secret
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.api import RevisionContent
+from pyswarm.docker.labels import BACKUP_LABEL
+from pyswarm.objects import PreviewSettings, Volume
+from pyswarm.rules.outside_changes import merged
+from pyswarm.specs import VolumeSpec
+
+
+def apply_previews(tx: Transaction, stack: str, settings: PreviewSettings | None) -> list[str]:
+    """Store `RevisionContent.previews`, and return notes on who may now visit the existing previews."""
+    if settings is None or tx.view.stack(stack).preview:
+        return []
+    before = previews.record_of(tx.view, stack)
+    previews.configure(tx, stack, None if settings == PreviewSettings() else settings)
+    return list(previews.setting_notes(before, previews.record_of(tx.view, stack)))
+
+
+def restored_previews(
+    good: RevisionContent, undone: RevisionContent, running: RevisionContent, *, automatic: bool
+) -> PreviewSettings | None:
+    """Return the previews' settings without the change from `good` to `undone`."""
+    if good.previews is None or undone.previews is None or (present := running.previews) is None:
+        return None
+    settings: PreviewSettings = merged(undone.previews, good.previews, present)
+    if not settings.domain:
+        return PreviewSettings()
+    if automatic and not settings.is_private:  # nobody has asked to make them public
+        return replace(settings, basic_auth=present.basic_auth, allow=present.allow, sign_in=present.sign_in)
+    return settings
+
+
+def restored_volumes(
+    view: View, good: RevisionContent, undone: RevisionContent, access: Access
+) -> Iterator[VolumeSpec]:
+    """Yield the existing volumes whose replica and backup settings the rollback changes."""
+    undone_specs = {spec.name: spec for spec in undone.volumes}
+    for old in good.volumes:
+        volume = view.by_name(Volume, old.name)
+        if volume is None or old.name not in undone_specs:
+            continue
+        present, earlier = volume.spec, merged(undone_specs[old.name], old, volume.spec)
+        if (earlier.per_node, earlier.driver) != (present.per_node, present.driver):
+            continue  # these say where the data is, and a rollback never changes data
+        # Ending replicas or backups could cost data, so only a deploy does that.
+        spec = present
+        if earlier.copies >= present.copies:
+            spec = replace(spec, copies=earlier.copies, every=earlier.every, failover=earlier.failover)
+        if BACKUP_LABEL not in earlier.labels:
+            spec = replace(
+                spec, labels={key: value for key, value in spec.labels.items() if key != BACKUP_LABEL}
+            )
+        with_backup = replace(spec, backup=earlier.backup, before=earlier.before, after=earlier.after)
+        is_usable = (
+            backup_secret(view, replace(volume, spec=earlier)) if earlier.backup else not present.backup
+        )
+        if is_usable and (access.everything or not privileges.of_volume(with_backup, present)):
+            spec = with_backup
+        if spec != present:
+            yield spec
