@@ -285,7 +285,9 @@ class Scheduler:
         move_after = service.spec.volumes_move_after
         if move_after is None or not task.slot_volumes:
             return False
-        until = task.meta.created_at + move_after
+        # `failover` promises one writer, and a node that is cut off needs that long to stop the task.
+        volumes = filter(None, (self._homes.record(name) for name, _ in request.volumes))
+        until = task.meta.created_at + max([move_after, *(volume.spec.failover or 0.0 for volume in volumes)])
         if until > now:
             plan.wake_at(key, until)
         return until <= now

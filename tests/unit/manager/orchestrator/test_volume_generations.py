@@ -248,6 +248,13 @@ def test_a_setting_that_hides_a_volumes_data_gets_a_warning(setting):
     assert "stays on n1" in warning
 
 
+def test_a_slot_does_not_take_its_replica_before_the_old_node_is_fenced():
+    create = "create db image=a:1 volume=data volumes_per_slot=true volumes_move_after=1m"
+    stage = staged("volume data copies=2 failover=10m", "node n1", create, "node n2", "copied data.1 n2")
+    run(stage, "down n1", "tick 9m")
+    assert home(stage, "data.1") == "n1"
+
+
 def test_the_source_of_a_copy_is_in_use():
     stage = staged(*DATABASE)
     start_copy(stage)
