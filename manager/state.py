@@ -410,10 +410,6 @@ class View:
         """Return the stack's history, oldest first."""
         return sorted(self._tables.revisions_by_stack.get(stack), key=lambda revision: revision.number)
 
-    def preview(self, stack: str) -> Preview | None:
-        """Return the preview whose stack this is, even during its removal, or None for an ordinary stack."""
-        return self.stack(stack).preview
-
     def stack(self, name: str) -> StackView:
         return StackView(name, self, self._tables)
 

@@ -10,7 +10,7 @@ from typing import Protocol
 
 from pyswarm import objects
 from pyswarm.objects import Cluster, Config, Network, Node, Object, Secret, Service, Task, Volume
-from pyswarm.specs import STACK_LABEL
+from pyswarm.specs import STACK_LABEL  # noqa: TID251
 
 IN_ANY_STACK = ("label", STACK_LABEL)
 """The list filter for the members of all stacks."""

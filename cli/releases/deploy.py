@@ -25,7 +25,7 @@ from cli.pruning import confirm_left_data, confirm_writers, yes_option
 from cli.releases import project
 from pyswarm.api import DeployResponse, PlanReport, Release
 from pyswarm.objects import Reason
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_filter
 
 if TYPE_CHECKING:
     from deployer.deployment import Deployment, Options
@@ -344,9 +344,7 @@ async def _show_accepted(client: Client, stack: Stack, response: DeployResponse,
         click.echo(f"Stack {stack.name} is up to date")
     specs = stack.specs.services
     if stack.preview:  # its domains are not those in the files
-        specs = [
-            service.spec for service in await client.services([("label", f"{STACK_LABEL}={stack.name}")])
-        ]
+        specs = [service.spec for service in await client.services([stack_filter(stack.name)])]
     await show_addresses(client, specs, wait=waited)
 
 

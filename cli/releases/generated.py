@@ -21,7 +21,7 @@ from pyswarm.docker.gotemplate import to_json
 from pyswarm.objects import Config, Secret
 from pyswarm.specs import (
     IMAGE_LABEL,
-    STACK_LABEL,
+    STACK_LABEL,  # noqa: TID251 (only to leave it out)
     VERSION_OF_LABEL,
     FileReference,
     Mount,

@@ -29,7 +29,7 @@ from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid, PyswarmError, Unavailable, Unreachable
 from pyswarm.printable import plain
-from pyswarm.specs import STACK_LABEL
+from pyswarm.stack_names import stack_filter
 
 QUIET_PERIOD = 0.05
 """Seconds without a change before a round starts. It can be short, because a later save starts the round over."""
@@ -234,7 +234,7 @@ class Watch:
         """Stop watching the binds that became volumes or stay on the node, because a container may write to them."""
         assert stack.project is not None
         with suppress(PyswarmError):
-            services = await client.services([("label", f"{STACK_LABEL}={stack.name}")])
+            services = await client.services([stack_filter(stack.name)])
             mounts = [mount for each in services for mount in each.spec.task.container.mounts]
             self._unshipped = {
                 mount.project_path or project_path(stack.project, mount.source)

@@ -38,13 +38,13 @@ from pyswarm.rules.rollback import restored_spec
 from pyswarm.rules.tasks import holds_resources, lost
 from pyswarm.specs import (
     JOB_KINDS,
-    STACK_LABEL,
     ClusterSpec,
     FileReference,
     NetworkAttachmentSpec,
     ServiceSpec,
     domain_secrets,
 )
+from pyswarm.stack_names import has_stack_label, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.validation import validate
@@ -145,7 +145,7 @@ def new_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
     check_free(tx.view, Service, spec.name)
     job = JobStatus(iteration=0, last_execution=tx.now) if spec.mode.kind in JOB_KINDS else None
     service = Service(id=id or tx.view.new_id(), spec=resolved(tx.view, spec), job_status=job)
-    if preview := tx.view.preview(spec.labels.get(STACK_LABEL, "")):
+    if preview := tx.view.stack(stack_of(spec)).preview:
         service = replace(service, preview_of=preview.of)
     tx.put(service)
     return service
@@ -248,7 +248,7 @@ def with_one_off_login(view: View, spec: ServiceSpec) -> ServiceSpec:
     The credentials are copied only if the job and the service are in the same stack. Otherwise a user could obtain the
     credentials of a service that the user has no permission to update."""
     service = view.service_named(spec.labels.get(ONE_OFF_LABEL, ""))
-    same_stack = service is not None and service.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+    same_stack = service is not None and stack_of(service) == stack_of(spec)
     return with_login(spec, service if same_stack else None)
 
 
@@ -371,7 +371,7 @@ def update_labels(
 def backup_secret(view: View, name: str) -> Secret:
     """Return the secret for the cluster's backups. Raises Invalid if it is missing or unsuitable."""
     secret = view.by_name(Secret, name)
-    if secret is None or STACK_LABEL in secret.spec.labels:  # a stack's users could replace it
+    if secret is None or has_stack_label(secret.spec.labels):  # a stack's users could replace it
         raise Invalid(
             f"the backups' secret {name} does not exist, or belongs to a stack: "
             "create one with `pyswarm secret create`"

@@ -116,7 +116,7 @@ class DeployService:
 
     async def remove_stack(self, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
         def remove(tx: Transaction) -> DeployResponse:
-            preview, access = tx.view.preview(request.stack), self.permissions.access(tx.view, peer)
+            preview, access = tx.view.stack(request.stack).preview, self.permissions.access(tx.view, peer)
             if request.only_preview and preview is None and preview_deploys.may_miss(access, request.stack):
                 raise NotFound(f"stack {request.stack} is not a preview")
             if not access.may("operator", request.stack):

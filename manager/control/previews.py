@@ -74,7 +74,7 @@ def may_miss(access: Access, stack: str) -> bool:
 
 def access_for(view: View, access: Access, request: DeployRequest) -> Access:
     """Return the rights of a deploy: the caller's, or for a preview, those of an operator of only that preview."""
-    preview = view.preview(request.stack)
+    preview = view.stack(request.stack).preview
     if preview is None:
         if request.preview is not None and may_miss(access, request.stack):
             raise Conflict(
@@ -95,7 +95,7 @@ def access_for(view: View, access: Access, request: DeployRequest) -> Access:
 def record_deploy(tx: Transaction, access: Access, request: DeployRequest) -> None:
     """Postpone a deployed preview's expiry, and authorize the secret in the settings for previews."""
     view = tx.view
-    if preview := view.preview(request.stack):
+    if preview := view.stack(request.stack).preview:
         previews.put(tx, replace(preview, deployed_at=tx.now))
         secret = passwords(view, preview.settings)
         if secret and previews.record_of(view, preview.of).settings is None:

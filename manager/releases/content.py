@@ -25,9 +25,10 @@ from pyswarm.objects import (
     Secret,
     Service,
     ServiceCount,
+    Volume,
 )
 from pyswarm.rules.revisions import recorded_stack
-from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets, with_replicas
+from pyswarm.specs import ServiceSpec, domain_secrets, with_replicas
 from pyswarm.transport.wire import canonical_bytes, from_bytes, to_bytes
 
 MAX_SOURCES = 1 << 20
@@ -38,10 +39,8 @@ _File = TypeVar("_File", Secret, Config)
 
 def services_of(view: View, stack: str) -> list[Service]:
     """Return the stack's services, without one-off jobs and retiring services, sorted by name."""
-    found = (
-        s for s in view.services() if recorded_stack(s.spec) == stack and not (s.pending_delete or s.retiring)
-    )
-    return sorted(found, key=lambda service: service.spec.name)
+    recorded = (service for service in view.stack(stack).members(Service) if recorded_stack(service.spec))
+    return sorted((s for s in recorded if not (s.pending_delete or s.retiring)), key=lambda s: s.spec.name)
 
 
 def snapshot(view: View, stack: str) -> RevisionContent:
@@ -50,18 +49,13 @@ def snapshot(view: View, stack: str) -> RevisionContent:
     containers = [spec.task.container for spec in services]
     routed = (view.by_name(Secret, name) for spec in services for name in domain_secrets(spec))
     secrets = [*(each.source_id for c in containers for each in c.secrets), *(s.id for s in routed if s)]
-    networks = (each.spec for each in view.networks() if not each.pending_delete)
-    volumes = (
-        each.spec for each in view.volumes() if each.owner is None and SLOT_OF_LABEL not in each.spec.labels
-    )
+    members = view.stack(stack).members
+    networks = (network.spec for network in members(Network) if not network.pending_delete)
+    volumes = (v.spec for v in members(Volume) if v.owner is None and SLOT_OF_LABEL not in v.spec.labels)
     return RevisionContent(
         services=tuple(with_network_names(view, spec) for spec in services),
-        networks=tuple(
-            sorted((n for n in networks if n.labels.get(STACK_LABEL) == stack), key=lambda n: n.name)
-        ),
-        volumes=tuple(
-            sorted((v for v in volumes if v.labels.get(STACK_LABEL) == stack), key=lambda v: v.name)
-        ),
+        networks=tuple(sorted(networks, key=lambda n: n.name)),
+        volumes=tuple(sorted(volumes, key=lambda v: v.name)),
         secrets=_without_data(view, Secret, secrets),
         configs=_without_data(view, Config, (each.source_id for c in containers for each in c.configs)),
         previews=record_of(view, stack).settings or PreviewSettings(),

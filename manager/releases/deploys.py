@@ -33,7 +33,7 @@ from pyswarm.rules.revisions import (
     warnings,
 )
 from pyswarm.rules.tasks import may_be_cut_off
-from pyswarm.specs import STACK_LABEL, SecretSpec
+from pyswarm.specs import SecretSpec
 from pyswarm.stack_names import stack_of
 
 MAX_MESSAGE = 200
@@ -118,7 +118,7 @@ def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, befo
     response = _with_warnings(response, _check_leftovers(request, before, commands))
     unreachable = list(filter(may_be_cut_off, tx.view.nodes()))
     tasks = (task for node in unreachable for task in tx.view.tasks_of_node(node.id))
-    own = (task for task in tasks if task.service_labels.get(STACK_LABEL) == request.stack)
+    own = (task for task in tasks if stack_of(task) == request.stack)
     response = _with_warnings(response, overlap_warnings(own, unreachable))
     records = tuple(dns_status.planned(tx.view, request.stack, request.services))
     return _Staged(mark, replace(response, dns_records=records), content, commands)
@@ -297,11 +297,11 @@ def _with_kept_value(view: View, factory: ObjectFactory, spec: SecretSpec) -> Se
     if not spec.data.startswith(KEPT_SECRET):
         return spec
     kept = view.get(Secret, spec.data.removeprefix(KEPT_SECRET).strip().decode(errors="replace"))
-    stack = spec.labels.get(STACK_LABEL)
+    stack = stack_of(spec)
     past_values = (
         factory.content(each) for each in versions(view, Secret, spec.name) if stack_of(each) == stack
     )
-    if kept is None or stack_of(kept) != stack or factory.content(kept) not in past_values:
+    if kept is None or not stack or stack_of(kept) != stack or factory.content(kept) not in past_values:
         raise Invalid(
             f"secret {spec.name}: its file contains a placeholder from `stack export` instead of a value, and "
             "this stack has no such secret to take the value from: put the secret's value in the file"

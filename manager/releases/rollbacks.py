@@ -20,7 +20,7 @@ from manager.releases.views import RevisionOutcome, RevisionRequest, RevisionSco
 from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RevisionContent
 from pyswarm.errors import Invalid, NoSuchObject
-from pyswarm.objects import GitSource, StackRevision, UpdateStatus, Volume
+from pyswarm.objects import StackRevision, UpdateStatus, Volume
 from pyswarm.rules.change_sentences import sentences
 from pyswarm.rules.outside_changes import differences
 from pyswarm.rules.revisions import (
@@ -34,7 +34,8 @@ from pyswarm.rules.revisions import (
     warnings,
 )
 from pyswarm.rules.rollback import Change, restored_spec, same_version
-from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets, with_replicas
+from pyswarm.specs import ServiceSpec, domain_secrets, with_replicas
+from pyswarm.stack_names import has_stack_label
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
 
@@ -132,7 +133,7 @@ def _default_target(view: View, stack: str) -> StackRevision:
 
 def _failed_without_revision(view: View, live: StackRevision) -> bool:
     """Return whether a deploy has failed since `live` without being recorded, for example in its build."""
-    source = view.get(GitSource, live.stack)
+    source = view.stack(live.stack).repository
     broken = source.broken if source and source.failure else ()
     abandoned = order.of_stack(view, live.stack).abandoned or any(
         commit.at > live.started_at for commit in broken
@@ -338,7 +339,7 @@ def _refuse_removed_files(
         for each in (*content.secrets, *content.configs)
         if each.spec.name in needed
         and view.get(type(each), each.id) is None
-        and (STACK_LABEL in each.spec.labels or view.by_name(type(each), each.spec.name) is None)
+        and (has_stack_label(each.spec.labels) or view.by_name(type(each), each.spec.name) is None)
     ]
     if removed_objects:
         raise Invalid(

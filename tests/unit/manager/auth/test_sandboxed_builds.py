@@ -7,17 +7,18 @@ import io
 import json
 import tarfile
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from manager.auth import command_permissions
 from manager.auth.rbac import Access
+from manager.state import State
 from node_agent.images.transfer import archive
 from node_agent.sandbox.result import copy_image
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
+from pyswarm.clock import SeededIds
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import Grant, Service
 from tests.unit.manager.auth.rbac_cluster import service
@@ -29,9 +30,9 @@ SERVICES = (
     service("blog", "web", image="localhost/shop-base:2"),
     service("shop-admin", "db", image="postgres"),
 )
-VIEW: Any = SimpleNamespace(
-    services=lambda: [Service(id=each.name, spec=each) for each in SERVICES], preview=lambda _: None
-)
+STATE = State(SeededIds())
+STATE.load([Service(id=spec.name, spec=spec) for spec in SERVICES], 1)
+VIEW = STATE.view
 
 
 def judged(access: Access, **fields: Any) -> NodeCommand:
