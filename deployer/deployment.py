@@ -38,6 +38,13 @@ from pyswarm.remote.volume_warnings import (
 )
 from pyswarm.rules.revisions import in_progress
 from pyswarm.specs import ServiceSpec
+from pyswarm.stack_kinds import (
+    BUILDS_GET_LOGINS,
+    BUILDS_IN_SANDBOX,
+    IS_ALWAYS_PRUNED,
+    StackKind,
+    classify_stack,
+)
 from pyswarm.stack_names import stack_filter
 from pyswarm.status.reasons import unresolved_image
 from pyswarm.workloads import ONE_OFF, workload_of
@@ -144,7 +151,7 @@ class Deployment:
         services = await client.services([stack_filter(stack.name)])
         running = [s.spec for s in services if workload_of(s.spec) is not ONE_OFF and not s.pending_delete]
         await ownership.check(client, stack, running, on_event)
-        options = replace(options, prune=True) if stack.preview else options
+        options = replace(options, prune=options.prune or IS_ALWAYS_PRUNED.holds(_kind_of(stack, options)))
         deployment = cls(client, stack, options, on_event, start=start, running=running)
         await deployment._fit(stack, on_event)
         if not await generation.refusal(client, deployment.stack):
@@ -240,8 +247,8 @@ class Deployment:
         """Build the images, and pin the services to exactly these builds."""
         specs, options = self.stack.specs, self.options
         refuse_placeholders(specs.builds)
-        preview = self.stack.preview
-        owner = self.stack.name if options.release.git_attempt or preview else ""
+        preview, kind = self.stack.preview, _kind_of(self.stack, options)
+        owner = self.stack.name if BUILDS_IN_SANDBOX.holds(kind) else ""
         limit = max(BUILD_TIMEOUT, options.timeout or 0.0)
 
         def on_event(event: Event) -> None:
@@ -258,7 +265,7 @@ class Deployment:
                     specs.builds,
                     on_event,
                     node=self.build_node,
-                    logins={} if preview else options.logins,  # a Dockerfile could read them
+                    logins=options.logins if BUILDS_GET_LOGINS.holds(kind) else {},
                     git_stack=owner,
                     for_deploy=True,
                     services=specs.services,
@@ -341,3 +348,7 @@ class Deployment:
     @property
     def _rollout(self) -> Rollout:
         return Rollout(self.client, self.on_event, self.options.timeout)
+
+
+def _kind_of(stack: Stack, options: Options) -> StackKind:
+    return classify_stack(is_preview=stack.preview is not None, from_git=bool(options.release.git_attempt))
