@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from node_agent.proxy import attempts, balancer, clients, gate, lua, relay, rules
+from node_agent.proxy import attempts, balancer, clients, gate, lua, relay, rules, spellings
 from node_agent.proxy.layout import Layout
 from node_agent.proxy.log_socket import MAX_LINE
 from node_agent.proxy.syntax import JAIL, quoted, section
@@ -139,8 +139,6 @@ def _frontends(process: Process, layout: Layout) -> Iterator[str]:
 def _routing(layout: Layout) -> tuple[str, ...]:
     timeout = max(backend.options.timeout for backend in layout.backends)
     challenge = f"path,bytes({len(rules.CHALLENGE_PATH)}),map(challenges.map)"
-    unusual = "{ path_sub % // /. }"
-    key = "concat(,txn.path,/)"
     return (
         f"timeout client {timeout * 1000:.0f}",
         "log global",
@@ -153,14 +151,7 @@ def _routing(layout: Layout) -> tuple[str, ...]:
         "http-request set-var(txn.uri) pathq,bytes(0,1024)",
         f"http-request return status 200 content-type text/plain lf-string %[{challenge}] "
         f"if {{ path_beg {rules.CHALLENGE_PATH} }} {{ {challenge} -m found }}",
-        "# Route by the decoded path. Otherwise /%61dmin would bypass the access rules of /admin.",
-        "http-request set-var(txn.path) path",
-        f"http-request set-var(txn.path) path,url_dec,regsub(//+,/,g) if {unusual}",
-        f"http-request deny deny_status 400 if {unusual} !{{ path,url_dec,concat(/) -m found }}",
-        f"http-request deny deny_status 400 if {unusual} {{ var(txn.path),concat(/) -m sub /./ /../ }}",
-        f"http-request set-var(txn.backend) var(txn.host),{key},map_beg(routes.map)",
-        f"http-request set-var(txn.backend) var(txn.host),regsub(^[^.]+,*),{key},map_beg(routes.map) "
-        "if !{ var(txn.backend) -m found }",
+        *spellings.routing_rules(),
         *(gate.frontend_rules() if layout.gate_keys else ()),
         'http-request return status 404 content-type text/plain string "No service has this address.\\n" '
         "if !{ var(txn.backend) -m found }",

@@ -11,7 +11,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from urllib.parse import quote
 
-from node_agent.proxy.syntax import quoted, section
+from node_agent.proxy.relay import IS_GRPC
+from node_agent.proxy.syntax import quoted, section, substitute
 from pyswarm.objects import ProxyService, Visitor
 from pyswarm.rules import sign_in
 from pyswarm.specs import EVERYONE, GROUP_PREFIX, Route
@@ -22,6 +23,9 @@ COOKIE, STATE_COOKIE = "__Host-pyswarm-app", "__Host-pyswarm-state"
 """The prefix keeps other hosts and plain HTTP from setting them. The second ties a ticket to its browser."""
 RENEW_AFTER = 300
 """The age in seconds from which a response replaces the cookie."""
+LENGTH_REQUIRED = (
+    'http-request return status 411 content-type text/plain string "The request needs a Content-Length.\\n"'
+)
 
 _IDENTITY_HEADERS = {
     "user": ("Remote-User", "X-Forwarded-User", "X-WebAuth-User"),
@@ -35,9 +39,14 @@ _CLAIMED = (
 """The headers from which apps take a visitor's identity or path. Many servers read any punctuation as `-`."""
 _ATTRIBUTES = "Path=/; Secure; HttpOnly; SameSite=Lax"
 _JWT_HEADER = base64.urlsafe_b64encode(b'{"alg":"HS256"}').decode()
-_SEGMENT = "[A-Za-z0-9_~@:+=,-][A-Za-z0-9._~@:+=,-]*"
+_SEGMENT = "[A-Za-z0-9_~@:+=,()$!-][A-Za-z0-9._~@:+=,()$!-]*"
 """A segment that no server reads as a step up: without `%`, `;`, `\\` or a leading dot."""
 _UI = "https://%[var(proc.ui_host)]" + sign_in.UI_PATH
+_START = "https://%[var(txn.host),url_enc]" + sign_in.TICKET_PATH
+"""Without a ticket, this address starts a sign-in, which returns to the parameter `path`."""
+_NEW_STATE = "http-request set-var(txn.state) uuid,hmac(sha256,proc.state_key_base64),hex"
+"""HAProxy's own random numbers are predictable without a key."""
+_SET_STATE = f"hdr Set-Cookie '{STATE_COOKIE}=%[var(txn.state)]; {_ATTRIBUTES}'"
 _KNOWN, _NO_STORE = "{ var(txn.user) -m found }", "hdr Cache-Control no-store"
 
 
@@ -85,12 +94,24 @@ def sections(keys: Keys) -> Iterator[str]:
 
 def frontend_rules() -> Iterator[str]:
     """Yield the rules for all routes, after routing. Another service may have a path of a private host."""
-    for name, variable in ((COOKIE, "token"), (STATE_COOKIE, "state")):
-        yield f"http-request set-var(txn.{variable}) req.cook({name})"
-        around = f"^(?:{name}=[^;]*;? *(.*)|(.*?); *{name}=[^;]*(.*))$"
-        yield rf"http-request replace-header Cookie '{around}' '\1\2\3' if {{ var(txn.{variable}) -m found }}"
-    yield "http-request del-header Cookie if { req.fhdr(cookie) -m len 0 } { req.fhdr_cnt(cookie) eq 1 }"
+    yield f"http-request set-var(txn.cookies) req.fhdr(cookie) if {{ req.fhdr(cookie) -m reg {COOKIE}|{STATE_COOKIE} }}"
+    yield "acl own_cookies var(txn.cookies) -m found"
+    join_lines = (
+        substitute(r"(?i)(?:cookie:([^\x0d]*)|[^\x0d]*)\x0d\x0a", r";\1") + "," + substitute(";+", ";")
+    )
+    yield "acl several_lines req.fhdr_cnt(cookie) gt 1"
+    yield f"http-request set-var(txn.cookies) 'req.hdrs,{join_lines},rtrim(;)' if own_cookies several_lines"
+    remove_own = substitute(rf"(?:^|;)\s*(?:{COOKIE}|{STATE_COOKIE})=[^;]*", "")
+    yield f"""http-request set-var(req.others) 'var(txn.cookies),{remove_own},ltrim("; ")' if own_cookies"""
+    yield "http-request del-header Cookie if own_cookies"
+    yield "http-request add-header Cookie %[var(req.others)] if { var(req.others) -m len 1: }"
     yield f"http-request set-var(txn.backend) str(sign_in) if {{ path {sign_in.TICKET_PATH} }}"
+
+
+def _read_cookie(name: str, variable: str) -> str:
+    """Return the rule that reads a cookie. Browsers split only at `;`, but `req.cook` also heeds quotes and commas."""
+    value = substitute(rf"^(?:.*?;)??\s*{name}=([^;]*).*|.+", r"\1")
+    return f"http-request set-var({variable},ifnotempty) 'var(txn.cookies),{value}'"
 
 
 def _verify(key: str) -> Iterator[str]:
@@ -117,30 +138,53 @@ def _new_cookie(condition: str) -> Iterator[str]:
 
 
 def _exchange() -> Iterator[str]:
-    """Yield the rules that exchange a ticket for a cookie."""
+    """Yield the rules that exchange a ticket for a cookie, or start a sign-in if there is no ticket."""
     yield "http-request set-var(txn.uri) path"  # keeps the ticket out of the access log
-    yield "http-request set-var(txn.token) str()"
+    yield from _start_sign_in("url_param(path),url_dec", "!{ url_param(ticket) -m found }")
     yield "http-request set-var(txn.token) url_param(ticket)"
     yield from _verify("proc.ticket_key")
-    yield "http-request set-var(txn.state) var(txn.state),sha2(256),hex"
+    yield _read_cookie(STATE_COOKIE, "txn.sent_state")
+    yield "acl has_state var(txn.sent_state) -m found"
+    retry = f'<a href="{_START}?path=%[var(txn.claims),json_query($.path),url_enc]">Try again</a>.'
+    expired = f"This sign-in has expired, or the clocks of the cluster differ. {retry}"
+    yield f"{_page(400, expired)} unless {{ var(txn.sid) -m found }}"
+    yield f"{_page(400, f'Your browser refuses cookies. {retry}')} if !has_state {{ url_param(again) -m found }}"
+    # A visit that began over plain HTTP could not store its state. It gets one now, and then begins again.
+    yield f"{_NEW_STATE} if !has_state"
+    yield f"http-request return status 303 hdr Location %[pathq]&again=1 {_SET_STATE} {_NO_STORE} if !has_state"
+    yield "http-request set-var(txn.state) var(txn.sent_state),sha2(256),hex"
     yield "acl same_browser var(txn.claims),json_query($.state),strcmp(txn.state) eq 0"
-    refusal = "This sign-in has expired, or your browser refuses cookies. <a href=/>Try again</a>."
-    yield f"{_page(400, refusal)} unless {{ var(txn.sid) -m found }} {{ var(txn.state) -m found }}"
-    # This node may learn of a new session a moment after the browser.
-    yield f"{_page(503, 'Signing in...')} hdr Refresh 1 unless {{ var(txn.visitor) -m found }}"
+    # This node may learn of a new session a moment after the browser. `Refresh` only scrolls to a URL's fragment.
+    waiting = f"Signing in... {retry}<script>setTimeout(() => location.reload(), 1000)</script>"
+    yield f"{_page(503, waiting)} hdr Refresh 2 unless {{ var(txn.visitor) -m found }}"
     # Of several tabs that began at once, only the last has the browser's state. The others begin again.
     yield from _new_cookie("same_browser")
     location = "https://%[var(txn.host)]%[var(txn.claims),json_query($.path)]"
     yield f"http-request return status 303 hdr Location {location} {_NO_STORE}"
 
 
-def forget_claims() -> Iterator[str]:
-    """Yield the rule for each route of a service that has a private one."""
+def forget_claims(route: Route) -> Iterator[str]:
+    """Yield the rules for each route of a service that has a private one."""
     yield f"http-request del-header '(?i){_CLAIMED}' -m reg"
+    # Some HTTP/1.1 servers, such as uvicorn, add a request's trailers to its headers.
+    yield from (".if version_atleast(3.2)", "option http-drop-request-trailers", ".else")
+    yield from _refuse_trailers() if route.protocol != "h2c" else ()
+    yield ".endif"
+
+
+def _refuse_trailers() -> Iterator[str]:
+    """Yield the rules for an HAProxy that cannot drop trailers. Only a body of unknown length can pass them on."""
+    yield "acl filtered fe_name uploads"
+    yield "http-request set-var(txn.refuse_trailers) int(1) if filtered"  # see `lua.LINGER`
+    # The relay sends no request through that filter that claims to be gRPC, which such a task cannot serve.
+    yield f"{LENGTH_REQUIRED} if !filtered {{ req.hdr(transfer-encoding) -m found }}"
+    yield f"{LENGTH_REQUIRED} if {{ fc_http_major 2 }} {{ {IS_GRPC} }}"
 
 
 def route_rules(route: Route) -> Iterator[str]:
-    """Yield the rules of a route with `sign_in`."""
+    """Yield the rules that admit or refuse a request to a route with `sign_in`."""
+    yield from _detect_foreign_request()
+    yield f"{_read_cookie(COOKIE, 'txn.token')} if !foreign"
     yield from _verify("proc.cookie_key")
     is_current = "{ var(txn.visitor),field(1,|),sub(txn.now) gt 0 }"
     yield f"http-request set-var(txn.user) var(txn.visitor),field(2,|) if {is_current}"
@@ -148,13 +192,32 @@ def route_rules(route: Route) -> Iterator[str]:
     for path in route.open_paths:
         yield f"acl open path -m reg {quoted(rf'^{re.escape(path)}(/{_SEGMENT})*/?$')}"
     yield from _refusals(" !open" if route.open_paths else "")
+    yield f"http-request set-var(txn.public) int(1) if !{_KNOWN}"
+
+
+def _detect_foreign_request() -> Iterator[str]:
+    """Yield the ACL `foreign`: another origin's page acts or opens a WebSocket. `SameSite` trusts sibling hosts."""
+    yield "acl safe method GET HEAD OPTIONS"
+    yield "acl upgrade req.hdr(upgrade) -m found"
+    yield "http-request set-var-fmt(txn.origin) https://%[req.fhdr(host),lower] if !safe || upgrade"
+    yield "acl from_page req.fhdr(origin) -m found"
+    yield "acl from_page req.fhdr(sec-fetch-site) -m found"
+    # An app's own form has `Origin: null` under `Referrer-Policy: no-referrer`.
+    yield "acl own_page req.fhdr(sec-fetch-site) -m str same-origin none"
+    yield "acl own_page req.fhdr(origin),strcmp(txn.origin) eq 0"
+    yield "http-request set-var(txn.foreign) int(1) if { var(txn.origin) -m found } from_page !own_page"
+    yield "acl foreign var(txn.foreign) -m found"
+
+
+def header_rules(route: Route) -> Iterator[str]:
+    """Yield the rules that name the visitor to the app, and renew her cookie."""
+    configured = {name.lower() for name in route.request_headers}
     for position, (part, names) in enumerate(_IDENTITY_HEADERS.items(), 2):
+        yield from (f"http-request del-header {name}" for name in names if name.lower() in configured)
         value = f"var(txn.visitor),field({position},|)"
         present = "" if part == "user" else f" {{ {value} -m len 1: }}"
         yield from (f"http-request set-header {name} %[{value}] if admitted{present}" for name in names)
     yield from _new_cookie(f"{_KNOWN} {{ var(txn.left) -m int lt {sign_in.COOKIE_LIFETIME - RENEW_AFTER} }}")
-    # Otherwise a CDN could serve one visitor's response to everyone.
-    yield f"http-after-response add-header Cache-Control private if {_KNOWN}"
 
 
 def _admitted(entries: Iterable[str]) -> Iterator[str]:
@@ -172,29 +235,39 @@ def _admitted(entries: Iterable[str]) -> Iterator[str]:
 def _refusals(closed: str) -> Iterator[str]:
     """Yield the answers to visitors who are not admitted. `closed` is the condition for a path that is not open."""
     refused = f"!admitted{closed}"
-    yield f"{_page(503, 'Sign-in is not available.')} if {refused} !{{ var(proc.ui_host) -m found }}"
+    unavailable = (
+        "Sign-in is not available. Ask an administrator to give the web UI a domain, then reload this page."
+    )
+    yield f"{_page(503, unavailable)} if {refused} !{{ var(proc.ui_host) -m found }}"
     denial = (
         f"You are signed in as %[var(txn.user)], who may not open this page. <a href={_UI}>Switch user</a>."
     )
     yield f"{_page(403, denial)} if {refused} {_KNOWN}"
     yield "acl browser req.fhdr(accept) -m sub text/html"
     yield "acl script req.hdr(sec-fetch-mode) cors no-cors same-origin websocket"
-    text = 'content-type text/plain string "Sign in with a browser first.\\n"'
-    yield f"http-request return status 401 {text} {_NO_STORE} if {refused} !browser || {refused} script"
+    foreign = "A page of another site sent this request, so it was refused. <a href=/>Open the app</a>."
+    yield f"{_page(401, foreign)} if {refused} foreign"
+    text = f'content-type text/plain lf-string "Sign in with a browser first: {_START}\\n"'
+    yield f"http-request return status 401 {text} {_NO_STORE} if {refused} !browser"
     resend = (
         "Your form was not sent. <a href=%s target=_blank>Sign in</a> in a new tab, then reload this page."
     )
     entrance = "https://%[var(txn.host)]%[path,regsub([^A-Za-z0-9/._~-].*,)]"
     yield f"{_page(401, resend % entrance)} if {refused} !METH_GET"
-    # HAProxy's own random numbers are predictable without a key.
-    random = "uuid,hmac(sha256,proc.state_key_base64),hex"
-    yield f"http-request set-var(txn.state) {random} if {refused} !{{ var(txn.state) -m reg ^[0-9A-F]{{64}}$ }}"
+    # A script cannot follow a redirect to the web UI, but a service worker shows its response as the page.
+    link = f'<a href="{_START}?path=%[pathq,bytes(0,{sign_in.MAX_RETURN_PATH}),url_enc]">Sign in</a> to open this page.'
+    yield f"{_page(401, link)} if {refused} script"
+    yield from _start_sign_in("pathq", refused)
+
+
+def _start_sign_in(return_path: str, condition: str) -> Iterator[str]:
+    yield f"{_read_cookie(STATE_COOKIE, 'txn.state')} if {condition}"
+    yield f"{_NEW_STATE} if {condition} !{{ var(txn.state) -m reg ^[0-9A-F]{{64}}$ }}"
     query = (
         "host=%[var(txn.host),url_enc]&state=%[var(txn.state),sha2(256),hex]"
-        f"&path=%[pathq,bytes(0,{sign_in.MAX_RETURN_PATH}),ub64enc]"
+        f"&path=%[{return_path},bytes(0,{sign_in.MAX_RETURN_PATH}),ub64enc]"
     )
-    cookie = f"hdr Set-Cookie '{STATE_COOKIE}=%[var(txn.state)]; {_ATTRIBUTES}'"
-    yield f"http-request return status 302 hdr Location {_UI}?{query} {cookie} {_NO_STORE} if {refused}"
+    yield f"http-request return status 302 hdr Location {_UI}?{query} {_SET_STATE} {_NO_STORE} if {condition}"
 
 
 def _page(status: int, text: str) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
-from node_agent.proxy import balancer, gate, rules, ui_link
+from node_agent.proxy import balancer, gate, rules, spellings, ui_link
 from node_agent.proxy.rules import Options
 from pyswarm.errors import Invalid
 from pyswarm.objects import ProxyCertificate, ProxyChallenge, ProxyService, ProxyTarget, Reason
@@ -124,7 +124,8 @@ class Layout:
                 for name, route in routes.items()
             },
             "names.map": routes,
-            "routes.map": {
+            **spellings.guard_maps({b.site.key: b.site.route for b in self.backends if b.site}),
+            spellings.ROUTES_MAP: {
                 backend.site.key: backend.name for backend in self.backends if backend.site is not None
             },
             "challenges.map": self.challenges,

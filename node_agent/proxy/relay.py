@@ -28,6 +28,7 @@ _SMALL_BODY = 16384
 """The size in bytes up to which a request's body fits into the buffers on its way, even if the task never reads it."""
 _GRPC_STATUS = "{ res.hdr(grpc-status) -m found }"
 
+IS_GRPC = "req.hdr(content-type) -m reg '^application/grpc([+;]|$)'"
 KEEP_GRPC_STATUS = f"http-response set-status 204 if {{ fc_http_major 1 }} {{ status 200 }} {_GRPC_STATUS}"
 """The rule for a backend with gRPC tasks. A status without messages must reach the client as a single frame, so it
 crosses the relay as a response that cannot have a body. The first pass restores the 200."""
@@ -55,7 +56,7 @@ def frontend_rules() -> Iterator[str]:
     yield "acl upload req.hdr(transfer-encoding) -m found"
     yield "acl sized req.hdr(content-length) -m found"
     # The upload path would lose a gRPC call's status.
-    yield "acl grpc req.hdr(content-type) -m reg '^application/grpc([+;]|$)'"
+    yield f"acl grpc {IS_GRPC}"
     yield f"acl relayed so_id ge {_FIRST_ID}"
     yield "acl http2 fc_http_major 2"
     yield f"acl marked req.hdr({_HTTP2_HEADER}) -m found"
@@ -72,6 +73,12 @@ def _first_pass() -> Iterator[str]:
     yield f"{hand_over}_1 if reused !direct || reused streamed"
     for condition in ("upload !relayed", "upload reused", "http2 !direct !sized"):
         yield f"{hand_over}_upload if {condition} !grpc"
+    # Over HTTP/2, even a GET may go on unannounced, with trailers. Older versions find those only in an upload.
+    yield ".if version_before(3.2)"
+    yield "acl goes_on internal.htx.has_eom -m int 0"
+    yield "acl goes_on internal.htx_blk.type(tail) -m str HTX_BLK_EOT"
+    yield f"{hand_over}_upload if http2 goes_on !sized !streamed !grpc"
+    yield ".endif"
     yield f"http-request del-header {_HTTP2_HEADER} if !relayed"
     yield f"http-request set-header {_HTTP2_HEADER} 1 if handover http2"
     yield "http-request set-log-level silent if handover"

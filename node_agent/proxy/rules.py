@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from node_agent.proxy import gate
+from node_agent.proxy.spellings import has_guard
 from node_agent.proxy.syntax import quoted
 from pyswarm.specs import Route
 from pyswarm.validation.domains import parse_rate
@@ -60,8 +61,16 @@ def options(route: Route, users: Mapping[str, str], *, private: bool = False) ->
     """Return the configuration of a route's HAProxy backend. `users` maps user names to password hashes, as listed in
     the route's `basic_auth` secret. `private` says whether any route of its service has `sign_in`."""
     allowed = tuple(sorted(users.items()))
-    forgotten = gate.forget_claims() if private else ()
-    lines = (*forgotten, *_access(route, allowed), *_body_limit(route), *_request(route), *_response(route))
+    lines = (
+        *(gate.forget_claims(route) if private else ()),
+        *_access(route, allowed),
+        *_body_limit(route),
+        *_request(route),
+        *_response(route),
+        # The guards write their headers last, so that no option replaces them.
+        *(gate.header_rules(route) if route.sign_in else ()),
+        *(_forbid_shared_caching() if has_guard(route) else ()),
+    )
     return Options(
         lines,
         allowed,
@@ -89,7 +98,8 @@ def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
     for entry in route.allow:
         yield f"acl allowed src {ipaddress.ip_network(entry, strict=False)}"
     if route.allow:
-        yield "http-request deny if !allowed"
+        text = "This page is not open to your address, %[src]. Use an allowed network, or ask its owner.\\n"
+        yield f'http-request deny content-type text/plain lf-string "{text}" if !allowed'
     if route.tls != "off" and route.https_redirect and not route.redirect:
         yield _https_redirect(route)
     yield from _rate_limit(route)
@@ -101,6 +111,16 @@ def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
         yield f"http-request auth realm {quoted(route.address)}{known}"
     if route.sign_in:
         yield from gate.route_rules(route)
+
+
+def _forbid_shared_caching() -> Iterator[str]:
+    """Yield the rules that keep a CDN from serving one visitor's response to everyone."""
+    yield "acl public var(txn.public) -m found"
+    overriding = "(?i)^(.*cdn-cache-control|surrogate-control|edge-control|x-accel-expires)$"
+    yield f"http-after-response del-header '{overriding}' -m reg if !public"
+    yield "http-after-response add-header Cache-Control private if !public"
+    # A browser that kept a refusal would still show it after signing in.
+    yield "http-after-response set-header Cache-Control no-store if !{ srv_id -m found }"
 
 
 def _https_redirect(route: Route) -> str:
@@ -133,10 +153,7 @@ def _body_limit(route: Route) -> Iterator[str]:
     # The Lua service would first answer `100 Continue`.
     yield "http-request deny deny_status 413 if too_large expects"
     yield "http-request use-service lua.too_large if too_large"
-    refuse = (
-        'http-request return status 411 content-type text/plain string "The request needs a Content-Length.\\n" '
-        "if !{ req.hdr(content-length) -m found }"
-    )
+    refuse = f"{gate.LENGTH_REQUIRED} if !{{ req.hdr(content-length) -m found }}"
     yield f"{refuse} {{ fc_http_major 2 }} !{{ method GET HEAD OPTIONS DELETE CONNECT }}"
     # An HTTP/2 request without a body may end with an empty frame, and is then relayed as chunked. The wait also
     # ends when the buffer is full, so the headers must leave room for the body's first byte.
@@ -148,8 +165,10 @@ def _body_limit(route: Route) -> Iterator[str]:
 
 def _strip_prefix(route: Route) -> Iterator[str]:
     if route.strip_prefix and route.path != "/":
-        segments = "/+[^/]+" * route.path.count("/")
-        yield f"http-request replace-path '^{segments}/?(.*)' '/\\1'"
+        # Routing reads `%2F` as a slash. Otherwise `/api%2Fx/admin` would avoid the guard of `/api/admin`.
+        slash = "(?:/|%2[Ff])"
+        segments = f"{slash}++[^/]+?(?={slash}|$)" * route.path.count("/")
+        yield f"http-request replace-path '^{segments}{slash}?(.*)' '/\\1'"
         yield f"http-request set-header X-Forwarded-Prefix {_literal(route.path)}"
 
 

@@ -21,3 +21,8 @@ def address(socket: str) -> str:
 def quoted(text: str) -> str:
     """Quote one word of the configuration. Nothing is interpreted between single quotes."""
     return "'" + text.replace("'", "'\\''") + "'"
+
+
+def substitute(pattern: str, replacement: str) -> str:
+    """Return the converter that replaces every match. The expression that contains it must be `quoted`."""
+    return f'regsub("{pattern}","{replacement}",g)'

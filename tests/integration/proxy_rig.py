@@ -9,7 +9,7 @@ import socket
 import ssl
 import subprocess
 from collections.abc import AsyncGenerator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -223,6 +223,14 @@ async def curl(rig, address, *arguments):
         stdout=subprocess.PIPE,
     )
     return (await process.communicate())[0].decode()
+
+
+async def send_raw(*parts: str, port: int = PORTS[0]) -> str:
+    """Send a request exactly as it is written, and return all that arrives until the connection closes."""
+    reader, writer = await asyncio.open_connection("127.0.0.1", port)
+    with closing(writer):
+        writer.write("".join(parts).encode())
+        return (await asyncio.wait_for(reader.read(), 60)).decode()
 
 
 def stopping(pid):

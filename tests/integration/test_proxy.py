@@ -291,7 +291,8 @@ async def test_a_cookie_keeps_its_task_on_a_proxy_with_other_slots(rig):
     assert (await moved.json())["task"] != task and "Set-Cookie" in moved.headers
 
 
-async def test_grpc_passes_before_and_after_a_reload(rig):
+@pytest.mark.parametrize("sign_in", [(), ("*",)], ids=["public", "open path"])
+async def test_grpc_passes_before_and_after_a_reload(rig, sign_in):
     async def echo(requests, context):
         async for request in requests:
             yield request
@@ -302,7 +303,8 @@ async def test_grpc_passes_before_and_after_a_reload(rig):
     server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("test", methods)])
     target = ProxyTarget(task_id="t", address="127.0.0.1", port=server.add_insecure_port("127.0.0.1:0"))
     await server.start()
-    own, api = certificate("api.test"), service("api", [Route(host="api.test", protocol="h2c")], target)
+    route = Route(host="api.test", protocol="h2c", open_paths=("/test",)).with_sign_in(sign_in)
+    own, api = certificate("api.test"), service("api", [route], target)
     options = (("grpc.ssl_target_name_override", "api.test"), ("grpc.enable_http_proxy", 0))
     try:
         await rig.serve(api, certificates=(own,))

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import hashlib
 import json
+import re
 import socket
+import ssl
 import time
+from contextlib import closing
 from dataclasses import replace
 from http.cookies import SimpleCookie
 from urllib.parse import parse_qs, urlsplit
@@ -20,7 +24,7 @@ from node_agent.proxy.gate import COOKIE, STATE_COOKIE
 from pyswarm.objects import Gate, Visitor
 from pyswarm.rules.sign_in import TICKET_PATH, signing_key
 from pyswarm.specs import Route
-from tests.integration.proxy_rig import PORTS, curl, running, service
+from tests.integration.proxy_rig import PORTS, App, curl, plain, running, send_raw, service, until
 from tests.unit.timing import DEADLINE
 
 LINK = new_link("cluster", time.time(), bytes)
@@ -94,10 +98,10 @@ async def test_a_browser_is_sent_to_sign_in_and_returns_to_its_address(rig):
     assert query["state"] == hashlib.sha256(state.encode()).hexdigest().upper()
     path = base64.urlsafe_b64decode(query["path"] + "==").decode()
 
-    async def exchange(state, **claims):
+    async def exchange(state, more="", **claims):
         ticket = token(**{"purpose": "ticket", "state": query["state"], "path": path, **claims})
         headers = {"Cookie": f"{STATE_COOKIE}={state}"} if state else {}
-        return await rig.fetch(f"app.test{TICKET_PATH}?ticket={ticket}", headers=headers)
+        return await rig.fetch(f"app.test{TICKET_PATH}?ticket={ticket}{more}", headers=headers)
 
     back = await exchange(state)
     assert (back.status, back.headers["Location"]) == (303, "https://app.test/a%20b?x=1&y=%2F")
@@ -108,17 +112,22 @@ async def test_a_browser_is_sent_to_sign_in_and_returns_to_its_address(rig):
     ] == ANN.name
 
     refused = [
-        await exchange(""),
+        await exchange("", "&again=1"),
         await exchange("another-browser"),
         await exchange(state, purpose="cookie"),
         await exchange(state, exp=int(time.time()) - 1),
         await exchange(state, aud="team.test"),
         await exchange(state, sid="unknown"),
-        await rig.fetch(f"app.test{TICKET_PATH}", headers=cookie()),
+        await rig.fetch(f"app.test{TICKET_PATH}?ticket=x", headers=cookie()),
     ]
     assert [(each.status, cookies_of(each)) for each in refused] == [
         (s, {}) for s in (400, 303, 400, 400, 400, 503, 400)
     ]
+    for response in refused:
+        assert response.status == 303 or f'href="https://app.test{TICKET_PATH}?' in await response.text()
+    began_over_http = await exchange("")
+    assert began_over_http.headers["Location"].endswith("&again=1")
+    assert list(cookies_of(began_over_http)) == [STATE_COOKIE]
     foreign = await exchange(state, path="//evil.test/")
     assert urlsplit(foreign.headers["Location"]).hostname == "app.test"
     assert "ticket=" not in rig.log.read_text()
@@ -200,7 +209,7 @@ async def test_the_app_gets_the_identity_and_neither_the_cookie_nor_a_visitors_c
 
 
 async def test_only_plain_paths_below_an_open_one_are_open(rig):
-    for path in ("hooks", "hooks/", "hooks/git/a.b?token=%2e%2e/x"):
+    for path in ("hooks", "hooks/", "hooks/(shop)/$id!.js", "hooks/git/a.b?token=%2e%2e/x"):
         assert (await rig.fetch(f"app.test/{path}", "POST")).status == 200
     rig.task.seen.clear()
     tricks = (
@@ -266,3 +275,207 @@ async def test_a_removed_session_ends_without_a_reload_and_the_gate_fails_closed
     assert await status(*rig.apps, replace(web_ui(ANN), gate=None)) == 503
     as_an_older_release_reads_it = replace(private("app.test"), sign_in=())
     assert await status(service("app", [as_an_older_release_reads_it], rig.task), web_ui(ANN)) == 401
+
+
+async def test_a_service_workers_page_links_to_the_address_that_starts_a_sign_in(rig):
+    assert f"https://app.test{TICKET_PATH}" in await (await rig.fetch("app.test/api")).text()
+    assert (await rig.fetch(f"app.test{TICKET_PATH}")).status == 302
+    worker = {**BROWSER, "Sec-Fetch-Mode": "same-origin"}
+    page = await rig.fetch('app.test/a%20b?c="<d>&e=+', headers=worker)
+    started = await rig.fetch(re.search('href="https://(.*?)"', await page.text())[1], headers=worker)
+    (path,) = parse_qs(urlsplit(started.headers["Location"]).query)["path"]
+    assert base64.urlsafe_b64decode(path + "==") == b'/a%20b?c="<d>&e=+'
+    assert STATE_COOKIE in cookies_of(started)
+
+
+async def test_other_cookies_neither_hide_nor_replace_the_visitors(rig):
+    own = cookie()["Cookie"]
+    for other in ('screen=15"', r"j={\"a\":1}", "bare", "$x=1", f"x=1, {COOKIE}={token(sid='b1')}"):
+        for lines in ([f"{other}; {own}"], [f"{own}; {other}; {own}"], [own, other], [other, own]):
+            seen = await rig.seen("app.test/", headers=[("Cookie", line) for line in lines])
+            assert (seen["remote-user"], seen["cookie"]) == (ANN.name, other)
+
+
+async def test_a_page_of_a_sibling_host_cannot_act_as_the_visitor(rig):
+    own, sibling = {"Origin": f"https://app.test:{PORTS[0]}"}, {"Origin": "https://blog.app.test"}
+    for headers in (
+        sibling,
+        {"Origin": "null"},
+        {"Origin": f"http://app.test:{PORTS[0]}"},
+        {"Sec-Fetch-Site": "same-site"},
+    ):
+        sent = headers | cookie()
+        for method, status in {"POST": 401, "DELETE": 401, "PROPPATCH": 401, "GET": 200}.items():
+            assert (await rig.fetch("app.test/", method, headers=sent)).status == status
+        assert "remote-user" not in await rig.seen("app.test/hooks", method="POST", headers=sent)
+        with pytest.raises(aiohttp.WSServerHandshakeError, match="401"):
+            await rig.client.ws_connect(rig.url("app.test/ws"), headers=sent)
+    for headers in (own, {"Origin": "null", "Sec-Fetch-Site": "same-origin"}):
+        assert (await rig.fetch("app.test/", "POST", headers=headers | cookie())).status == 200
+    await (await rig.client.ws_connect(rig.url("app.test/ws"), headers=own | cookie())).close()
+
+
+async def test_no_option_undoes_a_guard(rig):
+    options = {
+        "request_headers": {"remote-user": "root", "Remote-Groups": "admins"},
+        "response_headers": {"Cache-Control": "max-age=60", "CDN-Cache-Control": "public", "Set-Cookie": ""},
+    }
+    routes = [
+        private("app.test", open_paths=("/hooks",), **options),
+        plain("lan.test", allow=("127.0.0.1",), **options),
+    ]
+    await rig.serve(service("app", routes, rig.task), web_ui(BOB))
+    admitted = await rig.fetch("app.test/", headers=cookie(sid="b1", exp=int(time.time()) + 120))
+    seen = await admitted.json()
+    assert (seen["remote-user"], seen.get("remote-groups")) == ("bob", None)
+    assert COOKIE in cookies_of(admitted)
+    for response in (admitted, await rig.fetch("lan.test/")):
+        assert response.headers.getall("Cache-Control") == ["max-age=60", "private"]
+        assert "CDN-Cache-Control" not in response.headers
+    assert (await rig.fetch("app.test/")).headers.getall("Cache-Control") == ["no-store"]
+    assert (await rig.fetch("app.test/hooks")).headers.getall("Cache-Control") == ["max-age=60"]
+
+
+SPELLINGS = (
+    *("Admin/users", "%41dmin/users", "%2561dmin/users", "adm%C4%B1n/users", "admin%2Fusers", "admin\\users"),
+    *(
+        "admin;x/users",
+        ";x/admin/users",
+        ".;/admin/users",
+        "admin./users",
+        "admin%20/users",
+        "/ADMIN//users",
+    ),
+)
+AMBIGUOUS = (
+    "x/..;/admin/users",
+    "x\\..\\admin/users",
+    "x/%252e%252e/admin/users",
+    ";x%2Fy/admin/users",
+    "/x/admin/users",
+)
+
+
+async def statuses_at(rig, host, paths):
+    return {path: (await rig.fetch(f"{host}/{path}")).status for path in paths}
+
+
+async def test_each_guard_covers_every_spelling_of_its_path(rig):
+    guarded = [
+        private("app.test/admin"),
+        plain("*.lan.test/admin", allow=("192.0.2.1",)),
+        plain("basic.test/aDmin", basic_auth="none"),
+    ]
+    public = [plain(route.host) for route in guarded]
+    await rig.serve(service("app", [*guarded, *public, plain("own.lan.test")], rig.task), web_ui(ANN))
+    for host, refusal in {"app.test": 401, "a.lan.test": 403, "basic.test": 401}.items():
+        expected = dict.fromkeys(SPELLINGS, refusal) | dict.fromkeys(AMBIGUOUS, 400)
+        expected |= dict.fromkeys(
+            ("", "Admins", "admin.css", "x/Admin", "100%25", "a;b/c%2Fd", "/a/b", "a..b/..."), 200
+        )
+        assert await statuses_at(rig, host, expected) == expected
+    assert (await rig.seen("app.test/Admin", headers=cookie()))["path"] == "/Admin"
+    assert (await rig.fetch("own.lan.test/Admin")).status == 200
+    assert (await rig.fetch("app.test/admin%00")).status in (400, 401)  # HAProxy 3.2 does not decode it
+    assert (await rig.fetch("app.test/", headers={"Host": "app.test:80/admin?"})).status == 400
+
+
+async def test_no_spelling_trades_a_guard_for_a_weaker_one(rig):
+    closed, passable = {"allow": ("192.0.2.1",)}, {"allow": ("127.0.0.1",)}
+    routes = [
+        plain("a.test", **closed),
+        plain("a.test/lan", **passable),
+        plain("a.test/api", strip_prefix=True),
+        plain("a.test/api/admin", **closed),
+    ]
+    routes += [plain("b.test/api", strip_prefix=True), plain("b.test/api/admin", **closed)]
+    await rig.serve(service("app", routes, rig.task))
+    expected = {"lan/X%20y": 200, "api/X": 200, "API": 403}
+    expected |= dict.fromkeys(("LAN", "%61pi", "/api/x", "api/..;/x", "api/Admin"), 400)
+    assert await statuses_at(rig, "a.test", expected) == expected
+    seen = await rig.seen("b.test/api%2Fx/admin", headers={"X-Original-URL": "/admin"})
+    assert (seen["path"], seen.get("x-original-url")) == ("/x/admin", None)
+
+
+@pytest.fixture
+async def received(rig):
+    """Serve a task that answers at the end of a chunked or empty body. Yields the bytes that reach it."""
+    data = bytearray()
+
+    async def record(reader, writer):
+        tail = b""
+        with closing(writer):
+            while chunk := await reader.read(65536):
+                data.extend(chunk)
+                tail = (tail + chunk)[-1000:]
+                if re.search(rb"\r\n(content-length: )?0\r\n(.+\r\n)*\r\n\Z", tail):
+                    writer.write(b"HTTP/1.1 204 OK\r\nConnection: close\r\n\r\n")
+
+    async with await asyncio.start_server(record, "127.0.0.1", 0) as server:
+        task = App("recorder", server.sockets[0].getsockname()[1])
+        await rig.serve(service("app", [private("app.test", open_paths=("/hooks",))], task), web_ui(ANN))
+        yield data
+
+
+def chunked(body, trailers="", headers=""):
+    head = f"POST /hooks HTTP/1.1\r\nHost: app.test\r\nConnection: close\r\n{headers}Transfer-Encoding: chunked\r\n\r\n"
+    return head + (f"{len(body):x}\r\n{body}\r\n" if body else "") + f"0\r\n{trailers}\r\n"
+
+
+async def test_a_chunked_upload_arrives_but_never_its_trailers(received):
+    bodies, forged = ("", "{}", "x" * 500_000), "Remote-User: forged\r\n"
+    for body in bodies:
+        assert (await send_raw(chunked(body))).startswith("HTTP/1.1 204")
+    requests = [chunked(body, forged) for body in bodies] + [
+        chunked("{}", forged, "Content-Type: application/grpc\r\n")
+    ]
+    responses = await asyncio.gather(*map(send_raw, requests))
+    assert {response[9:12] for response in responses} <= {"204", "400", "411"}
+
+    reader, writer = await asyncio.open_connection("127.0.0.1", PORTS[0])
+    with closing(writer):
+        writer.write(chunked("early").removesuffix("0\r\n\r\n").encode())
+        await until(lambda: b"early" in received)
+        writer.write(f"0\r\n{forged}\r\n".encode())
+        assert (await reader.readline())[9:12] in (b"204", b"400")
+    assert b"forged" not in received
+
+
+def headers_frame(fields, *, ends_stream):
+    block = b"".join(
+        b"\0%c%b%c%b" % (len(name), name.encode(), len(value), value.encode())
+        for name, value in fields.items()
+    )
+    return len(block).to_bytes(3) + bytes([1, 4 | ends_stream, 0, 0, 0, 1]) + block
+
+
+async def succeeds_over_http2(fields, more_frames=b""):
+    """Begin a request whose headers do not end its stream, and return whether its status is 200."""
+    context = ssl._create_unverified_context()
+    context.set_alpn_protocols(["h2"])
+    request = {":scheme": "https", ":authority": "app.test", ":path": "/hooks", **fields}
+    reader, writer = await asyncio.open_connection("127.0.0.1", PORTS[1], ssl=context)
+    with closing(writer):
+        writer.write(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
+        writer.write(headers_frame(request, ends_stream=False) + more_frames)
+        while (frame := await reader.readexactly(9))[3] != 1:  # until the response's headers
+            await reader.readexactly(int.from_bytes(frame[:3]))
+        return await reader.readexactly(1) == b"\x88"
+
+
+async def test_trailers_do_not_arrive_over_http2(received):
+    trailers = headers_frame({"remote-user": "forged"}, ends_stream=True)
+    kinds = ({}, {"content-type": "application/grpc"}, {"content-length": "0"})
+    requests = [{":method": method, **kind} for method in ("GET", "POST") for kind in kinds]
+    await asyncio.gather(*(succeeds_over_http2(request, trailers) for request in requests))
+    assert b"forged" not in received
+
+
+async def test_streams_without_trailers_pass_over_http2(rig):
+    await rig.serve(service("app", [private("app.test", open_paths=("/hooks", "/ws"))], rig.task), web_ui())
+    empty_data = b"\0\0\0\0\1\0\0\0\1"
+    for method in ("GET", "POST"):
+        assert await succeeds_over_http2({":method": method}, empty_data)
+    assert await succeeds_over_http2(
+        {":method": "CONNECT", ":path": "/ws", ":protocol": "websocket", "sec-websocket-version": "13"}
+    )

@@ -1,0 +1,8 @@
+#!/usr/bin/env bash
+# Installs the frameworks of the apps beside this file into the current directory.
+# usage: install.sh PYTHON
+set -euo pipefail
+npm install --prefix . --ignore-scripts --no-audit --no-fund express@5.3.0
+"$1" -m pip install --quiet --target python fastapi==0.170.9 uvicorn==0.58.0 httptools==0.9.0
+apt-get download libtomcat10-java
+dpkg-deb --extract libtomcat10-java_*.deb tomcat
