@@ -11,9 +11,11 @@ from cli.parsing import values
 from pyswarm.docker import pruning
 from pyswarm.docker.pruning import Chosen
 from pyswarm.objects import Reason
-from pyswarm.status.codes import Code
+from pyswarm.risks.questions import list_questions
 
-yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask before putting data at risk.")
+yes_option = click.option(
+    "-y", "--yes", is_flag=True, help="Do not ask before risking data or opening a domain."
+)
 
 
 def confirmed(warning: str, force: bool) -> bool:
@@ -50,7 +52,7 @@ def confirm_left_data(warnings: Sequence[str]) -> None:
         confirm_loss(warnings, force=False)
 
 
-def confirm_writers(reasons: Sequence[Reason], *, yes: bool) -> None:
-    """Print which volumes get several writers. At a terminal, ask whether to continue if one may have data."""
-    asks = sys.stderr.isatty() and any(notice.code == Code.SECOND_WRITER for notice in reasons)
+def confirm_risks(reasons: Sequence[Reason], *, yes: bool) -> None:
+    """Print the risks of a change. At a terminal, ask whether to continue if it endangers data or opens a domain."""
+    asks = sys.stderr.isatty() and list_questions(reasons)
     confirm_loss([notice.text for notice in reasons], force=yes or not asks)

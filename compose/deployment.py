@@ -13,7 +13,7 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
-from pyswarm.risks.volume_writers import writer_questions
+from pyswarm.risks.questions import list_questions
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.stack_names import stack_filter
 
@@ -166,7 +166,7 @@ async def planned(
     plan = await planner(*given) if planner else plan_stack(*given)
     retried = {name for name, each in services.items() if each.retry}
     plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)
-    at_risk = (*(notice.text for notice in answer.left_data), *writer_questions(answer.added_writers))
+    at_risk = (*(notice.text for notice in answer.left_data), *list_questions(answer.risks))
     return Planned(plan, answer.warnings, refused, at_risk)
 
 

@@ -34,7 +34,7 @@ from pyswarm.remote.volume_warnings import (
     anonymous_volume_warnings,
     other_warnings,
     reporting_left_data,
-    without_writers,
+    without_announced,
 )
 from pyswarm.rules.revisions import in_progress
 from pyswarm.specs import ServiceSpec
@@ -80,7 +80,7 @@ class Options:
     """Called before anything changes with the warnings about data that would stay behind. It may raise to cancel."""
     listings: KeptListings | None = None
     """For a caller that watches the project's files. Otherwise each build lists its context."""
-    confirm_writers: Callable[[Sequence[Reason]], object] | None = None
+    confirm_risks: Callable[[Sequence[Reason]], object] | None = None
     """Called before anything changes, in place of notices about volumes that get several writers. It may raise."""
 
 
@@ -134,7 +134,7 @@ class Deployment:
     _loaded: InitVar[object] = field(default=None, kw_only=True)  # ignored: 0.6.0 took this argument
     _digests: Mapping[str, str] | None = field(default=None, init=False, repr=False)
     """The result of `build`."""
-    added_writers: Sequence[Reason] = field(default=(), init=False)
+    risks: Sequence[Reason] = field(default=(), init=False)
     """The volumes with several writers that `check` has announced."""
 
     @classmethod
@@ -209,11 +209,11 @@ class Deployment:
         if refusal := await self._refusal():
             raise Invalid(refusal)
         answer = await requests.check(self.client, self.request, self.stack.specs.external_volumes)
-        self.added_writers = answer.added_writers
-        if self.added_writers and self.options.confirm_writers is not None:
-            self.options.confirm_writers(self.added_writers)
+        self.risks = answer.risks
+        if self.risks and self.options.confirm_risks is not None:
+            self.options.confirm_risks(self.risks)
         else:
-            for notice in self.added_writers:
+            for notice in self.risks:
                 self.on_event(Notice(notice.text))
         if answer.left_data and self.options.confirm_left_data is not None:
             self.options.confirm_left_data([notice.text for notice in answer.left_data])
@@ -287,7 +287,7 @@ class Deployment:
         replaced = await replaced_bind_warnings(self.client, self.stack.specs.services)
         response = replace(response, warnings=(*response.warnings, *replaced))
         self.on_event(Accepted(self.stack.name, response.actions))
-        news = without_writers(response, self.added_writers)
+        news = without_announced(response, self.risks)
         for text in other_warnings(news) if self.options.wait else news.warnings:
             self.on_event(Notice(text, unresolved_image=unresolved_image(text, response.image_warnings)))
         await self._rollout.announce(self.stack.name, response)

@@ -23,7 +23,7 @@ from deployer.events import BindDecided, Event, Notice
 from pyswarm.api import Release, StackSources
 from pyswarm.errors import Invalid
 from pyswarm.objects import DeployStart, StackRevision
-from pyswarm.risks.volume_writers import writer_questions
+from pyswarm.risks.questions import list_questions
 from pyswarm.rules.revisions import author_of, description, in_progress
 from pyswarm.validation.stacks import action_line, check_name
 from web.forms import Form
@@ -394,7 +394,7 @@ async def deploy(call: Call) -> web.StreamResponse:
 
     found, deployment = await _prepare(call)
     await deployment.check()
-    call.confirm(writer_questions(deployment.added_writers))
+    call.confirm(list_questions(deployment.risks))
     if found.entered:
         await call.client.change_variables(deployment.stack.name, found.entered)
     done = await deployment.submit()

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 
 from aiohttp import web
 
@@ -12,7 +13,8 @@ from pyswarm.diagnosis import dns
 from pyswarm.diagnosis import domains as described
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Service
-from pyswarm.risks.private_domains import bypass_warnings, opened_warnings
+from pyswarm.remote.change_risks import check_change
+from pyswarm.risks.questions import list_questions
 from pyswarm.validation.constraints import node_matches
 from pyswarm.validation.domains import UI_SERVICE_ID, split_address
 from web import dismissal
@@ -57,29 +59,35 @@ def _domain(domain: Domain, node_addresses: Sequence[str], now: float) -> Mappin
     }
 
 
-async def add(call: Call) -> web.StreamResponse:
+async def _change(
+    call: Call, service: Service, change: Callable[[Sequence[specs.Route]], Sequence[specs.Route]]
+) -> list[str]:
+    """Change the service's domains, and return the warnings that the user has accepted."""
     from deployer.outside_changes import change_domains
 
+    wanted = replace(service.spec, domains=tuple(change(service.spec.domains)))
+    warnings = list_questions(await check_change(call.client, service.spec, wanted))
+    call.confirm(warnings)
+    await change_domains(call.client, service, change)
+    return warnings
+
+
+async def add(call: Call) -> web.StreamResponse:
     form, service = Form(await call.body()), await call.get_object(Service)
     host, path = split_address(form.text("address").strip().removeprefix("https://"))
     route = specs.Route(host=host, path=path, port=int(form.number("port")))
     if any(each.address == route.address for each in service.spec.domains):
         raise Conflict(f"service {service.spec.name} already has the domain {route.address}")
     route = route.with_sign_in([specs.EVERYONE] if form.flag("sign_in") else [])
-    changed = await change_domains(call.client, service, lambda routes: (*routes, route))
-    warnings = (*opened_warnings(service.spec, changed.spec), *bypass_warnings([changed.spec]))
+    warnings = await _change(call, service, lambda routes: (*routes, route))
     return json_response({"url": route.url, "warnings": warnings})
 
 
 async def remove(call: Call) -> web.StreamResponse:
-    from deployer.outside_changes import change_domains
-
     address, service = call.text("address"), await call.get_object(Service)
     if all(route.address != address for route in service.spec.domains):
         raise NotFound(f"service {service.spec.name} has no domain {address}")
-    await change_domains(
-        call.client, service, lambda routes: [each for each in routes if each.address != address]
-    )
+    await _change(call, service, lambda routes: [each for each in routes if each.address != address])
     return json_response({})
 
 

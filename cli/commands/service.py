@@ -28,13 +28,14 @@ from cli.output.table import formatted, is_fitted, with_more_columns
 from cli.parsing import values
 from cli.parsing.parameters import DURATION
 from cli.project import SERVICE, NameArgument, name_argument
-from cli.pruning import confirm_writers, yes_option
+from cli.pruning import confirm_risks, yes_option
 from engine_api import structs
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, TaskState, alive
+from pyswarm.remote.change_risks import check_change, check_openings
 from pyswarm.remote.volume_warnings import check_writers, reporting_service_change
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
@@ -187,7 +188,7 @@ async def inspect(client: Client, services: tuple[str, ...], format: str, human_
 async def rollback(client: Client, name: str, **options: Any) -> None:
     """Revert changes to a service's configuration."""
     before = await client.get(Service, name)
-    confirm_writers(await check_writers(client, before.previous_spec), yes=options["yes"])
+    confirm_risks(await check_change(client, before.spec, before.previous_spec), yes=options["yes"])
     changed = await client.rollback(before)
     click.echo(name)
     async with reporting_service_change(client, before, changed, show_warning):
@@ -285,7 +286,7 @@ async def _scale_one(client: Client, name: str, count: int, *, yes: bool) -> Ser
         mode = replace(mode, total_completions=count)
     else:
         raise Invalid("scale can only be used with replicated or replicated-job mode")
-    confirm_writers(await check_writers(client, replace(found.spec, mode=mode)), yes=yes)
+    confirm_risks(await check_writers(client, replace(found.spec, mode=mode)), yes=yes)
     scaled = await client.update(found, replace(found.spec, mode=mode), resolve_image="never")
     assert isinstance(scaled, Service), "an update returns the kind that it was given"
     if not supports(scaled, Feature.MANUAL_SCALING):
@@ -304,7 +305,9 @@ async def _scale_one(client: Client, name: str, count: int, *, yes: bool) -> Ser
     shell_complete=complete("service"),
 )
 @frees_space
+@yes_option
 @connected
-async def remove(client: Client, services: tuple[str, ...]) -> None:
+async def remove(client: Client, services: tuple[str, ...], yes: bool) -> None:
     """Remove one or more services."""
+    confirm_risks(await check_openings(client, removed=services), yes=yes)
     await inspection.remove_all(client, "service", services)

@@ -17,18 +17,17 @@ from cli.output.domains import show_addresses
 from cli.parsing import values
 from cli.parsing.service_flags import apply, create_options, update_options
 from cli.project import SERVICE, name_argument
-from cli.pruning import confirm_writers, yes_option
+from cli.pruning import confirm_risks, yes_option
 from deployer.credentials import with_login
 from pyswarm.clock import RandomIds
 from pyswarm.docker.names import random_name
 from pyswarm.objects import Service
+from pyswarm.remote.change_risks import check_change
 from pyswarm.remote.volume_warnings import (
     anonymous_volume_warnings,
-    check_writers,
     reporting_service_change,
 )
 from pyswarm.risks.database_ports import database_warnings
-from pyswarm.risks.private_domains import bypass_warnings, opened_warnings
 from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
 
 if TYPE_CHECKING:
@@ -54,7 +53,7 @@ async def create(client: Client, image: str, **options: Any) -> None:
         spec = replace(spec, name=random_name(RandomIds()))
     if options["with_registry_auth"]:
         spec = with_login(spec)
-    confirm_writers(await check_writers(client, spec), yes=options["yes"])
+    confirm_risks(await check_change(client, None, spec), yes=options["yes"])
     service = cast("Service", await client.create(spec, resolve_image=_resolve(options)))
     click.echo(service.id)
     _warn_unpinned(service, options)
@@ -77,7 +76,7 @@ def _warn_unpinned(service: Service, options: Mapping[str, Any]) -> None:
 
 async def _warn_of_database_ports(client: Client, spec: ServiceSpec) -> None:
     if spec.endpoint.ports:
-        for text in (*database_warnings([spec], await client.nodes()), *bypass_warnings([spec])):
+        for text in database_warnings([spec], await client.nodes()):
             warn(f"warning: {text}")
 
 
@@ -95,13 +94,13 @@ async def update(client: Client, name: str, **options: Any) -> None:
     found = await client.get(Service, name)
     rolling_back = bool(options["rollback"])
     if rolling_back:
-        confirm_writers(await check_writers(client, found.previous_spec), yes=options["yes"])
+        confirm_risks(await check_change(client, found.spec, found.previous_spec), yes=options["yes"])
         changed = await client.rollback(found)
     else:
         spec = apply(found.spec, options, os.environ, await _network_ids(client, options))
         if options["with_registry_auth"]:
             spec = with_login(spec)
-        confirm_writers(await check_writers(client, spec), yes=options["yes"])
+        confirm_risks(await check_change(client, found.spec, spec), yes=options["yes"])
         changed = cast(
             "Service",
             await client.update(
@@ -118,8 +117,6 @@ async def update(client: Client, name: str, **options: Any) -> None:
         _warn_unpinned(changed, options)
     if changed.spec.endpoint != found.spec.endpoint:
         await _warn_of_database_ports(client, changed.spec)
-    for text in opened_warnings(found.spec, changed.spec):
-        show_warning(text)
     async with reporting_service_change(client, found, changed, show_warning):
         await converge(client, [changed.id], options, rolling_back)
     if changed.spec.domains != found.spec.domains:

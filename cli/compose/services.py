@@ -24,13 +24,14 @@ from cli.compose.state import (
     short_name,
 )
 from cli.compose.wait import wait_until_started, wait_until_stopped
-from cli.pruning import confirm_writers
+from cli.pruning import confirm_risks
 from cli.removal import wait_until_gone
 from pyswarm.api import DeployAction, DeployRequest
 from pyswarm.api.node_commands import Restart
 from pyswarm.objects import Service, alive
 from pyswarm.remote import node_client
-from pyswarm.remote.volume_warnings import check_writers, without_writers
+from pyswarm.remote.change_risks import check_openings
+from pyswarm.remote.volume_warnings import check_writers, without_announced
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import member_key
@@ -104,8 +105,10 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         specs = replace(specs, services=tuple(_spec_for_create(scope, each) for each in specs.services))
     if options.no_recreate:
         specs = _without_changes(scope, specs)
-    writers = await check_writers(scope.client, *specs.services)
-    confirm_writers(writers, yes=options.yes or settings().dry_run)
+    risks = await check_writers(scope.client, *specs.services)
+    if any(spec.domains for spec in specs.services):
+        risks += await check_openings(scope.client, specs.services)
+    confirm_risks(risks, yes=options.yes or settings().dry_run)
     previous = {task.id for task in scope.tasks}
     response = await scope.client.deploy(request(specs))
     wanted = {each.name: each for each in specs.services}
@@ -115,7 +118,7 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         elif (spec := wanted.get(each.name)) is not None:
             forced = options.forces(each.name, scope.name)
             _report_containers(scope, spec, changed=each.action != "unchanged", forced=forced)
-    for text in without_writers(response, writers).warnings:
+    for text in without_announced(response, risks).warnings:
         note(text)
     await _orphans(scope, options.remove_orphans)
     if settings().dry_run:

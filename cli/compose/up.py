@@ -18,7 +18,7 @@ from cli.compose.state import container_name, short_name
 from cli.compose.wait import task_ids_by_name, wait_until_started
 from cli.compose.watch import watching
 from cli.lazy import option_set
-from cli.pruning import confirm_writers, yes_option
+from cli.pruning import confirm_risks, yes_option
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.generated_values import refuse_placeholders
 from pyswarm.remote.volume_warnings import check_writers
@@ -259,7 +259,7 @@ async def scale(scope: Scope, no_deps: bool, yes: bool, scales: tuple[str, ...])
     if missing:
         raise NotFound(f"service {missing[0]} has no containers yet: create them with `compose up --scale`")
     scaled = (local.with_replicas(service.spec, counts[short_name(service)]) for service in chosen)
-    confirm_writers(await check_writers(scope.client, *scaled), yes=yes or settings().dry_run)
+    confirm_risks(await check_writers(scope.client, *scaled), yes=yes or settings().dry_run)
     ids: list[str] = []
     before = task_ids_by_name(scope)
     for service in chosen:

@@ -16,7 +16,7 @@ from cli.lazy import GoCommand
 from cli.output import inspection
 from cli.output.activity import activity
 from cli.output.errors import error_line
-from cli.pruning import confirm_writers
+from cli.pruning import confirm_risks
 from deployer import credentials
 from engine_api.containers import lifecycle, validation
 from engine_api.containers.create import create_container
@@ -133,7 +133,7 @@ async def _create(client: Client, request: Json, options: Mapping[str, Any]) -> 
         name=options["name"],
         node=node.id,
         platform=[platform] if platform else [],
-        on_writers=partial(confirm_writers, yes=False),
+        on_writers=partial(confirm_risks, yes=False),
     )
     if options["pull"] != "always":
         try:

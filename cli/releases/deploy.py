@@ -21,7 +21,7 @@ from cli.lazy import GoCommand, option_set
 from cli.output.deploy import changes_anything, deploy_display
 from cli.output.domains import show_addresses
 from cli.parsing.parameters import DURATION
-from cli.pruning import confirm_left_data, confirm_writers, yes_option
+from cli.pruning import confirm_left_data, confirm_risks, yes_option
 from cli.releases import project
 from pyswarm.api import DeployResponse, PlanReport, Release
 from pyswarm.objects import Reason
@@ -283,7 +283,7 @@ def _deploy_options(loaded: Stack, options: Mapping[str, Any]) -> Options:
         wait=not options["detach"],
         timeout=options["timeout"],
         confirm_left_data=None if options["yes"] or options["dry_run"] else confirm_left_data,
-        confirm_writers=partial(_announce_writers, options),
+        confirm_risks=partial(_announce_risks, options),
     )
 
 
@@ -356,9 +356,9 @@ def _release(stack: Stack, options: Mapping[str, Any]) -> Release:
     return Release(commit=commit, message=options["message"] or subject, atomic=options["atomic"])
 
 
-def _announce_writers(options: Mapping[str, Any], reasons: Sequence[Reason]) -> None:
+def _announce_risks(options: Mapping[str, Any], reasons: Sequence[Reason]) -> None:
     if not options["dry_run"]:  # its plan has the warnings
-        confirm_writers(reasons, yes=options["yes"])
+        confirm_risks(reasons, yes=options["yes"])
 
 
 async def _dry_run(deployment: Deployment, format: str) -> None:

@@ -14,7 +14,7 @@ from cli.lazy import GoCommand
 from cli.output.table import Layout, formatted, is_fitted, row
 from cli.parsing.parameters import DURATION
 from cli.project import stack_argument
-from cli.pruning import confirm_left_data, confirm_writers, yes_option
+from cli.pruning import confirm_left_data, confirm_risks, yes_option
 from pyswarm.api import DeployResponse, RevisionContent
 from pyswarm.compatibility import Feature, supports
 from pyswarm.diagnosis.failed_releases import failure_text
@@ -23,7 +23,7 @@ from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
 from pyswarm.printable import escaped
-from pyswarm.remote.volume_warnings import other_warnings, reporting_left_data, without_writers
+from pyswarm.remote.volume_warnings import other_warnings, reporting_left_data, without_announced
 from pyswarm.rules.revisions import (
     author_of,
     current,
@@ -182,11 +182,11 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
         running = (await client.revision(name)).content
         wanted = planned.restored or restored(running, (await client.revision(name, target)).content)
         _show_changes(revisions, running, wanted, ("running", f"revision {target}"))
-    confirm_writers(planned.added_writers, yes=dry_run or options["yes"])
+    confirm_risks(planned.risks, yes=dry_run or options["yes"])
     if not (dry_run or options["yes"]):
         confirm_left_data([notice.text for notice in planned.left_data])
     response = planned if dry_run else await client.rollback_stack(name, target, keep_secrets=keep_secrets)
-    response = without_writers(response, planned.added_writers)
+    response = without_announced(response, planned.risks)
     for text in response.warnings if dry_run or options["detach"] else other_warnings(response):
         warn(f"warning: {text}")
     if dry_run:

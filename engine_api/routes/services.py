@@ -18,7 +18,7 @@ from pyswarm.concurrency import both
 from pyswarm.docker.names import random_name
 from pyswarm.errors import NotFound
 from pyswarm.objects import Service
-from pyswarm.remote.volume_warnings import check_writers
+from pyswarm.remote.change_risks import check_change
 from pyswarm.rules.replica_counts import ServiceCounts
 from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec
 from pyswarm.workloads import RUN, workload_of
@@ -90,7 +90,7 @@ async def create(call: Call) -> web.Response:
     spec = _with_auth(structs.service_spec(await call.body()), call.registry_auth())
     if not spec.name:
         spec = replace(spec, name=random_name(RandomIds()))
-    warnings = await _list_warnings(call, spec)
+    warnings = await _list_warnings(call, None, spec)
     created = await call.client.create(spec)
     return json_response({"ID": created.id, "Warnings": warnings}, 201)
 
@@ -101,21 +101,21 @@ async def update(call: Call) -> web.Response:
     rollback = as_choice(call.text("rollback"), "rollback", ("none", "previous"), "none")
     login = as_choice(call.text("registryAuthFrom"), "registryAuthFrom", ("spec", "previous-spec"), "spec")
     if rollback == "previous":
-        warnings = await _list_warnings(call, service.previous_spec)
+        warnings = await _list_warnings(call, service.spec, service.previous_spec)
         await call.client.rollback(service)
         return json_response({"Warnings": warnings})
     spec = structs.service_spec(await call.body(), service.spec)
     spec = _with_auth(replace(spec, name=spec.name or service.spec.name), call.registry_auth())
     same_image = spec.task.container.image == service.spec.task.container.image
-    warnings = await _list_warnings(call, spec)
+    warnings = await _list_warnings(call, service.spec, spec)
     await call.client.update(
         service, spec, resolve_image="never" if same_image else "always", previous_login=login != "spec"
     )
     return json_response({"Warnings": warnings})
 
 
-async def _list_warnings(call: Call, spec: ServiceSpec | None) -> list[str] | None:
-    return [notice.text for notice in await check_writers(call.client, spec)] or None
+async def _list_warnings(call: Call, old: ServiceSpec | None, new: ServiceSpec | None) -> list[str] | None:
+    return [notice.text for notice in await check_change(call.client, old, new)] or None
 
 
 def _with_auth(spec: ServiceSpec, auth: str) -> ServiceSpec:

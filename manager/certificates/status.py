@@ -178,7 +178,9 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
     name = view.get(DnsName, route.host)
     if name is not None and (finding := dns_status.finding(view, name)):
         findings.insert(0, finding)
-    if admitted := served_route(view, service, route).sign_in:
+    serving = previous or service
+    served = next((own for own in serving.outgoing_routes if own.address == route.address), route)
+    if admitted := served_route(view, serving, served).sign_in:
         findings += ui_domain.sign_in_findings(view)
     if service.id == UI_SERVICE_ID:
         tasks = len(ui_domain.targets(view))

@@ -225,7 +225,7 @@ def _with_new_spec(
     if rollback is not None or not unfinished or service.previous_spec is None:
         changed = replace(changed, previous_spec=service.spec, previous_spec_version=service.spec_version)
     else:
-        previous = restored_spec(service.previous_spec, [(service.spec, spec)], protected_as=None)
+        previous = restored_spec(service.previous_spec, [(service.spec, spec)])
         changed = replace(changed, previous_spec=previous)
     tx.put(changed)
     return changed

@@ -55,15 +55,6 @@ def configure(tx: Transaction, stack: str, settings: PreviewSettings | None) -> 
     save(tx, replace(record, settings=settings))
 
 
-def setting_notes(before: StackPreviews, after: StackPreviews) -> Iterator[str]:
-    """Yield a note if a deploy changes who may visit the existing previews."""
-    for old, new in zip(before.active, after.active, strict=False):
-        keys = ("sign_in", "basic_auth", "allow")
-        if changed := [key for key in keys if getattr(old.settings, key) != getattr(new.settings, key)]:
-            outcome = "" if new.settings.is_private else ", which makes it public"
-            yield f"this changes `{'` and `'.join(changed)}` of preview {new.name}{outcome}"
-
-
 def _check(settings: PreviewSettings) -> None:
     for problem in settings_problems(settings):
         raise Invalid(f"x-pyswarm.previews.{problem.path[0]}: {problem.text}")

@@ -43,7 +43,7 @@ from pyswarm.objects import (
 from pyswarm.risks.database_ports import database_warnings
 from pyswarm.risks.encryption import plain_text_warnings
 from pyswarm.risks.ignored_limits import limit_warnings
-from pyswarm.risks.private_domains import bypass_warnings, opened_warnings
+from pyswarm.risks.private_domains import describe_bypasses
 from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
 from pyswarm.risks.traefik_labels import traefik_warnings
 from pyswarm.specs import (
@@ -113,10 +113,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     warnings += data_warnings(tx.view, (service for service in existing if service.id in changed))
     changed_specs = (service.spec for service in existing if service.id in changed)
     warnings += database_warnings(changed_specs, list(tx.view.nodes()))
-    warnings += bypass_warnings(service.spec for service in existing)
-    for service in existing:
-        if isinstance(before := tx.original(service), Service):
-            warnings += opened_warnings(before.spec, service.spec)
+    warnings += (bypass.text for bypass in describe_bypasses(service.spec for service in existing))
     warnings += limit_warnings(list(tx.view.nodes()), existing)
     warnings += [*schedule_warnings(tx.view, existing), *ended_pauses(tx, request.stack)]
     warnings += traefik_warnings(

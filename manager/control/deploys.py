@@ -11,7 +11,7 @@ from typing import TypeVar
 from manager.auth import authors
 from manager.backups.volume_scheduler import notes_on_existing_backups
 from manager.bundles.references import claim_bundles
-from manager.changes import previews, stacks
+from manager.changes import openings, previews, stacks
 from manager.changes.factory import ObjectFactory
 from manager.control import previews as preview_deploys
 from manager.control import variables
@@ -21,6 +21,7 @@ from manager.control.writes import dry_run, when_free
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.git import sources as git_sources
+from manager.notifications import protection
 from manager.planner import Transaction
 from manager.releases import deploys, order
 from manager.releases.supervisor import RevisionSupervisor
@@ -59,7 +60,10 @@ class DeployService:
         def deploy(tx: Transaction) -> DeployResponse:
             if request.dry_run and request.preview:  # first, because the caller's roles extend to it
                 preview_deploys.open_preview(tx, self.permissions.access(tx.view, peer), request.preview)
-            return self.permissions.authorized(peer, lambda tx: self._deploy(tx, request, peer))(tx)
+            response = self.permissions.authorized(peer, lambda tx: self._deploy(tx, request, peer))(tx)
+            if response.kept_protection:
+                protection.report(tx, request.stack, "a domain stays private", response.kept_protection)
+            return response
 
         response = await when_free(
             self.controller, self.clock, partial(dry_run if request.dry_run else _with_bundles, deploy)
@@ -131,7 +135,7 @@ class DeployService:
                 response = stacks.remove_stack(tx, request.stack)
             order.note_removal(tx, request.stack)
             actions = (DeployAction(kind="preview", name=each.name, action="remove") for each in removed)
-            return replace(response, actions=(*response.actions, *actions))
+            return openings.add_staged(tx, replace(response, actions=(*response.actions, *actions)))
 
         return await self.controller.submit(self.permissions.authorized(peer, remove))
 

@@ -10,6 +10,7 @@ from manager import query
 from manager.auth import authors, reserved_secrets
 from manager.auth.rbac import Access, access_of
 from manager.controller import Controller
+from manager.notifications import protection
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.clock import Clock
@@ -47,6 +48,7 @@ class Permissions:
             else:
                 reserved_secrets.record_operator(tx, access.name)
             authors.credit_git_secrets(tx, access)
+            protection.report_openings(tx)
             return result
 
         return authorized

@@ -98,6 +98,8 @@ class ProxyTracker:
         or None if there are none."""
         if self._stale_previews:
             self._stale.update(service.id for service in view.services_with_domains() if service.preview_of)
+        if self._stale:  # an outgoing route has the guards of its successor
+            self._stale.update(service.id for service in view.services_handing_over())
         current = self._read_services(view)
         was_gated = bool(self._private)
         self._private -= self._stale

@@ -9,6 +9,7 @@ from manager.state import View
 from pyswarm.diagnosis.failed_releases import advice_for, failure_text, output_origin, rollback_hint
 from pyswarm.docker import human
 from pyswarm.objects import GitSource, Notice, Service, StackRevision
+from pyswarm.rules.exposure import list_guards
 from pyswarm.rules.jobs import has_replicas
 from pyswarm.rules.revisions import author_of, description, in_progress, short_commit
 
@@ -74,6 +75,7 @@ def _failed(view: View, revision: StackRevision, rollback: StackRevision | None)
         _summary(revision),
         f"Cause: {failure_text(revision)}",
         _rollback_note(view, revision, rollback),
+        *_list_private_domains(view, revision),
         advice_for(revision),
         log_excerpt(revision.output, f"Last log lines of {output_origin(revision)}:"),
     )
@@ -83,6 +85,13 @@ def _failed(view: View, revision: StackRevision, rollback: StackRevision | None)
         title=f"{revision.stack}: revision {revision.number} failed",
         body=body_of(*lines),
     )
+
+
+def _list_private_domains(view: View, revision: StackRevision) -> Iterator[str]:
+    """Yield the guards that are in force, because an automatic rollback keeps those of the failed release."""
+    for service in filter(None, map(view.service_named, revision.changed)):
+        for route in filter(list_guards, () if service.pending_delete else service.spec.domains):
+            yield f"{route.address} stays private, with `{'` and `'.join(list_guards(route))}`."
 
 
 def _rollback_note(view: View, revision: StackRevision, rollback: StackRevision | None) -> str:

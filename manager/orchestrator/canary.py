@@ -88,7 +88,7 @@ class CanaryReconciler:
         if settings is None:
             return promoted(service, now)
         if crash := _crash(service, tasks):
-            return rolled_back(service, crash, now)
+            return rolled_back(view, service, crash, now)
         new, old = canary.versions(service, tasks)
         previous, status = service.previous_spec, service.update_status
         if previous is None or status is None:
@@ -106,7 +106,7 @@ class CanaryReconciler:
         limit = settings.max_error_rate
         if clearly_above(errors, requests, limit) or (expired and errors > requests * limit):
             cause = reason(Code.CANARY_FAILED, errors=errors, requests=requests, limit=canary.percent(limit))
-            return rolled_back(service, cause, now)
+            return rolled_back(view, service, cause, now)
         if is_cut_short:
             return promoted(service, now, reason(Code.CANARY_NO_OLD_TASKS))
         if not expired:

@@ -52,9 +52,11 @@ from manager.orchestrator.slots import (
     release,
     rollout_config,
 )
+from manager.routing.previews import read_routed_specs
+from manager.state import View
 from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus
 from pyswarm.rules import canary, startup
-from pyswarm.rules.rollback import restored_spec
+from pyswarm.rules.exposure import keep_protection
 from pyswarm.rules.stopping import drain_allowance
 from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
@@ -480,17 +482,17 @@ def _act_on_failure(context: ServiceContext, status: UpdateStatus, cause: Reason
     service, now = context.service, context.now
     rolling_back = status.state == "rollback_started"
     if _rolls_back(context, status):
-        context.change_service(rolled_back(service, cause, now))
+        context.change_service(rolled_back(context.view, service, cause, now))
         return
     paused = replace(status, state="rollback_paused" if rolling_back else "paused")
     code = Code.ROLLBACK_PAUSED if rolling_back else Code.UPDATE_PAUSED
     _write(context, with_update_reason(paused, reason(code, cause), None, now))
 
 
-def rolled_back(service: Service, cause: Reason, now: float) -> Service:
+def rolled_back(view: View, service: Service, cause: Reason, now: float) -> Service:
     """Return the service with its previous spec restored, because its update has failed."""
     assert service.previous_spec is not None
-    spec = restored_spec(service.previous_spec, (), protected_as=service.spec)
+    (spec,) = keep_protection(read_routed_specs(view), [service.previous_spec])
     rollback = UpdateStatus(state="rollback_started", started_at=now, progressed_at=now)
     rollback = with_update_reason(rollback, reason(Code.UPDATE_ROLLED_BACK, cause), None, now)
     return replace(

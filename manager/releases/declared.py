@@ -10,7 +10,7 @@ from manager.releases import content as contents
 from manager.state import View
 from pyswarm.api import RevisionContent
 from pyswarm.rules.outside_changes import Specs, merged
-from pyswarm.rules.revisions import current, files_revision
+from pyswarm.rules.revisions import current, files_revision, live_commit
 from pyswarm.specs import ServiceSpec, with_replicas
 
 
@@ -32,6 +32,17 @@ def services(view: View, factory: ObjectFactory, stack: str) -> Specs:
     return {
         name: replace(with_replicas(spec, counts[name]), stopped=False) for name, spec in declared.items()
     }
+
+
+def read_committed(view: View, factory: ObjectFactory, stack: str) -> Specs:
+    """Return the services as the last deployed commit declared them, even if other files were deployed since."""
+    history, source = view.revisions(stack), view.stack(stack).repository
+    files = files_revision(history)
+    commits = [revision for revision in history if revision.trigger == "git" and revision.applied_at]
+    if commits and not (files and source and live_commit([files]) == source.commit):
+        files = commits[-1]
+    content = contents.unpack(factory, files.content) if files else RevisionContent()
+    return {spec.name: spec for spec in content.declared or content.services}
 
 
 def without_kept_changes(

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from manager.auth.rbac import Access
-from manager.changes import leftovers, stacks
+from manager.changes import leftovers, openings, stacks
 from manager.changes.factory import ObjectFactory
 from manager.dns_records import status as dns_status
 from manager.orchestrator.config_gc import versions
@@ -18,12 +18,15 @@ from manager.releases import content as contents
 from manager.releases import declared, history, logs, order, pre_deploy, scope, stack_settings
 from manager.releases.scope import Baseline
 from manager.releases.views import RevisionProgress, RevisionScope, updated, views
+from manager.routing.previews import read_routed_specs
 from manager.state import View
 from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse, Release, RevisionContent
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.objects import Config, Network, PreviewSettings, Secret, StackRevision, Volume
+from pyswarm.objects import Config, Network, PreviewSettings, Reason, Secret, StackRevision, Volume
 from pyswarm.printable import plain
+from pyswarm.risks.private_domains import describe_openings
 from pyswarm.rules import outside_changes
+from pyswarm.rules.exposure import keep_protection
 from pyswarm.rules.jobs import overlap_warnings
 from pyswarm.rules.revisions import (
     current,
@@ -33,8 +36,10 @@ from pyswarm.rules.revisions import (
     warnings,
 )
 from pyswarm.rules.tasks import may_be_cut_off
-from pyswarm.specs import SecretSpec
+from pyswarm.specs import SecretSpec, ServiceSpec
 from pyswarm.stack_names import stack_of
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 
 MAX_MESSAGE = 200
 """The maximum length of a revision's commit id and of its description."""
@@ -64,7 +69,7 @@ def deploy(
     names = tuple(spec.name for spec in request.services if recorded_stack(spec) == stack)
     request = replace(request, secrets=tuple(_with_kept_value(tx.view, factory, s) for s in request.secrets))
     if not names and not (request.prune and tx.view.revisions(stack)):
-        return _with_warnings(stacks.deploy(tx, factory, request), _stage_previews(tx, request))
+        return _stage_previews(tx, request, stacks.deploy(tx, factory, request))
     order.check(order.of_stack(tx.view, stack), release)
     order.refuse_during_pre_deploy(tx.view, stack)
     if release.sources is not None:
@@ -97,6 +102,9 @@ def _stage_against_files(
     in_files, services = declared.services(tx.view, factory, request.stack), request.services
     if request.release.keep_changes:
         services = tuple(outside_changes.kept(in_files, before.running, services))
+    kept: tuple[Reason, ...] = ()
+    if request.release.trigger == "git":
+        services, kept = _protect_commit(tx.view, factory, replace(request, services=services), before)
     staged = _stage(tx, factory, replace(request, services=services), before)
     content = staged.content
     if services != request.services:
@@ -104,7 +112,22 @@ def _stage_against_files(
             content, declared=declared.without_kept_changes(content, request.services, services)
         )
     notes = outside_changes.warnings(in_files, before.running, content.services)
-    return replace(staged, content=content, response=_with_warnings(staged.response, notes))
+    response = _with_warnings(staged.response, (*notes, *(notice.text for notice in kept)))
+    return replace(staged, content=content, response=replace(response, kept_protection=kept))
+
+
+def _protect_commit(
+    view: View, factory: ObjectFactory, request: DeployRequest, before: Baseline
+) -> tuple[tuple[ServiceSpec, ...], tuple[Reason, ...]]:
+    """Return the commit's services with the protection that it did not remove, and a warning for each address."""
+    running, wanted = read_routed_specs(view), {spec.name: spec for spec in request.services}
+    removed = [name for name in before.running if request.prune and name not in wanted]
+    committed = declared.read_committed(view, factory, request.stack)
+    services = keep_protection(running, request.services, removed, committed)
+    others = {name: spec for name, spec in running.items() if name not in removed}
+    avoided = describe_openings(others | {spec.name: spec for spec in services}, others | wanted)
+    addresses = sorted({opening.argument("address") for opening in avoided})
+    return services, tuple(reason(Code.PROTECTION_KEPT, address=address) for address in addresses)
 
 
 def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, before: Baseline) -> _Staged:
@@ -112,7 +135,7 @@ def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, befo
     response = _try_keeping_all_scaling(tx, factory, request, before)
     if response is None:
         response = _stage_keeping_later_scaling(tx, factory, request)
-    response = _with_warnings(response, _stage_previews(tx, request))
+    response = _stage_previews(tx, request, response)
     content, response = _deployed(tx.view, factory, request, response)
     commands = pre_deploy.due(tx.changes[mark:], content.services)
     response = _with_warnings(response, _check_leftovers(request, before, commands))
@@ -124,10 +147,13 @@ def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, befo
     return _Staged(mark, replace(response, dns_records=records), content, commands)
 
 
-def _stage_previews(tx: Transaction, request: DeployRequest) -> list[str]:
-    """Stage the settings for previews. Like a service, they outlast a deploy without them unless it prunes."""
+def _stage_previews(tx: Transaction, request: DeployRequest, response: DeployResponse) -> DeployResponse:
+    """Stage the settings for previews, which come last, and add what the whole deploy opens to the response.
+
+    Like a service, the settings outlast a deploy without them unless it prunes."""
     settings = request.previews or (PreviewSettings() if request.prune else None)
-    return stack_settings.apply_previews(tx, request.stack, settings)
+    stack_settings.apply_previews(tx, request.stack, settings)
+    return openings.add_staged(tx, response)
 
 
 def _try_keeping_all_scaling(

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from manager.auth.rbac import Access
-from manager.changes import stacks
+from manager.changes import openings, stacks
 from manager.changes.desired import with_login
 from manager.changes.factory import ObjectFactory
 from manager.changes.handover import with_domains
@@ -17,11 +17,13 @@ from manager.releases import content as contents
 from manager.releases import history, order, rotated_secrets, scope, stack_settings
 from manager.releases.scope import Baseline, Specs
 from manager.releases.views import RevisionOutcome, RevisionRequest, RevisionScope, updated
+from manager.routing.previews import read_routed_specs
 from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse, RevisionContent
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.objects import StackRevision, UpdateStatus, Volume
 from pyswarm.rules.change_sentences import sentences
+from pyswarm.rules.exposure import keep_protection
 from pyswarm.rules.outside_changes import differences
 from pyswarm.rules.revisions import (
     current,
@@ -151,6 +153,9 @@ def _restore(
     target, stack = plan.target, plan.target.stack
     content, notes = _planned_content(tx, factory, plan, before.running)
     content = _with_restored_settings(tx.view, factory, plan, content, access)
+    if plan.automatic:
+        services = keep_protection(read_routed_specs(tx.view), content.services, plan.removed)
+        content = replace(content, services=services)
     response = apply_stored(tx, factory, stack, content, plan.removed)
     restored = replace(contents.snapshot(tx.view, stack), sources=content.sources, declared=content.declared)
     revision = StackRevision(
@@ -214,8 +219,7 @@ def _planned_content(
     for name, origin in sorted(plan.origins.items()):
         content = stored[origin.number]
         good = contents.specs_by_name(content)[name]
-        protected_as = running.get(name) if plan.automatic else None
-        spec = restored_spec(good, _later_edits(history, good), protected_as=protected_as)
+        spec = restored_spec(good, _later_edits(history, good))
         spec = replace(
             spec, mode=good.mode, stopped=good.stopped
         )  # scaling makes no revision: see `restored_count`
@@ -369,5 +373,5 @@ def apply_stored(
     )
     response = stacks.deploy(tx, factory, request)
     removed += remove_unused_networks(tx, stack, {each.name for each in content.networks})
-    notes = stack_settings.apply_previews(tx, stack, content.previews)
-    return replace(response, actions=(*response.actions, *removed), warnings=(*response.warnings, *notes))
+    stack_settings.apply_previews(tx, stack, content.previews)
+    return openings.add_staged(tx, replace(response, actions=(*response.actions, *removed)))

@@ -14,17 +14,15 @@ from manager.state import View
 from pyswarm.api import RevisionContent
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import PreviewSettings, Volume
+from pyswarm.rules.exposure import add_guards
 from pyswarm.rules.outside_changes import merged
-from pyswarm.specs import VolumeSpec
+from pyswarm.specs import Route, VolumeSpec
 
 
-def apply_previews(tx: Transaction, stack: str, settings: PreviewSettings | None) -> list[str]:
-    """Store `RevisionContent.previews`, and return notes on who may now visit the existing previews."""
-    if settings is None or tx.view.stack(stack).preview:
-        return []
-    before = previews.record_of(tx.view, stack)
-    previews.configure(tx, stack, None if settings == PreviewSettings() else settings)
-    return list(previews.setting_notes(before, previews.record_of(tx.view, stack)))
+def apply_previews(tx: Transaction, stack: str, settings: PreviewSettings | None) -> None:
+    """Store `RevisionContent.previews`."""
+    if settings is not None and not tx.view.stack(stack).preview:
+        previews.configure(tx, stack, None if settings == PreviewSettings() else settings)
 
 
 def restored_previews(
@@ -36,9 +34,23 @@ def restored_previews(
     settings: PreviewSettings = merged(undone.previews, good.previews, present)
     if not settings.domain:
         return PreviewSettings()
-    if automatic and not settings.is_private:  # nobody has asked to make them public
-        return replace(settings, basic_auth=present.basic_auth, allow=present.allow, sign_in=present.sign_in)
-    return settings
+    if not automatic:
+        return settings
+    kept = add_guards(_as_route(settings), _as_route(present))  # nobody has asked to open them
+    return replace(
+        settings,
+        basic_auth=kept.passwords,
+        allow=kept.allow,
+        sign_in=kept.sign_in,
+        tls=present.tls if kept.tls != settings.tls else settings.tls,
+    )
+
+
+def _as_route(settings: PreviewSettings) -> Route:
+    route = Route(
+        host=settings.domain, tls=settings.tls, allow=settings.allow, basic_auth=settings.basic_auth
+    )
+    return route.with_sign_in(settings.sign_in)
 
 
 def restored_volumes(

@@ -18,6 +18,7 @@ from manager.auth.rbac import access_of
 from manager.changes.desired import RemovalPending
 from manager.changes.factory import ObjectFactory
 from manager.controller import Controller, requested_by
+from manager.notifications import protection
 from manager.planner import Transaction
 from manager.release_images.inventory import Inventory
 from manager.releases import content, history, steps
@@ -169,6 +170,7 @@ class RevisionSupervisor:
         steps.conclude(
             tx, self._factory, revision, outcome, lambda: access_of(tx.view, author, tx.now), lost_images
         )
+        protection.report_openings(tx)
 
     async def _step_log(self, revision: StackRevision, outcome: Outcome) -> list[LogSection]:
         """Return the output of the step that has ended. The section that explains a failure comes last."""

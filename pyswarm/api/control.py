@@ -303,6 +303,15 @@ class DeployResponse(Message):
     """The warnings from pinning the images. `warnings` has the texts too. Managers before 0.6.0 send only those."""
     added_writers: tuple[Reason, ...] = ()
     """The volumes that get several writers. `warnings` has the texts too. Managers before 0.7.0 send neither."""
+    openings: tuple[Reason, ...] = ()
+    """The addresses that more visitors can reach after this change. `warnings` has the texts too."""
+    kept_protection: tuple[Reason, ...] = ()
+    """The addresses that a commit would have opened without asking for it. `warnings` has the texts too."""
+
+    @property
+    def risks(self) -> tuple[Reason, ...]:
+        """Return the warnings to show before the change."""
+        return (*self.added_writers, *self.openings)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

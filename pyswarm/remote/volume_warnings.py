@@ -92,7 +92,7 @@ def other_warnings(response: DeployResponse) -> list[str]:
     return [text for text in response.warnings if text not in later]
 
 
-def without_writers(response: DeployResponse, announced: Sequence[Reason]) -> DeployResponse:
-    """Return the response without the warnings about writers that were announced before the change."""
+def without_announced(response: DeployResponse, announced: Sequence[Reason]) -> DeployResponse:
+    """Return the response without the warnings that were announced before the change."""
     texts = {notice.text for notice in announced}
     return replace(response, warnings=tuple(text for text in response.warnings if text not in texts))

@@ -1,32 +1,35 @@
-"""Warns about what lets visitors past a domain's `sign_in`."""
+"""Warns about what lets visitors past a domain's guards. See `pyswarm.rules.exposure`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from pyswarm.objects import Reason
+from pyswarm.rules.exposure import Specs, find_bypasses, find_openings, list_guards
 from pyswarm.specs import ServiceSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 
 
-def bypass_warnings(services: Iterable[ServiceSpec]) -> Iterator[str]:
-    """Yield a warning for each published port that may lead to the same server as a private domain."""
+def describe_bypasses(services: Iterable[ServiceSpec]) -> Iterator[Reason]:
     for spec in services:
-        for port in (port for port in spec.endpoint.ports if port.protocol == "tcp"):
-            private = (
-                r for r in spec.domains if r.sign_in and not r.redirect and r.port in (0, port.target_port)
+        for port, route in find_bypasses(spec):
+            published = f"port {port.published_port}" if port.published_port else "a port"
+            guard = list_guards(route)[0]
+            yield reason(
+                Code.GUARD_BYPASSED, service=spec.name, port=published, guard=guard, address=route.address
             )
-            if route := next(private, None):
-                published = f"port {port.published_port}" if port.published_port else "a port"
-                yield (
-                    f"service {spec.name} publishes {published}, which bypasses the `sign_in` of {route.address}: a "
-                    "visitor there needs no sign-in, and can claim any user's name. Remove the port"
-                )
 
 
-def opened_warnings(before: ServiceSpec, after: ServiceSpec) -> Iterator[str]:
-    """Yield a warning for each domain that the change makes public, in whole or in part."""
-    was_open = {route.address for route in before.domains if not route.sign_in}
-    for route in after.domains:
-        if route.sign_in or route.redirect or route.address in was_open:
-            continue
-        if any(old.sign_in and old.host == route.host for old in before.domains):
-            yield f"{route.address} has no `sign_in`, so it is public after this change"
+def describe_openings(before: Specs, after: Specs) -> list[Reason]:
+    """Return a warning for each address that the change opens, and for each port that now bypasses a guard."""
+    opened = (
+        reason(Code.DOMAIN_OPENED if o.is_public else Code.GUARD_LOWERED, address=o.address, guard=o.guard)
+        for o in find_openings(before, after)
+    )
+    known = set(describe_bypasses(before.values()))
+    return [
+        notice
+        for notice in dict.fromkeys((*opened, *describe_bypasses(after.values())))
+        if notice not in known
+    ]

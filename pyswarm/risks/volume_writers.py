@@ -95,11 +95,6 @@ def added_writers(
     return list(dict.fromkeys(reasons))
 
 
-def writer_questions(reasons: Iterable[Reason]) -> list[str]:
-    """Return the texts of those `added_writers` that a user should confirm."""
-    return [notice.text for notice in reasons if notice.code == Code.SECOND_WRITER]
-
-
 def _group_writers(
     specs: Collection[ServiceSpec], volumes: Iterable[Volume]
 ) -> dict[tuple[str, str], list[Writer]]:

@@ -2,7 +2,8 @@
 
 A service's *version* is the part of its spec that its tasks run. A rollback always returns to a version that has
 worked. So a later change of the version, such as a new variable, is undone too: it may be the cause of the failure.
-Any other later change stays, such as scaling, a label or a domain's `sign_in`."""
+Any other later change stays, such as scaling, a label or a domain's `sign_in`. An automatic rollback also passes
+through `pyswarm.rules.exposure.keep_protection`."""
 
 from __future__ import annotations
 
@@ -12,25 +13,20 @@ from dataclasses import replace
 
 from pyswarm.errors import Invalid
 from pyswarm.rules.outside_changes import merged
-from pyswarm.specs import Route, ServiceSpec
+from pyswarm.specs import ServiceSpec
 from pyswarm.validation import validate
 
 Change = tuple[ServiceSpec, ServiceSpec]
 """A service's spec before and after a change."""
 
 
-def restored_spec(
-    good: ServiceSpec, later: Iterable[Change], *, protected_as: ServiceSpec | None
-) -> ServiceSpec:
-    """Return the spec for a rollback to `good`, with the `later` changes that stay.
-
-    An automatic rollback passes the running spec as `protected_as`, because nobody has asked it to open a domain."""
+def restored_spec(good: ServiceSpec, later: Iterable[Change]) -> ServiceSpec:
+    """Return the spec for a rollback to `good`, with the `later` changes that stay."""
     spec = good
     for before, after in later:
         if same_version(before, after):
             spec = _with_change(spec, before, after)
-    guarded = {route.address: route for route in protected_as.domains} if protected_as else {}
-    return replace(spec, domains=tuple(_with_guards(r, guarded.get(r.address, r)) for r in spec.domains))
+    return spec
 
 
 def same_version(first: ServiceSpec, second: ServiceSpec) -> bool:
@@ -54,15 +50,3 @@ def _with_change(good: ServiceSpec, before: ServiceSpec, after: ServiceSpec) -> 
         validate.service(changed, good)
         return changed
     return good  # the change needs the undone version, and must not make the rollback fail
-
-
-def _with_guards(route: Route, running: Route) -> Route:
-    """Return the route with the guards of the `running` route that it lacks."""
-    route = replace(route, allow=route.allow or running.allow)
-    if route.sign_in or route.passwords:
-        return route
-    if running.sign_in and route.tls == "off":  # the cookie needs HTTPS
-        route = replace(route, tls=running.tls, certificate=running.certificate, key=running.key)
-    return replace(
-        route, sign_in=running.sign_in, open_paths=running.open_paths, basic_auth=running.basic_auth
-    )

@@ -256,6 +256,12 @@ TEXT: dict[str, Template] = {
     Code.UPDATE_COMPLETED: "update completed",  # Docker
     Code.UPDATE_PAUSED: "update paused due to {cause}",  # Docker
     Code.UPDATE_ROLLED_BACK: "update rolled back due to {cause}",  # Docker
+    Code.DOMAIN_OPENED: "this change makes {address} public: check its `{guard}`",
+    Code.GUARD_LOWERED: "this change lets more visitors reach the private {address}: check its `{guard}`",
+    Code.GUARD_BYPASSED: "service {service} publishes {port}, which bypasses the `{guard}` of {address}: anyone "
+    "can visit there, and claim any user's name. Remove the port",
+    Code.PROTECTION_KEPT: "{address} stays private, although the commit lacks this protection: add it to the "
+    "Compose file, or remove it with `pyswarm service update`",
     Code.SECOND_WRITER: (
         "with this change to {service}, several tasks can write to volume {volume} at once. That is fine for uploads, "
         "but corrupts a database. `x-pyswarm: {{volumes_per_slot: true}}` gives each replica its own, empty volume"

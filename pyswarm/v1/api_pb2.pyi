@@ -284,7 +284,7 @@ class DeployAction(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., action: _Optional[str] = ..., image: _Optional[str] = ..., retry: _Optional[bool] = ...) -> None: ...
 
 class DeployResponse(_message.Message):
-    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records", "left_data", "image_warnings", "added_writers")
+    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records", "left_data", "image_warnings", "added_writers", "openings", "kept_protection")
     ACTIONS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -295,6 +295,8 @@ class DeployResponse(_message.Message):
     LEFT_DATA_FIELD_NUMBER: _ClassVar[int]
     IMAGE_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     ADDED_WRITERS_FIELD_NUMBER: _ClassVar[int]
+    OPENINGS_FIELD_NUMBER: _ClassVar[int]
+    KEPT_PROTECTION_FIELD_NUMBER: _ClassVar[int]
     actions: _containers.RepeatedCompositeFieldContainer[DeployAction]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     revision: int
@@ -305,7 +307,9 @@ class DeployResponse(_message.Message):
     left_data: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
     image_warnings: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
     added_writers: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
-    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ..., left_data: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., image_warnings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., added_writers: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
+    openings: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    kept_protection: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ..., left_data: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., image_warnings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., added_writers: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., openings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., kept_protection: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
 
 class RemoveStackRequest(_message.Message):
     __slots__ = ("stack", "only_preview")

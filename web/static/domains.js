@@ -5,7 +5,7 @@ import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { domains, followDomains, hasDomains } from "./domain-status.js";
 import { icon } from "./icons.js";
-import { confirm, form, notify, notifyError } from "./notices.js";
+import { confirm, form, notify } from "./notices.js";
 import { badge, empty, listTable, plural, withCode } from "./parts.js";
 import { may, session } from "./session.js";
 import { View } from "./view.js";
@@ -68,9 +68,8 @@ function add(services) {
     session.cluster.ui_domain && { name: "sign_in", label: "Only for users who sign in", type: "checkbox" },
   ];
   const submit = async ({ service = services[0].id, port, ...values }) => {
-    const { url, warnings } = await fetchJson("POST", `/api/services/${service}/domains`, { ...values, port: Number(port) });
+    const { url } = await fetchJson("POST", `/api/services/${service}/domains`, { ...values, port: Number(port) });
     notify(`Added ${url}.`);
-    warnings.forEach(notifyError);
   };
   return form("Add a domain", fields.filter(Boolean), { yes: "Add", submit });
 }

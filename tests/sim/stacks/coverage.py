@@ -22,14 +22,12 @@ KEYS_LEFT_OUT = {
         (
             f"domains.{key}"
             for key in (
-                *("path", "port", "protocol", "strip_prefix", "redirect", "https_redirect", "max_body_size"),
+                *("port", "protocol", "strip_prefix", "redirect", "https_redirect", "max_body_size"),
                 *(
                     "timeout",
                     "request_headers",
                     "response_headers",
                     "sticky",
-                    "basic_auth",
-                    "allow",
                     "compress",
                 ),
                 *("rate_limit", "take_from"),
@@ -37,7 +35,11 @@ KEYS_LEFT_OUT = {
         ),
         _PROXY,
     ),
-    **dict.fromkeys(("previews.basic_auth", "previews.allow", "domains.open_paths"), _PROXY),
+    **dict.fromkeys(("previews.basic_auth", "previews.allow"), _PROXY),
+    **dict.fromkeys(
+        ("domains.path", "domains.basic_auth", "domains.allow", "domains.open_paths"),
+        "the steps of `guards.py` set it",
+    ),
     **dict.fromkeys(
         ("domains.sign_in", "previews.sign_in"), "the steps of `sign_in.py` set it with --domain"
     ),

@@ -170,6 +170,7 @@ class History:
                 team.read_notifications,
                 team.previews.check_commit,
                 team.data.check_commit,
+                team.reach.note_commit,
             )
             cluster.outside.on_start.append(team.data.note_start)
             if "quiet site" in self.features:

@@ -28,7 +28,7 @@ from manager.orchestrator import (
     update,
     volume_replication,
 )
-from manager.releases import deploys, preview_cleanup
+from manager.releases import deploys, preview_cleanup, rollbacks
 from manager.scheduler.scheduler import Scheduler
 from pyswarm.backups import protection
 from pyswarm.diagnosis.convergence import progress
@@ -39,6 +39,7 @@ from pyswarm.remote.volumes import arrived
 from pyswarm.risks import volume_writers
 from pyswarm.rules import generations, jobs, restarts, startup
 from pyswarm.rules.canary import versions
+from tests.sim.stacks import guards
 from tests.sim.stacks.actions import (
     change_load,
     cut_power,
@@ -344,6 +345,20 @@ MUTANTS = DATA_MUTANTS | {
         lambda view, preview: list(view.volumes()),
         "isolation:",
         History(("named volume", "previews"), (Step(deploy_preview, 2), Step(remove_preview))),
+    ),
+    "an unrelated commit opens a domain": Mutant(
+        deploys,
+        "keep_protection",
+        lambda running, wanted, *_: wanted,
+        "reach:",
+        History(("git",), (Step(guards.prepare), Step(guards.edit_guards, 1), Step(deploy))),
+    ),
+    "an automatic rollback opens a domain": Mutant(
+        rollbacks,
+        "keep_protection",
+        lambda running, wanted, *_: wanted,
+        "reach:",
+        History((), (Step(guards.prepare), Step(guards.deploy_guards_with_a_crash, 0))),
     ),
     "written volumes are not recorded": Mutant(replica_volumes, "new_records", _always(()), EMPTY),
     "a write during shutdown is not passed on": Mutant(slots, "_pass_on_volumes", _always(None), EMPTY),

@@ -81,6 +81,7 @@ class Project:
     encrypted_env: str = ""
     rows_volume: dict = field(default_factory=dict)
     """More keys of the volume `rows`."""
+    domains: tuple[dict, ...] = ()
 
     def write(self, directory: Path) -> None:
         (directory / "site").mkdir(exist_ok=True, parents=True)
@@ -119,6 +120,7 @@ class Project:
         return {
             "services": services,
             "volumes": volumes,
+            **({"secrets": {"staff": {"external": True}}} if self.domains else {}),
             **({"x-pyswarm": top} if top else {}),
         }
 
@@ -153,6 +155,7 @@ class Project:
                 "restart_max_delay": "30s",
                 **self._with("autoscale", autoscale=autoscale),
                 **self._with("canary", domains=[{"host": "app.test", "tls": "off"}], canary=canary),
+                **({"domains": self.domains} if self.domains else {}),
                 **self._with("pre_deploy", pre_deploy=[self.migration]),
                 **self._with("rebalance", rebalance="gentle", placement_strategy="spread"),
             },

@@ -17,6 +17,7 @@ from tests.sim.stacks.data_model import DataModel
 from tests.sim.stacks.model import NOTICE_DELAY, REPORT, WEB, Model, Promise, require
 from tests.sim.stacks.preview_model import PreviewModel
 from tests.sim.stacks.project import STACK, Project
+from tests.sim.stacks.reach_model import ReachModel
 from tests.sim.stacks.repository import BranchedRepository
 from tests.sim.stacks.terminal import INTERRUPTED, Result, Terminal
 from tests.sim.stacks.views import Report, Views
@@ -33,6 +34,7 @@ class Team:
         self.terminal, self.cluster, self.outside = terminal, terminal.cluster, terminal.cluster.outside
         self.project = Project(features, replicas=1 if "quiet site" in features else 2)
         self.data = DataModel(self.outside, features)
+        self.reach = ReachModel(self.cluster.rules.exercised)
         self.repository = BranchedRepository()
         self.previews = PreviewModel(self.cluster, self.now)
         self.model, self.views = Model(self.outside, self.now), Views(terminal)
@@ -70,6 +72,8 @@ class Team:
         world.reassigning = False
         self.record(f"  [{result.code}] {result.text}".replace(str(self.cluster.directory), "."))
         self.data.hear(result.text)
+        if "git" not in command:  # a commit must ask by itself
+            self.reach.hear(result.text)
         self.data.note_command(command)
         require("end", not result.is_overdue or command.startswith("stack run"), f"`{command}` never ends")
         is_final = (
@@ -160,6 +164,8 @@ class Team:
                 self._notices.add(notice.id)
                 self.record(f"  notification: {notice.title}. {' '.join(notice.body.split())}")
                 self.data.hear(f"{notice.title} {notice.body}")
+                if self.reach.commit_changes_domains:
+                    self.reach.hear(notice.body)
                 self.model.notified(notice.topic, notice.title, notice.body)
 
     def check(self) -> None:
@@ -178,6 +184,7 @@ class Team:
         if self._after_interrupt is not None:
             command, outline = self._after_interrupt
             require("interrupt", outline == self._outline(), f"`{command}` goes on after Ctrl-C, in silence")
+        self.reach.check()
         self.previews.check(began)
         self.data.check()
         if self.outside.storage.snapshots:

@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.sim.stacks import actions, coverage, previews, sign_in, volume_actions
+from tests.sim.stacks import actions, coverage, guards, previews, sign_in, volume_actions
 from tests.sim.stacks.history import EVENTS, FIRST_DATA_SEED, History, Step, play
 from tests.sim.stacks.mutants import MUTANTS, storm
 from tests.sim.stacks.project import FEATURES, Project
@@ -180,6 +180,15 @@ def test_the_nodes_admit_exactly_the_open_sessions(seed: int) -> None:
     first = (sign_in.make_private, sign_in.sign_in, sign_in.sign_in, sign_in.sign_out)
     steps = (*map(Step, first), *mixed, Step(actions.repair), Step(sign_in.check_gates))
     assert {"sign-in: admitted", "sign-in: refused"} <= passed(History((), steps, seed)).exercised
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("seed", parameters(range(16), extended=range(2, 16)))
+def test_nothing_opens_without_a_request(seed: int) -> None:
+    rng = Random(seed)
+    features = ((), ("git",), ("canary",), ("git", "canary", "pre_deploy"))[seed % 4]
+    steps = (Step(action, rng.randrange(100)) for action in rng.sample(guards.ACTIONS, len(guards.ACTIONS)))
+    passed(History(features, (Step(guards.prepare), *steps), seed))
 
 
 def test_each_compose_key_is_generated_or_has_a_reason() -> None:

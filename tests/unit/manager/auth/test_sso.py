@@ -332,7 +332,7 @@ def test_nothing_opens_or_closes_a_private_domain_unnoticed(manager, project):
     assert "0.6.0" not in deploy(sign_in=True)
     assert "public" not in add("app.test,port=81").partition("Domains that")[0]
     assert "any user" in manager("domain", "ls").stdout
-    assert "app.test/api has no `sign_in`" in add("app.test/api")
+    assert "makes app.test/api public" in add("app.test/api")
     assert json.loads(manager("stack", "export", "shop").stdout)["services"]["web"]["x-pyswarm"][
         "domains"
     ] == [
@@ -341,7 +341,7 @@ def test_nothing_opens_or_closes_a_private_domain_unnoticed(manager, project):
     ]
     moved = manager("swarm", "update", "--ui-domain", "ui2.test").stderr
     assert "sign in again at app.test" in moved and "https://ui2.test/sso/callback" in moved
-    assert "app.test has no `sign_in`" in deploy()
+    assert "makes app.test public" in deploy()
 
 
 def test_a_branch_cannot_open_a_private_preview(manager, project):
@@ -356,4 +356,4 @@ def test_a_branch_cannot_open_a_private_preview(manager, project):
     assert [(each.sign_in, each.open_paths) for each in routes] == [(("group:devs",), ())] * 2
     assert all(replace(each, sign_in=()).passwords for each in routes)
     write_shop(project)
-    assert "`sign_in` of preview a, which makes it public" in manager("stack", "plan").output
+    assert "makes a-shop-x.try.test public" in manager("stack", "plan").output

@@ -1,0 +1,47 @@
+"""Finds what a transaction opens to strangers, whoever wrote it. See `pyswarm.rules.exposure`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from manager.planner import Transaction
+from manager.routing.previews import apply_settings
+from pyswarm.api import DeployResponse
+from pyswarm.objects import Object, Reason, Service, StackPreviews
+from pyswarm.risks.private_domains import describe_openings
+from pyswarm.rules.exposure import Specs
+from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import stack_of
+
+
+def find_staged(tx: Transaction) -> list[Reason]:
+    changed = [
+        change.obj
+        for change in tx.changes
+        if isinstance(change.obj, StackPreviews) or any(s and s.routes for s in change.of(Service))
+    ]
+    if not changed:
+        return []
+    after = [*tx.view.services_with_domains(), *tx.view.all(StackPreviews)]
+    return describe_openings(_read_specs(tx, map(tx.original, (*after, *changed))), _read_specs(tx, after))
+
+
+def add_staged(tx: Transaction, response: DeployResponse) -> DeployResponse:
+    openings = tuple(find_staged(tx))
+    texts = (opening.text for opening in openings if opening.text not in response.warnings)
+    return replace(response, openings=openings, warnings=(*response.warnings, *texts))
+
+
+def _read_specs(tx: Transaction, objects: Iterable[Object | None]) -> Specs:
+    """Return the specs of the services, with the guards that they have as previews."""
+    objects = list(objects)
+    settings = {
+        p.stack: p.settings for obj in objects if isinstance(obj, StackPreviews) for p in obj.previews
+    }
+    specs: dict[str, ServiceSpec] = {}
+    for spec in (obj.spec for obj in objects if isinstance(obj, Service) and not obj.pending_delete):
+        own = settings.get(stack_of(spec))
+        routes = (apply_settings(tx.view, own, route) if own else route for route in spec.domains)
+        specs[spec.name] = replace(spec, domains=tuple(routes))
+    return specs

@@ -1,0 +1,27 @@
+"""Notifies of changes that lower a domain's protection, and of commits that were kept from it. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from manager.changes import openings
+from manager.notifications import outbox
+from manager.notifications.quoting import body_of
+from manager.planner import Transaction
+from pyswarm.objects import Notice, Reason, Service, StackPreviews
+from pyswarm.stack_names import stack_of
+
+
+def report_openings(tx: Transaction) -> None:
+    """Notify of what the transaction opens. Call it after the authorization, because users may not write channels."""
+    if reasons := openings.find_staged(tx):
+        first = next(change.obj for change in tx.changes if isinstance(change.obj, (Service, StackPreviews)))
+        stack = stack_of(first) if isinstance(first, Service) else first.id
+        report(tx, stack, "a change lets more visitors in", reasons)
+
+
+def report(tx: Transaction, stack: str, title: str, reasons: Sequence[Reason]) -> None:
+    """Notify the channels that would hear of a failed deploy."""
+    title, body = f"{stack or 'cluster'}: {title}", body_of(*(reason.text for reason in reasons))
+    owner = tx.view.stack(stack).owner
+    outbox.post(tx, Notice(topic="deploy-failure", stack=owner, level="warning", title=title, body=body))

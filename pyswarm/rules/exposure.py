@@ -1,0 +1,237 @@
+"""Compares what strangers can reach before and after a change, and keeps protection that nobody asked to lower.
+Does no I/O.
+
+A route's *guards* are `sign_in` with its `open_paths`, `basic_auth` and `allow`. Routes are chosen by prefix, so one
+request for each host and path that a route names stands for all requests."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from ipaddress import ip_network
+from itertools import product
+from typing import Literal
+
+from pyswarm.specs import EVERYONE, PortConfig, Route, ServiceSpec
+from pyswarm.validation.domains import hosts_overlap, wildcard_for
+
+Specs = Mapping[str, ServiceSpec]
+Guard = Literal["sign_in", "open_paths", "basic_auth", "allow"]
+
+
+@dataclass(frozen=True, slots=True)
+class Opening:
+    """Requests that a guard of the route `old` refused, and that the route `new` passes to `service`."""
+
+    host: str
+    prefix: str
+    guard: Guard
+    old: Route
+    new: Route
+    service: str
+
+    @property
+    def address(self) -> str:
+        return self.host + self.prefix.rstrip("/")
+
+    @property
+    def is_public(self) -> bool:
+        return not (self.new.allow or _needs_login(self.new, self.prefix))
+
+
+def list_guards(route: Route) -> list[str]:
+    values = {"sign_in": route.sign_in, "basic_auth": route.passwords, "allow": route.allow}
+    return [guard for guard, value in values.items() if value]
+
+
+def find_openings(before: Specs, after: Specs) -> Iterator[Opening]:
+    """Yield the requests that need less after the change. Both arguments have all services with domains, by name."""
+    old_routes, new_routes = (
+        [r for spec in specs.values() for r in spec.domains] for specs in (before, after)
+    )
+    changed = [name for name in {*before, *after} if _routes(before, name) != _routes(after, name)]
+    hosts = {route.host for name in changed for route in (*_routes(before, name), *_routes(after, name))}
+    for name, spec in sorted(after.items()):
+        for new in spec.domains:
+            if new.redirect or not any(hosts_overlap(new.host, host) for host in hosts):
+                continue
+            own = _routes(before, name)
+            related = [new, *own, *(route for route in old_routes if hosts_overlap(route.host, new.host))]
+            for host, prefix in _list_requests(new, related) if any(map(list_guards, related)) else ():
+                if new not in _match(new_routes, host, prefix):
+                    continue
+                served = [route for route in _match(old_routes, host, prefix) if not route.redirect]
+                # An address that is new to the service is also a new way to what its other addresses protect.
+                is_known = any(route in own for route in served)
+                for ways in (served, [] if is_known else _find_other_ways(own, spec, new, prefix)):
+                    lowered = [list(_find_lowered(old, new, prefix)) for old in ways]
+                    if lowered and all(lowered):
+                        yield from (Opening(host, prefix, guard, ways[0], new, name) for guard in lowered[0])
+
+
+def find_bypasses(spec: ServiceSpec) -> Iterator[tuple[PortConfig, Route]]:
+    """Yield each published port that may lead to the same server as a route with a guard, and that route."""
+    guarded = [route for route in spec.domains if list_guards(route) and not route.redirect]
+    for port in (port for port in spec.endpoint.ports if port.protocol == "tcp"):
+        if route := next((route for route in guarded if route.port in (0, port.target_port)), None):
+            yield port, route
+
+
+def keep_protection(
+    running: Specs,
+    wanted: Sequence[ServiceSpec],
+    removed: Collection[str] = (),
+    committed: Specs | None = None,
+) -> tuple[ServiceSpec, ...]:
+    """Return the `wanted` services of an unattended change, with the protection that it would take from `running`.
+
+    For a commit, `committed` has the services of the commit before it: a difference from those is a request."""
+    specs = {spec.name: spec for spec in wanted}
+    taken = {route.address for spec in wanted for route in spec.domains}
+    others = {name: spec for name, spec in running.items() if name not in specs and name not in removed}
+    is_requested = _read_requests({**others, **committed}, others | specs) if committed else None
+    handled: list[Opening] = []
+    # One at a time, because a kept route changes where other requests go.
+    while opening := next((o for o in find_openings(running, others | specs) if o not in handled), None):
+        handled.append(opening)
+        if is_requested and is_requested(opening):
+            continue
+        if opening.service in specs:
+            specs[opening.service] = _put_route(specs[opening.service], _close(opening))
+        elif opening.old.address not in taken:  # the requests would fall to a service outside the change
+            for name in (name for name in specs if opening.old in _routes(running, name)):
+                specs[name] = _put_route(specs[name], opening.old)
+    return tuple(_drop_bypasses(spec, running, committed) for spec in specs.values())
+
+
+def add_guards(route: Route, model: Route) -> Route:
+    """Return the route with each guard of `model` that refuses a request which the route admits."""
+    for prefix in _list_prefixes(route):
+        for guard in list(_find_lowered(model, route, prefix)):
+            route = _copy_guard(route, model, guard, prefix)
+    return route
+
+
+def _routes(specs: Specs, name: str) -> tuple[Route, ...]:
+    return specs[name].domains if name in specs else ()
+
+
+def _prefix(path: str) -> str:
+    return f"{path.rstrip('/')}/".removesuffix("*/")
+
+
+def _list_prefixes(route: Route) -> list[str]:
+    return [_prefix(path) for path in (route.path, *route.open_paths)]
+
+
+def _list_requests(new: Route, related: Sequence[Route]) -> list[tuple[str, str]]:
+    hosts = {route.host for route in related if new.host in (route.host, wildcard_for(route.host))}
+    prefixes = {prefix for route in related for prefix in _list_prefixes(route)}
+    return sorted(product(hosts, (prefix for prefix in prefixes if prefix.startswith(_prefix(new.path)))))
+
+
+def _match(routes: Iterable[Route], host: str, prefix: str) -> list[Route]:
+    """Return the routes that the proxy may choose. After a rollback, two services can have one address."""
+
+    def rank(route: Route) -> tuple[bool, int]:
+        return route.host == host, len(_prefix(route.path))
+
+    hosts = host, wildcard_for(host)
+    matching = [route for route in routes if route.host in hosts and prefix.startswith(_prefix(route.path))]
+    return [route for route in matching if rank(route) == max(map(rank, matching))]
+
+
+def _find_other_ways(own: Sequence[Route], spec: ServiceSpec, new: Route, prefix: str) -> list[Route]:
+    """Return the service's earlier routes to this path on any host, or else those that `new` may replace."""
+    other_ports = {route.port for route in spec.domains if new.port} - {0, new.port}
+    routes = [route for route in own if not route.redirect and route.port not in other_ports]
+    ways = [way for host in sorted({route.host for route in routes}) for way in _match(routes, host, prefix)]
+    staying = {route.address for route in spec.domains}
+    return ways or [route for route in routes if route.address not in staying]
+
+
+def _needs_login(route: Route, prefix: str) -> bool:
+    is_open = prefix.startswith(tuple(map(_prefix, route.open_paths)))
+    return bool(route.passwords or (route.sign_in and not is_open))
+
+
+def _find_lowered(old: Route, new: Route, prefix: str) -> Iterator[Guard]:
+    if old.allow and not (new.allow and all(_is_within(entry, old.allow) for entry in new.allow)):
+        yield "allow"
+    if not _needs_login(old, prefix):
+        return
+    if new.sign_in and not _needs_login(new, prefix):
+        yield "open_paths"
+    elif old.sign_in:
+        if not new.sign_in or not (EVERYONE in old.sign_in or set(new.sign_in) <= set(old.sign_in)):
+            yield "sign_in"
+    elif not _needs_login(new, prefix):
+        yield "basic_auth"
+
+
+def _is_within(entry: str, allowed: Iterable[str]) -> bool:
+    try:
+        inner, *networks = (ip_network(text, strict=False) for text in (entry, *allowed))
+    except ValueError:
+        return True  # validation refuses the change, so it opens nothing
+    return any(inner[0] in network and inner[-1] in network for network in networks)
+
+
+def _read_requests(committed: Specs, wanted: Specs) -> Callable[[Opening], bool]:
+    """Return a test of whether a commit asks for an opening: it lowers that guard, or gives it a new value."""
+    lowered = {(opening.address, opening.guard) for opening in find_openings(committed, wanted)}
+
+    def is_requested(opening: Opening) -> bool:
+        old, new = (
+            [
+                getattr(r, opening.guard)
+                for r in _routes(specs, opening.service)
+                if r.address == opening.new.address
+            ]
+            for specs in (committed, wanted)
+        )
+        # A new value for `/` says nothing about a stricter `/admin`.
+        is_rewritten = opening.old.address == opening.new.address and any(new) and old != new
+        return is_rewritten or (opening.address, opening.guard) in lowered
+
+    return is_requested
+
+
+def _close(opening: Opening) -> Route:
+    """Return a route that refuses the opening's requests, and leaves the rest of the new route as it is."""
+    old, route = opening.old, replace(opening.new, host=opening.host)
+    if opening.prefix.startswith(_prefix(old.path)) and len(_prefix(old.path)) > len(_prefix(route.path)):
+        route = replace(route, path=old.path, strip_prefix=route.strip_prefix and old.strip_prefix)
+    route = _copy_guard(route, old, opening.guard, opening.prefix)
+    below = (path for path in route.open_paths if _prefix(path).startswith(_prefix(route.path)))
+    return replace(route, open_paths=tuple(below))
+
+
+def _copy_guard(route: Route, model: Route, guard: Guard, prefix: str) -> Route:
+    if guard == "allow":
+        return replace(route, allow=model.allow)
+    if guard == "open_paths":
+        return replace(
+            route, open_paths=tuple(p for p in route.open_paths if not prefix.startswith(_prefix(p)))
+        )
+    if route.tls == "off":  # the cookie needs HTTPS, and a password must not start to travel in clear
+        route = replace(route, tls=model.tls, certificate=model.certificate, key=model.key)
+    open_paths = route.open_paths if route.basic_auth else model.open_paths
+    return replace(route, sign_in=model.sign_in, basic_auth=model.basic_auth, open_paths=open_paths)
+
+
+def _put_route(spec: ServiceSpec, route: Route) -> ServiceSpec:
+    return replace(spec, domains=tuple({r.address: r for r in (*spec.domains, route)}.values()))
+
+
+def _drop_bypasses(spec: ServiceSpec, running: Specs, committed: Specs | None) -> ServiceSpec:
+    """Return the spec without the ports that would newly bypass its guards, except those that a commit adds."""
+    if not any(map(list_guards, _routes(running, spec.name))):
+        return spec
+    published = {port.target_port for port in running[spec.name].endpoint.ports}
+    unasked = (spec if committed is None else committed.get(spec.name, spec)).endpoint.ports
+    dropped = [
+        port for port, _ in find_bypasses(spec) if port.target_port not in published and port in unasked
+    ]
+    ports = tuple(port for port in spec.endpoint.ports if port not in dropped)
+    return replace(spec, endpoint=replace(spec.endpoint, ports=ports))

@@ -1,0 +1,128 @@
+"""Protection is lowered only on request."""
+
+from dataclasses import replace
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from cli.parsing.domains import route
+from manager.auth.rbac import Access
+from manager.dispatcher.proxy_table import ProxyTracker
+from manager.releases import deploys
+from pyswarm.api import DeployRequest, Release
+from pyswarm.risks.private_domains import describe_openings
+from pyswarm.rules.exposure import keep_protection
+from pyswarm.specs import EndpointSpec, PortConfig, with_container
+from pyswarm.validation import validate
+from tests.sim.stacks.reach_model import answer_requests
+from tests.unit.manager.releases.test_rollback_rule import FACTORY, GOOD, KINDS, Shop
+
+
+def web(domains, spec=GOOD, **fields):
+    return replace(spec, domains=tuple(map(route, domains.split())), **fields)
+
+
+def opened(before, after):
+    reasons = describe_openings(*({spec.name: spec for spec in specs} for specs in (before, after)))
+    return " ".join(reason.argument("address") for reason in reasons)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        ("a.test,sign-in", "a.test", "a.test"),
+        ("a.test,sign-in", "b.test", "b.test"),
+        ("a.test,sign-in", "a.test,sign-in,open-path=/x", "a.test/x"),
+        ("a.test,sign-in=ann", "a.test,sign-in", "a.test"),
+        ("a.test a.test/x,basic-auth=s", "a.test", "a.test/x"),
+        ("a.test a.test/x,sign-in", "a.test a.test/x,sign-in b.test", "b.test/x"),
+        ("*.a.test x.a.test,sign-in", "*.a.test", "x.a.test"),
+        ("a.test/x,sign-in", "a.test/y", "a.test/y"),
+        ("a.test,allow=10.0.0.0/24", "a.test,allow=10.0.0.0/8", "a.test"),
+        ("a.test,allow=10.0.0.0/8", "a.test,allow=10.0.0.1", ""),
+        ("a.test,basic-auth=s", "a.test,sign-in", ""),
+        ("a.test,sign-in", "", ""),
+        ("a.test,sign-in", "a.test,sign-in b.test,redirect=https://a.test", ""),
+        ("a.test,sign-in,port=1", "a.test,sign-in,port=1 b.test,port=2", ""),
+        ("a.test,sign-in b.test", "a.test,sign-in b.test c.test", ""),
+    ],
+)
+def test_what_a_change_opens(before, after, expected):
+    assert opened([web(before)], [web(after)]) == expected
+
+
+GUARDS = "", ",tls=off", ",sign-in", ",sign-in=ann", ",basic-auth=s", ",sign-in,open-path=/admin/hooks"
+SPECS = st.dictionaries(
+    st.sampled_from(
+        [
+            host + path
+            for host in ("a.x.test", "b.x.test", "*.x.test")
+            for path in ("", "/admin", "/admin/hooks")
+        ]
+    ),
+    st.tuples(st.sampled_from(GUARDS), st.sampled_from(("", ",allow=192.0.2.0/24", ",allow=192.0.2.1"))),
+    max_size=4,
+).map(lambda routes: web(" ".join(address + "".join(options) for address, options in routes.items())))
+
+
+@settings(max_examples=200, deadline=None)
+@given(SPECS, SPECS)
+def test_an_unattended_change_is_valid_and_opens_nothing(running, wanted):
+    (kept,) = keep_protection({"web": running}, [wanted])
+    assert not opened([running], [kept])
+    assert kept == wanted or opened([running], [wanted])
+    before, after = answer_requests(running.domains), answer_requests(kept.domains)
+    assert not [request for request, admits in after.items() if admits and before.get(request) is False]
+    validate.service(kept)
+
+
+def test_a_private_path_does_not_fall_to_another_service():
+    running = {"web": web("a.test/x,sign-in"), "site": web("a.test", name="site")}
+    assert keep_protection(running, [web("")]) == (running["web"],)
+
+
+def test_a_port_does_not_return_beside_a_guard():
+    private = web("a.test,sign-in")
+    published = replace(
+        private, endpoint=EndpointSpec(ports=(PortConfig(target_port=80, published_port=81),))
+    )
+    assert opened([private], [published]) == opened([web("a.test", published)], [published]) == "a.test"
+    assert keep_protection({"web": private}, [published]) == (private,)
+    assert keep_protection({"web": private}, [published], committed={"web": private}) == (published,)
+
+
+@pytest.mark.parametrize("kind", ["atomic", "cancel", "canary", "failure_action"])
+def test_an_automatic_rollback_keeps_a_private_path(kind):
+    shop, private = Shop(KINDS[kind]), web("a.test,port=80 a.test/admin,port=80,sign-in", KINDS[kind])
+    shop.deploy(with_container(private, image="a:2"))
+    shop.roll_back(kind)
+    assert shop.web.spec == private
+
+
+@pytest.mark.parametrize("by_deploy", [False, True])
+def test_only_a_commit_that_removes_a_guard_lowers_it(by_deploy):
+    shop, private, responses = Shop(), web("a.test,port=80,sign-in"), []
+
+    def commit(spec):
+        spec = with_container(spec, image=f"b:{len(responses)}")
+        request = DeployRequest(stack="shop", services=(spec,), release=Release(trigger="git"))
+        shop.apply(lambda tx: responses.append(deploys.deploy(tx, FACTORY, request, Access())))
+        return shop.web.spec.domains, len(responses[-1].kept_protection), len(responses[-1].openings)
+
+    commit(GOOD)
+    shop.deploy(private) if by_deploy else shop.edit(lambda _: private)
+    assert commit(GOOD) == commit(GOOD) == (private.domains, 1, 0)
+    assert commit(private) == (private.domains, 0, 0)
+    assert commit(GOOD) == (GOOD.domains, 0, 1)
+
+
+def test_an_outgoing_route_gets_its_successors_guards_at_once():
+    shop, site = Shop(), with_container(replace(GOOD, name="site"), image="crash:1")
+    shop.deploy(site, prune=True)
+    tracker = ProxyTracker(shop.view)
+    request = DeployRequest(stack="shop", services=(web("a.test,port=80,sign-in", site),))
+    shop.apply(lambda tx: (deploys.deploy(tx, FACTORY, request, Access()), [*map(tracker.note, tx.changes)]))
+    tracker.refresh(shop.view)
+    served = [(s.name, r.sign_in) for s in tracker.value.services for r in s.routes if r.host == "a.test"]
+    assert served == [("web", ("*",))]
