@@ -191,6 +191,13 @@ def test_nothing_opens_without_a_request(seed: int) -> None:
     passed(History(features, (Step(guards.prepare), *steps), seed))
 
 
+@pytest.mark.sim
+@pytest.mark.parametrize("writer", ["an unrelated commit", "an automatic rollback"])
+def test_kept_protection_is_notified(writer: str) -> None:
+    log = passed(MUTANTS[f"{writer} opens a domain"].shortest).log
+    assert any("notification:" in line and "stays private" in line for line in log)
+
+
 def test_each_compose_key_is_generated_or_has_a_reason() -> None:
     generated = set(coverage.keys_in(Project(frozenset(FEATURES)).compose()))
     assert coverage.documented_keys() - generated == coverage.KEYS_LEFT_OUT.keys()
