@@ -16,7 +16,7 @@ from pyswarm.rules.exposure import keep_protection
 from pyswarm.specs import EndpointSpec, PortConfig, with_container
 from pyswarm.validation import validate
 from tests.sim.stacks.reach_model import answer_requests
-from tests.unit.manager.releases.test_rollback_rule import FACTORY, GOOD, KINDS, Shop
+from tests.unit.manager.releases.staged_shop import FACTORY, GOOD, KINDS, Shop
 
 
 def web(domains, spec=GOOD, **fields):
