@@ -25,6 +25,7 @@ from josepy.interfaces import JSONDeSerializable
 from josepy.json_util import field
 from josepy.jwa import ES256
 from josepy.jwk import JWKEC
+from requests.adapters import HTTPAdapter
 
 from manager.certificates.challenges import Challenge, ChallengeKind, one_line
 from manager.certificates.schedule import DAY, AttemptFailed
@@ -32,7 +33,7 @@ from pyswarm import __version__
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.transport import node_proxy
+from pyswarm.transport import node_proxy, tls_trust
 
 TIMEOUT = 15
 """Seconds for one request."""
@@ -60,6 +61,16 @@ class _NewOrder(messages.NewOrder):
     replaces: str = field("replaces", omitempty=True)
 
 
+class _OwnRootsAdapter(HTTPAdapter):
+    """Verifies a user's roots in the same way on every version of Python. `Any`: the types of `requests`."""
+
+    def build_connection_pool_key_attributes(self, *args: Any, **kwargs: Any) -> Any:
+        host, pool = super().build_connection_pool_key_attributes(*args, **kwargs)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # urllib3 loads the roots into it
+        context.verify_flags = tls_trust.VERIFY_FLAGS
+        return host, {**pool, "ssl_context": context}
+
+
 class AcmeClient:
     """One account's connection to a CA. Methods raise AttemptFailed. Not for concurrent use."""
 
@@ -70,6 +81,8 @@ class AcmeClient:
             self._key, alg=ES256, user_agent=f"pyswarm/{__version__}", timeout=TIMEOUT
         )
         self._net.session.hooks["response"].append(self._note_response)
+        if settings.roots:
+            self._net.session.mount("https://", _OwnRootsAdapter())
         if (access := node_proxy.current()).proxy:
             self._net.session.trust_env = False  # or the environment's proxy would win
             if not access.is_direct(urlsplit(directory).netloc):

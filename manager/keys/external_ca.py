@@ -18,6 +18,7 @@ from typing import Protocol
 from pyswarm.errors import PermissionDenied, PyswarmError, Unavailable
 from pyswarm.specs import ExternalCA
 from pyswarm.transport import pki
+from pyswarm.transport.tls_trust import create_client_context
 
 TIMEOUT = 5.0
 """The timeout in seconds for a CA's response, as in SwarmKit."""
@@ -116,7 +117,7 @@ class Cfssl:
         return _certificate(raw)
 
     def _tls(self, root: str) -> ssl.SSLContext:
-        context = ssl.create_default_context(cadata=root)
+        context = create_client_context(cadata=root)
         if self._certs is not None:
             try:
                 context.load_cert_chain(self._certs / "node.pem", self._certs / "node.key")

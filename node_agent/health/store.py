@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.transport.pki import ETCD_NAME
+from pyswarm.transport.tls_trust import create_client_context
 
 REQUEST_TIMEOUT = 3.0
 
@@ -47,7 +48,7 @@ class _LocalConnection(http.client.HTTPConnection):
 
 def inspect_store(config: NodeConfig) -> Store:
     try:
-        context = ssl.create_default_context(cafile=str(config.store_roots))
+        context = create_client_context(cafile=str(config.store_roots))
         context.load_cert_chain(config.certs / "node.pem", config.certs / "node.key")
         connection = _LocalConnection(config.ports.etcd_client, context)
         connection.request("GET", "/metrics")

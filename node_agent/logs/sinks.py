@@ -21,6 +21,7 @@ from urllib.parse import urlsplit
 
 from node_agent.interfaces import LogLine
 from node_agent.logs.joining import Part
+from pyswarm.transport.tls_trust import create_client_context
 from pyswarm.validation.log_drivers import facility_number
 
 JOURNAL = "/run/systemd/journal/socket"
@@ -133,7 +134,7 @@ def _syslog(options: Mapping[str, str], origin: Origin) -> Sink:
 
 
 def _tls(options: Mapping[str, str]) -> ssl.SSLContext:
-    context = ssl.create_default_context(cafile=options.get("syslog-tls-ca-cert") or None)
+    context = create_client_context(cafile=options.get("syslog-tls-ca-cert") or None)
     if options.get("syslog-tls-cert"):
         context.load_cert_chain(options["syslog-tls-cert"], options.get("syslog-tls-key") or None)
     if options.get("syslog-tls-skip-verify"):
@@ -251,7 +252,7 @@ def _fluentd(options: Mapping[str, str], origin: Origin) -> Sink:
     address = options.get("fluentd-address", "localhost:24224")
     connection = _connect(address if "://" in address else f"tcp://{address}", 24224)
     if address.startswith("tls://"):
-        connection = ssl.create_default_context().wrap_socket(
+        connection = create_client_context().wrap_socket(
             connection, server_hostname=urlsplit(address).hostname
         )
     precise = options.get("fluentd-sub-second-precision") in _TRUE

@@ -1,0 +1,15 @@
+"""Creates TLS contexts that trust the same CAs on every version of Python."""
+
+from __future__ import annotations
+
+import ssl
+
+VERIFY_FLAGS = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
+"""From 3.13, Python's defaults accept an intermediate CA, but refuse a root from a plain `openssl req -x509`."""
+
+
+def create_client_context(*, cafile: str | None = None, cadata: str | None = None) -> ssl.SSLContext:
+    """Return a context that trusts the given CAs, or else the system's."""
+    context = ssl.create_default_context(cafile=cafile, cadata=cadata)
+    context.verify_flags = VERIFY_FLAGS
+    return context
