@@ -953,6 +953,8 @@ class SsoSettings(Message):
     groups: StrMap = field(default_factory=_map)
     emails: StrMap = field(default_factory=_map)
     """By verified address in lower case, or by `*@DOMAIN`."""
+    endpoints: tuple[str, ...] = ()
+    """The URLs in the provider's discovery document, whose hosts are reserved. Only the leader sets them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -34,6 +34,12 @@ class Provider:
             "scopes_supported": ["openid", "email"],
         }
         self.down = False
+        self.answers = {}
+        """The status and document to send at a path, in place of the usual ones."""
+        self.wrong_secret, self.wrong_code = (
+            (401, {"error": "invalid_client"}),
+            (400, {"error": "invalid_grant"}),
+        )
 
     def sign(self, claims):
         return jwt.encode({"alg": "ES256", "kid": self.key.kid}, claims, self.key)
@@ -57,17 +63,19 @@ class Provider:
     def answer(self, path, authorization, form):
         if self.down:
             return 502, {}
+        if path in self.answers:
+            return self.answers[path]
         if path != "/token":
             keys = jwk.KeySet([self.key]).as_dict()
             return 200, {"/keys": keys, "/userinfo": self.info}.get(path, self.metadata)
         if authorization != "Basic " + base64.b64encode(f"{CLIENT_ID}:{CLIENT_SECRET}".encode()).decode():
-            return 401, {"error": "invalid_client"}
+            return self.wrong_secret
         challenge, token = self.codes.get(form["code"], ("", ""))
         if (
             f"{challenge}="
             != base64.urlsafe_b64encode(hashlib.sha256(form["code_verifier"].encode()).digest()).decode()
         ):
-            return 400, {"error": "invalid_grant"}
+            return self.wrong_code
         return 200, {"id_token": token, "access_token": "access"}
 
 

@@ -84,6 +84,7 @@ ROUTES: tuple[Route, ...] = (
 )
 """All API routes of the web UI."""
 
+_AUTH = web.AppKey[Authenticator]("auth")
 Next = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
@@ -118,6 +119,7 @@ def application(
 
     # A route that accepts more than the smallest limit passes its own to `read_body`.
     app = web.Application(middlewares=[guarded], client_max_size=MAX_SIGN_IN)
+    app[_AUTH] = auth
     app.on_response_prepare.append(_add_headers)
     app.cleanup_ctx.append(state.watching(auth, clock, entrance or Entrance()))
     _add_sessions(app, auth, clock)
@@ -138,7 +140,9 @@ def cookie(request: web.Request) -> str:
     return f"{'__Host-' if request.secure else ''}pyswarm-{port if port.isdecimal() else 'ui'}"
 
 
-def session_response(request: web.Request, session: str) -> web.Response:
+async def replace_session(request: web.Request, session: str) -> web.Response:
+    """Give the browser a session, and end its previous one, from which it could no longer sign out."""
+    await request.app[_AUTH].sign_out(request.cookies.get(cookie(request), ""))
     response = json_response({})
     response.set_cookie(
         cookie(request), session, httponly=True, samesite="Strict", secure=request.secure, path="/"
@@ -173,7 +177,7 @@ def _add_sessions(app: web.Application, auth: Authenticator, clock: Clock) -> No
             raise PermissionDenied("the name and password must be strings")
         form = Form(given)
         session = await auth.sign_in({name: form.text(name) for name in given}, request.remote or "")
-        return session_response(request, session)
+        return await replace_session(request, session)
 
     async def sign_out(request: web.Request) -> web.StreamResponse:
         await auth.sign_out(request.cookies.get(cookie(request), ""))

@@ -12,7 +12,7 @@ from pyswarm.api import SsoRequest, VisitRequest
 from pyswarm.client import Client
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.transport.rpc import Peer
-from web.app import MAX_SIGN_IN, cookie, session_response
+from web.app import MAX_SIGN_IN, cookie, replace_session
 from web.forms import Form
 from web.password_auth import is_session
 from web.request import error_response, json_response, read_body, read_object
@@ -47,7 +47,7 @@ def add_routes(app: web.Application, client: Client) -> None:
             issuer=form.text("iss"),
             source=request.remote or "",
         )
-        response = session_response(request, (await client.finish_sso(answer)).session)
+        response = await replace_session(request, (await client.finish_sso(answer)).session)
         response.del_cookie(SSO_COOKIE, secure=True)
         return response
 
@@ -64,7 +64,7 @@ def add_routes(app: web.Application, client: Client) -> None:
             )
         except PermissionDenied:
             return error_response(401, "you are not signed in", auth="password")
-        return json_response({"url": answer.url, "user": answer.user})
+        return json_response({"url": answer.url, "user": answer.user, "has_role": answer.has_role})
 
     app.router.add_post("/api/sso", provider)
     app.router.add_post("/api/sso/begin", begin)

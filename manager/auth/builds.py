@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from manager.auth import reserved_hosts
 from manager.auth.rbac import Access, is_privileged
 from manager.state import View
 from pyswarm.api import NodeCommand, node_commands
@@ -68,7 +69,9 @@ def _authorize_tag(access: Access, view: View, tag: str) -> None:
         task = service.spec.task
         images = (task.container.image, *(m.source for m in task.container.mounts if m.type == "image"))
         if name in map(_local_name, images) and (
-            stack_of(service) not in stacks or is_privileged(view, task)
+            stack_of(service) not in stacks
+            or is_privileged(view, task)
+            or reserved_hosts.served_by(view, service)
         ):
             raise PermissionDenied(
                 f"{access.name} may not build {tag}: a privileged service or a service of another stack uses "

@@ -9,7 +9,7 @@ import json
 from collections.abc import Callable, Mapping
 from typing import Any, cast
 
-from manager.auth import builds
+from manager.auth import builds, reserved_hosts
 from manager.auth.rbac import Access, is_privileged
 from manager.state import View
 from pyswarm.api import NodeCommand
@@ -61,7 +61,9 @@ def may_enter(access: Access, view: View, task: Task) -> bool:
     """Return whether the user may exec into a task's container. Operators of the task's stack may, unless the container
     has privileges that only an administrator can grant."""
     return access.everything or (
-        access.may("operator", stack_of(task)) and not is_privileged(view, task.spec)
+        access.may("operator", stack_of(task))
+        and not is_privileged(view, task.spec)
+        and not reserved_hosts.served_by(view, view.get(Service, task.service_id))
     )
 
 

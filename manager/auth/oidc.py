@@ -14,7 +14,7 @@ import urllib.error
 import urllib.request
 from collections.abc import Mapping
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from http.client import HTTPException, HTTPResponse
 from typing import Any, cast
 from urllib.parse import quote_plus, urlencode, urlsplit
@@ -27,8 +27,9 @@ from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import SsoAccount
 from pyswarm.specs import SsoProvider
 from pyswarm.transport import node_proxy
+from pyswarm.transport.tls_trust import create_client_context
 from pyswarm.validation.domains import is_group_name
-from pyswarm.validation.sso import check_url
+from pyswarm.validation.sso import MAX_TEXT, check_url
 
 TIMEOUT, MAX_RESPONSE = 10.0, 1 << 20
 LEEWAY = 60
@@ -39,6 +40,7 @@ ALGORITHMS = (
     "Ed25519",
 )
 """Only those with a public key. Anyone who knows the client secret could sign with HS256."""
+_BUSY = (408, 429, 502, 503, 504)
 _DISCOVERY = "/.well-known/openid-configuration"
 _GOOGLE = "https://accounts.google.com"
 Json = Mapping[str, Any]
@@ -60,6 +62,14 @@ class OidcClient:
     redirect_uri: str
     cluster_root: str = ""
     """The root of the cluster's own CA for domains, because the provider may run on this cluster."""
+    maps_groups: bool = True
+    maps_emails: bool = True
+    """Whether a person's roles can depend on her groups, and on her address."""
+
+    def discover_endpoints(self) -> tuple[str, ...]:
+        """Return the URLs whose answers a sign-in trusts."""
+        names = ("authorization_endpoint", "token_endpoint", "jwks_uri", "userinfo_endpoint")
+        return tuple(url[:MAX_TEXT] for url in _strings([self._metadata.get(name) for name in names]))
 
     def check(self) -> None:
         """Check all that can be checked without a person."""
@@ -70,10 +80,17 @@ class OidcClient:
             raise Invalid(
                 f"the provider signs only with {', '.join(offered)}: give it an RSA or EC signing key"
             )
-        answer = self._redeem("pyswarm-check", derived("check", "verifier"))
-        # Glewlwyd answers a wrong secret with a bare `unauthorized_client`. Gitea uses it for a wrong code too.
-        error, reason = answer.get("error"), str(answer.get("error_description", "secret")).lower()
-        if error == "invalid_client" or (error == "unauthorized_client" and "secret" in reason):
+        redeem_as = partial(self._redeem, "pyswarm-check", derived("check", "verifier"))
+        status, answer = redeem_as(self.client_secret)
+        error = answer.get("error")
+        if (
+            error == "invalid_client"
+            or (status == 401 and error != "invalid_grant")
+            # Gitea has this error for a wrong code too, so compare with its answer to a wrong secret.
+            or (
+                error == "unauthorized_client" and _problem(answer) == _problem(redeem_as("pyswarm-check")[1])
+            )
+        ):
             raise Invalid(f"the provider refuses the client id or secret: {_problem(answer)}")
 
     def authorization_url(self, browser_secret: str) -> str:
@@ -98,22 +115,20 @@ class OidcClient:
 
     def identify(self, code: str, browser_secret: str, now: float) -> tuple[SsoAccount, str]:
         """Redeem a code. Returns the person's account, and her user name at the provider."""
-        tokens = self._redeem(code, derived(browser_secret, "verifier"))
+        _, tokens = self._redeem(code, derived(browser_secret, "verifier"), self.client_secret)
         if not isinstance(token := tokens.get("id_token"), str):
             raise PermissionDenied(f"the provider gave no ID token: {_problem(tokens)}")
         claims = self._verified(token, derived(browser_secret, "nonce"), now)
-        if "groups" in _object(claims.get("_claim_names")) and self.provider.groups_claim == "groups":
+        if self.provider.groups_claim in _object(claims.get("_claim_names")):
             raise Invalid(
                 "you have too many groups for a token: have the provider send only this application's"
             )
-        sources = [claims]
-        if "email" not in claims or _claim(claims, self.provider.groups_claim) is None:
-            sources.append(self._user_info(tokens, claims["sub"]))
-        groups = _strings(_first(sources, self.provider.groups_claim))
+        sources = [claims, self._user_info(tokens, claims)]
+        groups = _group_names(_first(sources, self.provider.groups_claim))
         account = SsoAccount(
             issuer=self.provider.issuer,
             subject=claims["sub"],
-            email=next((self._verified_email(source) for source in sources if "email" in source), ""),
+            email=self._verified_email(sources),
             groups=tuple(filter(is_group_name, groups)),
         )
         return account, str(_first(sources, "preferred_username") or _first(sources, "email") or "")
@@ -150,30 +165,40 @@ class OidcClient:
             raise PermissionDenied("the provider's ID token has no usable subject")
         return claims
 
-    def _verified_email(self, claims: Json) -> str:
-        email = claims["email"]
+    def _verified_email(self, sources: list[Json]) -> str:
+        email = _first(sources, "email")
         # Outside ASCII, a different address could become a mapped one in lower case.
         if not (
             isinstance(email, str) and email.isascii() and is_group_name(email) and email.count("@") == 1
         ):
             return ""
         # Anyone who once had a company's address can open a private Google account with it, which has no `hd`.
-        if self.provider.issuer == _GOOGLE and not claims.get("hd") and not email.endswith("@gmail.com"):
+        if self.provider.issuer == _GOOGLE and not _first(sources, "hd") and not email.endswith("@gmail.com"):
             return ""
-        return email.lower() if claims.get("email_verified") in (True, "true") else ""
+        # A source's flag is only about the address in that source.
+        same = [source for source in sources if str(source.get("email")).lower() == email.lower()]
+        return email.lower() if _first(same, "email_verified") in (True, "true") else ""
 
-    def _user_info(self, tokens: Json, subject: str) -> Json:
-        access = tokens.get("access_token")
-        if "userinfo_endpoint" not in self._metadata or not isinstance(access, str):
+    def _user_info(self, tokens: Json, claims: Json) -> Json:
+        """Return the claims at the userinfo endpoint, unless the ID token's are enough."""
+        lacks_groups = _claim(claims, self.provider.groups_claim) is None
+        lacks_email, access = not self._verified_email([claims]), tokens.get("access_token")
+        if not ((lacks_groups or lacks_email) and self._metadata.get("userinfo_endpoint") and access):
             return {}
         status, info = self._request(
             self._endpoint("userinfo_endpoint"), {"Authorization": f"Bearer {access}"}
         )
-        if status >= 500:  # without her groups, she would lose her roles
-            raise Invalid(f"the provider's userinfo endpoint answered with status {status}")
-        return info if info.get("sub") == subject else {}
+        if status == 200 and info is not None and (not info or str(info.get("sub")) == claims["sub"]):
+            return info
+        # Read as empty, a failure would take her roles. But some providers never answer this client here.
+        if status >= 500 or (lacks_groups and self.maps_groups) or (lacks_email and self.maps_emails):
+            raise Invalid(
+                f"the provider's userinfo endpoint sent no JSON about you (status {status}): try again, or ask an "
+                "administrator to put your groups and verified address into the ID token"
+            )
+        return {}
 
-    def _redeem(self, code: str, verifier: str) -> Json:
+    def _redeem(self, code: str, verifier: str, client_secret: str) -> tuple[int, Json]:
         form = {
             "grant_type": "authorization_code",
             "code": code,
@@ -183,12 +208,12 @@ class OidcClient:
         headers, client_id = dict[str, str](), self.provider.client_id
         methods = _strings(self._metadata.get("token_endpoint_auth_methods_supported"))
         if "client_secret_post" in methods and "client_secret_basic" not in methods:
-            form |= {"client_id": client_id, "client_secret": self.client_secret}
+            form |= {"client_id": client_id, "client_secret": client_secret}
         else:
-            credentials = f"{quote_plus(client_id)}:{quote_plus(self.client_secret)}"
+            credentials = f"{quote_plus(client_id)}:{quote_plus(client_secret)}"
             headers["Authorization"] = f"Basic {base64.b64encode(credentials.encode()).decode()}"
         status, answer = self._request(self._endpoint("token_endpoint"), headers, urlencode(form).encode())
-        return answer or {"error": f"status {status}"}
+        return status, answer or {"error": f"status {status}"}
 
     def _keys(self) -> jwk.KeySet:
         document = self._document(self._endpoint("jwks_uri"))
@@ -218,12 +243,14 @@ class OidcClient:
 
     def _document(self, url: str) -> Json:
         status, document = self._request(url, {})
-        if status != 200 or not document:
+        if status != 200 or document is None:
             raise Invalid(f"{url} is not an OpenID Connect document (status {status}): check the issuer")
         return document
 
-    def _request(self, url: str, headers: Mapping[str, str], body: bytes | None = None) -> tuple[int, Json]:
-        """Return the status and the JSON object, if any. The opener follows no redirect and raises for no status."""
+    def _request(
+        self, url: str, headers: Mapping[str, str], body: bytes | None = None
+    ) -> tuple[int, Json | None]:
+        """Return the status and the JSON object, if any. Follows no redirect. Raises Invalid for a busy provider."""
         access, opener = node_proxy.current(), urllib.request.OpenerDirector()
         proxies = {"http": access.proxy, "https": access.proxy} if access.proxy else None
         opener.add_handler(
@@ -243,14 +270,17 @@ class OidcClient:
                 else ""
             )
             raise Invalid(f"the leader cannot reach the provider at {url}: {cause}{hint}") from None
+        if status in _BUSY:
+            raise Invalid(f"the provider is not available at {url} (status {status}): try again in a moment")
         try:
-            return status, _object(json.loads(data))
+            document = json.loads(data)
         except (ValueError, RecursionError):
-            return status, {}
+            document = None
+        return status, cast("Json", document) if isinstance(document, dict) else None
 
     @cached_property
     def _tls(self) -> ssl.SSLContext:
-        context = ssl.create_default_context()
+        context = create_client_context()
         try:
             for roots in filter(None, (self.provider.cacert, self.cluster_root)):
                 context.load_verify_locations(cadata=roots)
@@ -275,6 +305,11 @@ def _object(value: object) -> Json:
 def _strings(value: object) -> list[str]:
     items = cast("list[object]", value) if isinstance(value, list) else [value]
     return [item for item in items if isinstance(item, str)]
+
+
+def _group_names(claim: object) -> list[str]:
+    """Return the groups in a string, a list, or the keys of an object."""
+    return _strings(claim) or [name for name, value in _object(claim).items() if value not in (False, None)]
 
 
 def _claim(claims: Json, name: str) -> object:

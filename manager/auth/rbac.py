@@ -17,7 +17,7 @@ import hmac
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from manager.auth import counts, previews, privileges, quotas, reserved_secrets
+from manager.auth import counts, previews, privileges, quotas, reserved_hosts, reserved_secrets
 from manager.auth.claims import ClaimCheck
 from manager.changes.desired import DEFAULT_NETWORK
 from manager.changes.domains import new_host_proxy_ports
@@ -48,6 +48,7 @@ from pyswarm.objects.cluster import RANK
 from pyswarm.specs import Route, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.stack_names import is_member_name, stack_of
 from pyswarm.transport.rpc import Peer
+from pyswarm.validation.domains import hosts_overlap
 from pyswarm.validation.lan_networks import lan_of
 from pyswarm.workloads import RUN, workload_of
 
@@ -124,7 +125,8 @@ REQUIRED_ROLES: Mapping[methods.AnyMethod, PersonRole] = {
 """The role that a user needs, for at least one stack, to call each method of the Control service. No user
 can call a method that is missing here."""
 GUEST_METHODS = (methods.VISIT, methods.SIGN_OUT)
-"""The methods that a user without any role may call too."""
+"""The methods that a user without any role may call too. An idle session may as well, because it still opens
+private domains."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,6 +230,8 @@ class Access:
                 raise PermissionDenied(
                     "only an administrator may create or change macvlan and ipvlan networks"
                 )
+            if isinstance(changed.obj, Service):
+                self._authorize_hosts(view, *changed.of(Service))
             if isinstance(changed.after, Service):
                 self._authorize_service(view, changed.before, changed.after)
             if isinstance(changed.after, Volume):
@@ -312,6 +316,22 @@ class Access:
                 f"{self.name} may not name a {kind_of(obj)} {name}: names in stack {stack} must begin with {stack}_"
             )
 
+    def _authorize_hosts(self, view: View, before: Service | None, after: Service | None) -> None:
+        """Raise PermissionDenied if the change affects what answers at a reserved host. Scaling does not."""
+        known = {route.address for route in (before.routes if before else ())}
+        hosts = {route.host for route in (after.routes if after else ()) if route.address not in known}
+        # A removal counts too: it would pass the host's requests on to a wildcard.
+        if (served := reserved_hosts.served_by(view, before)) and _serving_fields(before) != _serving_fields(
+            after
+        ):
+            hosts |= served
+        for reserved, setting in reserved_hosts.of_settings(view.settings).items():
+            if any(hosts_overlap(host, reserved) for host in hosts):
+                raise PermissionDenied(
+                    f"{self.name} may not change what answers at {reserved}, which is reserved for the cluster's "
+                    f"setting {setting}: this requires the admin role"
+                )
+
     def _authorize_ports(self, view: View, before: Object | None, after: Service) -> None:
         """Raise PermissionDenied if the service publishes a port on which the nodes themselves listen, such as the SSH
         port. The service would receive the logins meant for the nodes, so only an administrator may publish such a
@@ -363,6 +383,14 @@ class Access:
                 f"{subject} needs more access to its node than {self.name} may grant ({', '.join(reasons)}): "
                 "this requires the admin role"
             )
+
+
+def _serving_fields(service: Service | None) -> object:
+    """Return the parts of a service that decide how it answers requests."""
+    if service is None or service.pending_delete:
+        return None
+    spec = service.spec
+    return replace(spec.task, force_update=0), spec.domains, spec.endpoint, spec.auto_update, spec.pre_deploy
 
 
 def _changed_routes(before: Object | None, after: Service) -> list[Route]:
@@ -446,13 +474,15 @@ def _privileged_partners(view: View, task: TaskSpec) -> list[str]:
     return sorted(name for name, partner in partners.items() if _has_privileges(view, partner))
 
 
-def access_of(view: View, peer: Peer, now: float) -> Access:
+def access_of(view: View, peer: Peer, now: float, *, allow_idle: bool = False) -> Access:
     """Return the caller and their current permissions. Raises PermissionDenied if the user no longer exists."""
     if peer.role != "user":
         return Access(name=peer.by)
     users = view.cluster.users if view.cluster is not None else ()
     user, until = (
-        _signed_in(users, peer.session, now) if peer.session else (_user_by_id(users, peer.node_id), 0.0)
+        _signed_in(users, peer.session, now, allow_idle)
+        if peer.session
+        else (_user_by_id(users, peer.node_id), 0.0)
     )
     grants = (
         None if any(grant.role == "admin" for grant in user.grants) else _with_previews(view, user.grants)
@@ -483,12 +513,13 @@ def _user_by_id(users: Iterable[User], id: str) -> User:
     )
 
 
-def _signed_in(users: Iterable[User], token: str, now: float) -> tuple[User, float]:
+def _signed_in(users: Iterable[User], token: str, now: float, allow_idle: bool) -> tuple[User, float]:
     """Return a session's user and expiry time."""
     digest = session_digest(token)
     for user in users:
         for session in user.sessions:
-            if hmac.compare_digest(session.digest, digest) and now < session.ends:
+            is_open = now < session.ends or (allow_idle and now < session.limit)
+            if hmac.compare_digest(session.digest, digest) and is_open:
                 return user, session.ends
     raise PermissionDenied("your session has ended: sign in again")
 

@@ -18,7 +18,7 @@ from manager.planner import Transaction
 from manager.state import View
 from pyswarm.errors import Conflict, Fatal
 from pyswarm.message import Message, own_fields
-from pyswarm.objects import Cluster, GitSource, Secret
+from pyswarm.objects import Cluster, GitSource, Secret, Service
 from pyswarm.specs import ClusterSpec, TaskSpec
 from pyswarm.stack_names import has_stack_label, stack_of
 
@@ -130,12 +130,15 @@ def _exposures(view: View, secret: Secret) -> Iterator[str]:
     if has_stack_label(secret.spec.labels):
         yield "it belongs to a stack"
     for service in view.services_with_secret(secret.id):
-        stack = stack_of(service)
-        if _has_operator(view, stack) and not privileges.of_task(service.spec.task):
+        if is_open_to_operators(view, service):
             yield f"service {service.spec.name} uses it, and its operators may have read it"
     for source in view.all(GitSource):
         if source.settings.secret == secret.spec.name and _has_operator(view, source.id):
             yield f"the repository of stack {source.id} uses it, and its operators may have read it"
+
+
+def is_open_to_operators(view: View, service: Service) -> bool:
+    return _has_operator(view, stack_of(service)) and not privileges.of_task(service.spec.task)
 
 
 def _has_operator(view: View, stack: str) -> bool:

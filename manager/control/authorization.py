@@ -84,7 +84,9 @@ class Authorizer:
                 yield message
 
     async def _admit(self, method: AnyMethod, request: object, peer: Peer) -> Access:
-        access = await self._controller.read(lambda view: access_of(view, peer, self._clock.now()))
+        access = await self._controller.read(
+            lambda view: access_of(view, peer, self._clock.now(), allow_idle=method in GUEST_METHODS)
+        )
         try:
             if method not in GUEST_METHODS:
                 access.need(REQUIRED_ROLES[method], "do this")
@@ -121,8 +123,8 @@ class Authorizer:
         if not isinstance(task, Task) or not command_permissions.may_enter(access, view, task):
             raise PermissionDenied(
                 f"{access.name} may not exec in or attach to {query.display_name(task)}: this requires the "
-                "operator role "
-                "for its stack, or the admin role if the container has privileges on its node or a reserved secret"
+                "operator role for its stack, "
+                "or the admin role if the container has privileges on its node or a reserved secret or host"
             )
         if first.start.privileged:
             access.need("admin", "run a privileged command")

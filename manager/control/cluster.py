@@ -146,9 +146,10 @@ class ClusterService:
             validate.cluster(changed.spec)
             if tx.view.cluster is None or tx.view.cluster.meta.version != cluster.meta.version:
                 raise Conflict("the cluster's settings were changed meanwhile by another request: try again")
-            # Removed nodes still have the keys of the web UI's link.
+            # Removed nodes still have the keys of the web UI's link, and their proxies have seen its sessions.
             link = changed.ui_link and new_link(changed.id, tx.now, self.factory.seal)
-            tx.put(replace(changed, ui_link=link))
+            users = tuple(replace(user, sessions=()) for user in changed.users) if link else changed.users
+            tx.put(replace(changed, ui_link=link, users=users))
 
         await self.controller.submit(self.permissions.authorized(peer, write))
         return Empty()

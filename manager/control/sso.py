@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar
 
-from manager.auth import sso_users
+from manager.auth import reserved_hosts, sso_users
 from manager.certificates.pem import CLUSTER_CA
 from manager.changes import removal
 from manager.changes.factory import ObjectFactory
@@ -65,12 +65,13 @@ class SsoService:
                 return None
             settings, secret = self._setting(view, request.settings, request.client_secret)
             is_known = view.settings.sso is not None and view.settings.sso.provider == settings.provider
-            return None if is_known and not request.check else _client(view, settings.provider, secret.data)
+            return None if is_known and not request.check else _client(view, settings, secret.data)
 
         def write(tx: Transaction) -> UsersResponse:
             previous, settings = tx.view.settings.sso, None
             if request.settings is not None:
                 settings, secret = self._setting(tx.view, request.settings, request.client_secret)
+                settings = replace(settings, endpoints=endpoints or (previous.endpoints if previous else ()))
                 if tx.view.by_name(Secret, secret.name) is None:
                     self._factory.secret(tx, secret)
             cluster = cluster_of(tx.view)
@@ -81,7 +82,11 @@ class SsoService:
                     removal.remove(tx, "secret", old_secret.id, force=False)
             return users.users_response(tx.view)
 
+        endpoints: tuple[str, ...] = ()
         if client := await self._controller.read_latest(client_to_check):
+            endpoints = await self._ask(client.discover_endpoints)
+            urls = (client.provider.issuer, *endpoints)
+            await self._controller.read_latest(lambda view: reserved_hosts.check_new(view, urls))
             await self._ask(client.check)
         return await self._controller.submit(self._permissions.authorized(peer, write))
 
@@ -109,6 +114,8 @@ class SsoService:
 
     async def begin(self, request: SsoRequest, peer: Peer) -> RedirectResponse:
         client = await self._current_client(request)
+        endpoints = await self._ask(client.discover_endpoints)
+        await self._controller.submit(lambda tx: _record_endpoints(tx, client.provider, endpoints))
         return RedirectResponse(url=await self._ask(lambda: client.authorization_url(request.browser_secret)))
 
     async def finish(self, request: SsoRequest, peer: Peer) -> SignInResponse:
@@ -133,7 +140,7 @@ class SsoService:
                 "this sign-in did not start in this browser, or a newer one has: try again"
             )
         if request.issuer not in ("", client.provider.issuer):
-            raise PermissionDenied("the answer came from another provider")
+            raise PermissionDenied("the answer came from another provider: try again")
         found = await self._ask(
             lambda: client.identify(request.code, request.browser_secret, self._clock.now())
         )
@@ -148,7 +155,7 @@ class SsoService:
         def read(view: View) -> OidcClient:
             if (settings := view.settings.sso) is None:
                 raise Invalid("this cluster has no single sign-on")
-            return _client(view, settings.provider, self._client_secret(view, settings.provider))
+            return _client(view, settings, self._client_secret(view, settings.provider))
 
         if len(request.browser_secret) < 32:
             raise PermissionDenied("this sign-in has expired, or did not start in this browser: try again")
@@ -164,7 +171,7 @@ class SsoService:
             self._waiting -= 1
 
 
-def _client(view: View, provider: SsoProvider, client_secret: bytes) -> OidcClient:
+def _client(view: View, settings: SsoSettings, client_secret: bytes) -> OidcClient:
     from manager.auth.oidc import OidcClient  # most managers never need its libraries
 
     if not (host := view.settings.ui_domain):
@@ -173,8 +180,20 @@ def _client(view: View, provider: SsoProvider, client_secret: bytes) -> OidcClie
         )
     ca = view.get(Issuer, CLUSTER_CA)
     return OidcClient(
-        provider, client_secret.decode(), f"https://{host}{CALLBACK_PATH}", ca.root if ca else ""
+        settings.provider,
+        client_secret.decode(),
+        f"https://{host}{CALLBACK_PATH}",
+        ca.root if ca else "",
+        maps_groups=bool(settings.groups),
+        maps_emails=bool(settings.emails),
     )
+
+
+def _record_endpoints(tx: Transaction, provider: SsoProvider, endpoints: tuple[str, ...]) -> None:
+    """Reserve the hosts of endpoints that have moved, or that release 0.6.0 did not record."""
+    cluster = cluster_of(tx.view)
+    if (sso := cluster.spec.sso) and sso.provider == provider and sso.endpoints != endpoints:
+        tx.put(replace(cluster, spec=replace(cluster.spec, sso=replace(sso, endpoints=endpoints))))
 
 
 def _sign_in(tx: Transaction, account: SsoAccount, username: str, token: str) -> User:
@@ -205,7 +224,9 @@ def _make_room(tx: Transaction) -> None:
     everyone = users.users_of(tx.view)
     idle = (u for u in everyone if u.sso and not u.grants and all(each.limit < tx.now for each in u.sessions))
     if (oldest := min(idle, key=lambda user: user.created_at, default=None)) is None:
-        raise Invalid(f"a cluster can have at most {users.MAX_USERS} users")
+        raise Invalid(
+            f"a cluster can have at most {users.MAX_USERS} users: ask an administrator to remove one"
+        )
     users.write_users(tx, [user for user in everyone if user is not oldest])
 
 

@@ -45,7 +45,7 @@ MAX_SESSIONS = 10
 SESSION_LIFETIME = 12 * 3600.0
 """The longest duration of a session, in seconds."""
 IDLE_TIMEOUT = 1800.0
-"""Seconds without activity after which a session ends."""
+"""Seconds without activity after which a session opens only private domains, and no longer the web UI."""
 MAX_QUEUED_CHECKS = 20
 """The maximum number of queued password checks. They run one at a time, because each takes 32 MiB."""
 MAX_NAME = 63
@@ -176,11 +176,8 @@ class UserService:
         def write(tx: Transaction) -> None:
             users = users_of(tx.view)
             for user in users:
-                if any(each.digest == digest for each in user.sessions):
-                    # An idle session may be this browser's too, and still opens private domains.
-                    left = tuple(
-                        each for each in user.sessions if each.digest != digest and each.ends > tx.now
-                    )
+                left = tuple(session for session in user.sessions if session.digest != digest)
+                if left != user.sessions:
                     write_users(tx, with_user(users, replace(user, sessions=left)))
 
         if peer.session:

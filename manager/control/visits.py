@@ -32,19 +32,21 @@ class VisitService:
         """Issue a ticket. It only proves a session: the proxy decides for each request whom the route admits."""
 
         def read(view: View) -> RedirectResponse:
-            name = access_of(view, peer, self.clock.now()).name
+            access = access_of(view, peer, self.clock.now(), allow_idle=True)
             if not request.host:
-                return RedirectResponse(user=name)
+                return RedirectResponse(user=access.name, has_role=access.may_in_any_stack("viewer"))
             if not (peer.session and _STATE.fullmatch(request.state)):
                 raise Invalid(
                     "this sign-in did not start at the app: open the app's own address in a browser"
                 )
             link = view.cluster.ui_link if view.cluster else None
             if link is None or not _is_private(view, request.host):
-                raise NotFound(f"this cluster has no private app at {request.host[:253]}")
+                raise NotFound(
+                    f"this cluster has no private app at {request.host[:253]}: check the address, and open it again"
+                )
             ticket = self._ticket(request, peer.session, self.unseal(link.proxy))
             return RedirectResponse(
-                url=f"https://{request.host}{sign_in.TICKET_PATH}?ticket={ticket}", user=name
+                url=f"https://{request.host}{sign_in.TICKET_PATH}?ticket={ticket}", user=access.name
             )
 
         return await self.controller.read_latest(read)

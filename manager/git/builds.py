@@ -6,7 +6,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
-from manager.auth import authors
+from manager.auth import authors, reserved_hosts
 from manager.auth.builds import privileged_options
 from manager.auth.previews import refuse_if_removed
 from manager.auth.rbac import is_privileged
@@ -91,7 +91,9 @@ def _refuse_privileged_image(view: View, stack: str, tag: str) -> None:
     name = _full_name(tag)
     for service in view.services():
         task = service.spec.task
-        if stack_of(service) == stack or not is_privileged(view, task):
+        if stack_of(service) == stack or not (
+            is_privileged(view, task) or reserved_hosts.served_by(view, service)
+        ):
             continue
         images = (task.container.image, *(m.source for m in task.container.mounts if m.type == "image"))
         if name in map(_full_name, images):

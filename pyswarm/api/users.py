@@ -131,3 +131,5 @@ class RedirectResponse(Message):
     url: str = ""
     user: str = ""
     """The caller's name, for a VisitRequest."""
+    has_role: bool = False
+    """Whether the caller is more than a guest, for a VisitRequest without a host."""

@@ -1043,12 +1043,14 @@ class VisitRequest(_message.Message):
     def __init__(self, host: _Optional[str] = ..., state: _Optional[str] = ..., path: _Optional[str] = ...) -> None: ...
 
 class RedirectResponse(_message.Message):
-    __slots__ = ("url", "user")
+    __slots__ = ("url", "user", "has_role")
     URL_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
+    HAS_ROLE_FIELD_NUMBER: _ClassVar[int]
     url: str
     user: str
-    def __init__(self, url: _Optional[str] = ..., user: _Optional[str] = ...) -> None: ...
+    has_role: bool
+    def __init__(self, url: _Optional[str] = ..., user: _Optional[str] = ..., has_role: _Optional[bool] = ...) -> None: ...
 
 class ExactTimes(_message.Message):
     __slots__ = ("since", "until")

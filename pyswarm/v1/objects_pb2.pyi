@@ -1019,7 +1019,7 @@ class SsoProvider(_message.Message):
     def __init__(self, issuer: _Optional[str] = ..., client_id: _Optional[str] = ..., secret: _Optional[str] = ..., scopes: _Optional[_Iterable[str]] = ..., groups_claim: _Optional[str] = ..., cacert: _Optional[str] = ..., allow_http: _Optional[bool] = ...) -> None: ...
 
 class SsoSettings(_message.Message):
-    __slots__ = ("provider", "groups", "emails")
+    __slots__ = ("provider", "groups", "emails", "endpoints")
     class GroupsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1037,10 +1037,12 @@ class SsoSettings(_message.Message):
     PROVIDER_FIELD_NUMBER: _ClassVar[int]
     GROUPS_FIELD_NUMBER: _ClassVar[int]
     EMAILS_FIELD_NUMBER: _ClassVar[int]
+    ENDPOINTS_FIELD_NUMBER: _ClassVar[int]
     provider: SsoProvider
     groups: _containers.ScalarMap[str, str]
     emails: _containers.ScalarMap[str, str]
-    def __init__(self, provider: _Optional[_Union[SsoProvider, _Mapping]] = ..., groups: _Optional[_Mapping[str, str]] = ..., emails: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    endpoints: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, provider: _Optional[_Union[SsoProvider, _Mapping]] = ..., groups: _Optional[_Mapping[str, str]] = ..., emails: _Optional[_Mapping[str, str]] = ..., endpoints: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ProxySettings(_message.Message):
     __slots__ = ("trusted_proxies", "proxy_protocol_from")

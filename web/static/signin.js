@@ -2,7 +2,7 @@
 
 import { fetchJson } from "./api.js";
 import { h } from "./dom.js";
-import { appHost, offerProvider } from "./visits.js";
+import { appHost, offerProvider, offerSignOut } from "./visits.js";
 
 /** Returns the form. `reason` explains why it is shown; `onSignIn` is called after a successful sign-in. */
 export function signIn(reason, onSignIn) {
@@ -26,6 +26,7 @@ export function signIn(reason, onSignIn) {
   }
   queueMicrotask(() => document.querySelector("form.sign-in input")?.focus());
   queueMicrotask(offerProvider);
+  queueMicrotask(offerSignOut);
   return [
     h(
       "form",
@@ -37,6 +38,7 @@ export function signIn(reason, onSignIn) {
       h("label", { class: "field" }, h("span", {}, "User name"), h("input", { name: "name", autocomplete: "username", autocapitalize: "none", spellcheck: "false", required: true })),
       h("label", { class: "field" }, h("span", {}, "Password"), h("input", { name: "password", type: "password", autocomplete: "current-password", required: true })),
       h("button", { class: "button primary", type: "submit" }, "Sign in"),
+      h("div", { class: "visitor", hidden: true }),
     ),
   ];
 }

@@ -1,6 +1,6 @@
 // Single sign-on, and the way from the sign-in page back to a private app.
 
-import { fetchJson } from "./api.js";
+import { act, fetchJson } from "./api.js";
 import { h, render } from "./dom.js";
 
 const RETURN_KEY = "after-sso";
@@ -59,16 +59,33 @@ export async function continueSignIn(showForm) {
 /** @param {Record<string, string>} answer */
 async function finishAtProvider(answer) {
   history.replaceState(null, "", sessionStorage.getItem(RETURN_KEY) ?? "/");
-  if (answer.error) throw new Error(`The provider refused the sign-in (${answer.error.replace(/\W/g, "").slice(0, 40)}).`);
+  const advice = answer.error === "invalid_scope" ? "Ask an administrator to name this client's scopes with `pyswarm user sso --scope`." : "Try again, or ask its administrator.";
+  if (answer.error) throw new Error(`The provider refused the sign-in (${answer.error.replace(/\W/g, "").slice(0, 40)}). ${advice}`);
   await fetchJson("POST", "/api/sso/finish", answer);
   location.reload();
+}
+
+async function signOut() {
+  if (await act("DELETE", "/api/session")) location.reload();
+}
+
+/** Adds a way to sign out to the sign-in form, if the browser's session still opens private apps. */
+export async function offerSignOut() {
+  const place = document.querySelector("form.sign-in .visitor");
+  const visitor = await fetchJson("POST", "/api/visit", {}).catch(() => null);
+  if (!visitor || !(place instanceof HTMLElement)) return;
+  render(place, [
+    h("p", { class: "muted break" }, `This browser can still open private apps as ${visitor.user}.`),
+    h("button", { class: "button", type: "button", onclick: signOut }, "Sign out"),
+  ]);
+  place.hidden = false;
 }
 
 /** Shows who is signed in, which is all that a guest can see here. Returns false if nobody is. */
 export async function showVisitor() {
   const visitor = await fetchJson("POST", "/api/visit", {}).catch(() => null);
-  if (!visitor) return false;
-  const signOut = () => fetchJson("DELETE", "/api/session").then(() => location.reload());
+  // A user with a role gets here from the web UI only with an idle session, so she needs the form.
+  if (!visitor || (visitor.has_role && location.pathname !== "/sign-in")) return false;
   render(document.getElementById("main"), [
     h(
       "div",

@@ -1,4 +1,4 @@
-"""What operators must leave to the cluster: the secrets that its settings name, and the proxy's ports."""
+"""What operators must leave to the cluster: the secrets and hosts that its settings name, and the proxy's ports."""
 
 import dataclasses
 import inspect
@@ -13,17 +13,21 @@ from manager.auth.rbac import Access
 from manager.git import sources
 from pyswarm.api import Empty, RemoveRequest, SpecBox, UpdateRequest
 from pyswarm.errors import Conflict, InUse, PermissionDenied
-from pyswarm.objects import GitSettings, GitSource, Grant, Secret, Service
+from pyswarm.objects import GitSettings, GitSource, Grant, Secret, Service, Task
 from pyswarm.specs import (
     STACK_LABEL,
     AcmeSettings,
     BackupSpec,
     ClusterSpec,
+    Driver,
     EndpointSpec,
+    ExternalCA,
     FileReference,
     PortConfig,
     SecretSpec,
     ServiceMode,
+    SsoProvider,
+    SsoSettings,
     VolumeSpec,
 )
 from tests.unit.leader import task
@@ -227,3 +231,56 @@ async def test_services_that_already_conflict_in_host_mode_can_be_scaled_and_dep
         for running in (web, edge):
             await c.update(ann, running, replace(running.spec, mode=ServiceMode(replicas=2)))
         await c.deploy(ann, "shop", routed(service(replicas=3), "a.test"), edge.spec)
+
+
+async def store_settings(c, **settings):
+    """Skip the checks of the settings, which would contact their hosts."""
+    await c.leader.controller.submit(
+        lambda tx: tx.put(replace(tx.view.cluster, spec=replace(tx.view.settings, **settings)))
+    )
+
+
+SSO = SsoSettings(provider=SsoProvider(issuer="https://ID.corp.test.:443/realm"))
+
+
+@pytest.mark.parametrize(
+    "setting",
+    [
+        {"sso": SSO},
+        {"sso": SsoSettings(endpoints=("https://id.corp.test/keys",))},
+        {"acme": AcmeSettings(directory="https://id.corp.test/acme")},
+        {"external_cas": (ExternalCA(url="https://id.corp.test/sign"),)},
+        {"backup": replace(BACKUP, to="s3:id.corp.test/bucket")},
+        {"backup": replace(BACKUP, to="rest:https://ann:word@id.corp.test/")},
+        {"default_log_driver": Driver(name="syslog", options={"syslog-address": "tcp+tls://id.corp.test"})},
+    ],
+)
+async def test_only_an_administrator_takes_a_host_that_a_setting_trusts(setting):
+    async with cluster() as c:
+        ann = await c.user("ann", OPERATOR)
+        await store_settings(c, **setting)
+        for address in ("id.corp.test", "id.corp.test/token", "*.corp.test", "*.corp.test/token"):
+            with pytest.raises(PermissionDenied, match="reserved for the cluster's setting"):
+                await c.deploy(ann, "shop", routed(service(), address))
+        await c.create(ann, service=routed(service(), "shop.corp.test"))
+        await c.create(ROOT, service=routed(service("auth"), "id.corp.test"))
+
+
+async def test_an_operator_can_only_scale_a_service_at_a_reserved_host():
+    async with cluster() as c:
+        ann = await c.user("ann", OPERATOR)
+        provider = await c.create(ROOT, service=routed(service(), "id.corp.test"))
+        wildcard = await c.create(ann, service=routed(service("blog"), "*.corp.test"))
+        await store_settings(c, sso=SSO)
+        for attempt in (
+            lambda: c.update(ann, provider, routed(service(user="other"), "id.corp.test")),
+            lambda: c.update(ann, provider, service()),
+            lambda: c.api.remove(RemoveRequest(kind="service", ref=provider.id), ann),
+        ):
+            with pytest.raises(PermissionDenied, match="reserved for the cluster's setting"):
+                await attempt()
+        await c.update(ann, provider, replace(provider.spec, mode=ServiceMode(replicas=2)))
+        await c.update(ann, wildcard, routed(service("blog", user="other"), "*.corp.test"))
+        access, view = Access("ann", grants=(OPERATOR,)), c.leader.controller.state.view
+        assert not may_enter(access, view, Task(id="t1", service_id=provider.id))
+        assert may_enter(access, view, Task(id="t2", service_id=wildcard.id))

@@ -14,8 +14,9 @@ from aiohttp import DummyCookieJar
 from aiohttp.test_utils import TestClient, TestServer
 from joserfc import jwk, jwt
 
-from manager.auth import passwords
+from manager.auth import passwords, reserved_hosts
 from manager.auth.oidc import OidcClient
+from manager.control import users
 from manager.dispatcher.proxy_table import ProxyTracker
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
@@ -175,14 +176,97 @@ async def test_a_token_that_proves_nothing_gives_nothing(site, provider):
         "two domains": {"groups": [], **verified("ann@evil.test@shop.test")},
         "another person's userinfo": {"groups": None},
     }
-    provider.info = {"sub": "2", "groups": ["admins"]}
     for name, claims in cases.items():
+        provider.info = {"sub": "2" if "userinfo" in name else "1", "groups": ["admins"]}
         status, _, session = await site.ask(
             "POST", "/api/sso/finish", *await site.begin(**{"groups": ["admins"], **claims})
         )
         assert status in (400, 403) and not session, name
     assert await site.roles() == []
     assert await site.sign_in(sub="2")
+
+
+async def test_an_idle_session_can_only_visit_and_sign_out(site, monkeypatch):
+    monkeypatch.setattr(users, "IDLE_TIMEOUT", 0)
+    here, elsewhere = [await site.sign_in(groups=["admins"]) for _ in range(2)]
+    assert (await site.ask("POST", "/api/visit", here))[1]["has_role"]
+    assert [(await site.ask(method, "/api/session", here))[0] for method in ("PUT", "GET")] == [401, 401]
+    await site.ask("DELETE", "/api/session", here)
+    assert not await site.user(here) and await site.user(elsewhere)
+    monkeypatch.setattr(users, "SESSION_LIFETIME", 0)
+    assert not await site.user(await site.sign_in(groups=["admins"]))
+
+
+async def test_a_sign_in_ends_the_browsers_previous_session(site):
+    await site.cli("user", "create", "bob", "--role", "guest", "--password-stdin", input=PASSWORD)
+    first = await site.sign_in(groups=["devs"])
+    await site.ask("POST", "/api/session", first, {"name": "bob", "password": "mistyped"})
+    assert await site.user(first)
+    *_, second = await site.ask("POST", "/api/session", first, {"name": "bob", "password": PASSWORD})
+    cookie, answer = await site.begin(groups=["devs"])
+    *_, third = await site.ask("POST", "/api/sso/finish", f"{cookie}; {second}", answer)
+    assert [bool(await site.user(session)) for session in (first, second, third)] == [False, False, True]
+
+
+@pytest.mark.parametrize(
+    "command", ["ca --rotate --detach", "user update --revoke ann@a.test", "user sso --group devs none"]
+)
+async def test_a_command_ends_a_session(site, command):
+    session = await site.sign_in(groups=["devs"], **verified("ann@a.test"))
+    assert await site.user(session)
+    await site.cli(*command.split())
+    assert not await site.user(session)
+
+
+async def test_any_claim_may_be_only_at_userinfo(site, provider):
+    provider.info = {"sub": "1", **verified("Ann@shop.test")}
+    assert not await site.sign_in(email="boss@shop.test")
+    assert not await site.sign_in(email="ann@shop.test", email_verified=False)
+    assert await site.user(await site.sign_in(email="ann@shop.test", groups=[])) == "ann@shop.test"
+    provider.info["groups"] = {"devs": {"1": "shop.test"}, "admins": False}
+    await site.sign_in()
+    assert await site.roles() == ["ann@shop.test operator=shop"]
+
+
+async def test_a_failed_read_of_userinfo_takes_nothing_away(site, provider):
+    session = await site.sign_in(groups=["admins"])
+    for answer in ((429, {}), (500, {}), (302, {}), (200, "a page"), (200, {"sub": "2"}), (401, {})):
+        provider.answers["/userinfo"] = answer
+        assert not await site.sign_in() and not await site.sign_in(groups=[])
+        assert await site.user(session), answer
+    await site.cli("user", "sso", "--email", "*@shop.test", "none")
+    assert await site.sign_in(groups=["admins"]), "the token has all that the mappings read"
+
+
+def test_the_check_does_not_depend_on_the_providers_wording(manager, provider):
+    provider.wrong_code = 400, {"error": "unauthorized_client", "error_description": "no such secret code"}
+    for status, error in ((401, "unauthorized_client"), (401, "access_denied"), (400, "unauthorized_client")):
+        provider.wrong_secret = status, {"error": error, "error_description": "no"}
+        assert "refuses the client" in connect(manager, provider.issuer, secret="wrong", code=1).stderr
+        manager("user", "sso", "--check")
+    for path, status, advice in (("/token", 429, "try again"), ("/keys", 200, "signing key")):
+        provider.answers = {path: (status, {})}
+        assert advice in manager("user", "sso", "--check", code=1).stderr
+
+
+async def test_the_hosts_of_the_providers_endpoints_are_reserved(site, provider, project):
+    def reserved(view):
+        return set(reserved_hosts.of_settings(view.settings)) - {"127.0.0.1"}
+
+    provider.metadata["authorization_endpoint"] = "https://login.test/"
+    await site.cli("user", "sso", "--check")
+    await site.cli("user", "sso", "--group", "devs", "viewer")
+    assert site.manager.objects(reserved) == {"login.test"}
+    provider.metadata["authorization_endpoint"] = "https://moved.test/"
+    await site.begin()
+    assert site.manager.objects(reserved) == {"moved.test"}
+
+    await site.cli("user", "create", "olga", "--role", "operator", "--password-stdin", input=PASSWORD)
+    for stack, domain in (("auth", "id.test"), ("blog", "id.test/login")):
+        write(project, {"web": service(**{"x-pyswarm": {"domains": [domain]}})}, name=stack)
+        await site.cli("deploy")
+    provider.metadata["authorization_endpoint"] = "https://id.test/login"
+    assert "auth_web, blog_web share it" in (await site.cli("user", "sso", "--check", code=1)).stderr
 
 
 async def test_a_code_works_once_and_only_in_its_browser(site):
@@ -286,8 +370,8 @@ def test_the_provider_is_checked_and_its_secret_is_reserved(manager, provider):
 
 def test_google_vouches_only_for_the_addresses_that_it_hosts():
     client = OidcClient(SsoProvider(issuer="https://accounts.google.com"), "", "")
-    assert client._verified_email({**verified("ann@shop.test"), "hd": "shop.test"})
-    assert not client._verified_email(verified("ann@shop.test"))
+    assert client._verified_email([{**verified("ann@shop.test"), "hd": "shop.test"}])
+    assert not client._verified_email([verified("ann@shop.test")])
 
 
 @pytest.mark.parametrize(
