@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration.gate_requests import AMBIGUOUS, SPELLINGS, chunked, private, web_ui
 from tests.integration.proxy_rig import PORTS, App, plain, running, send_raw, service
-from tests.integration.test_proxy_gate import AMBIGUOUS, SPELLINGS, chunked, private, web_ui
 
 pytestmark = [pytest.mark.extended, pytest.mark.needs("haproxy", "npm", "javac")]
 

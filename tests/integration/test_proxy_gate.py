@@ -21,13 +21,13 @@ from joserfc import jwk, jwt
 
 from manager.changes.ui_domain import new_link
 from node_agent.proxy.gate import COOKIE, STATE_COOKIE
-from pyswarm.objects import Gate, Visitor
+from pyswarm.objects import Visitor
 from pyswarm.rules.sign_in import TICKET_PATH, signing_key
 from pyswarm.specs import Route
+from tests.integration.gate_requests import AMBIGUOUS, LINK, SPELLINGS, chunked, private, web_ui
 from tests.integration.proxy_rig import PORTS, App, curl, plain, running, send_raw, service, until
 from tests.unit.timing import DEADLINE
 
-LINK = new_link("cluster", time.time(), bytes)
 LATER = time.time() + 40_000
 ANN = Visitor(
     session_id="a1",
@@ -40,15 +40,6 @@ BOB = Visitor(session_id="b1", limit=LATER, name="bob")
 EVE = Visitor(session_id="e1", limit=LATER, name="eve", groups=("devs2", "x,devs", "x|devs", "Devs"))
 ENDED = Visitor(session_id="old", limit=time.time() - 1, name="bob")
 BROWSER = {"Accept": "text/html,*/*", "Sec-Fetch-Mode": "navigate"}
-
-
-def private(address, *admitted, **options):
-    host, _, path = address.partition("/")
-    return Route(host=host, path=f"/{path}", https_redirect=False, **options).with_sign_in(admitted or ["*"])
-
-
-def web_ui(*visitors, link=LINK):
-    return service("web-ui", [Route(host="ui.test")], link=link, gate=Gate(visitors=visitors))
 
 
 def token(purpose="cookie", link=LINK, alg="HS256", **claims):
@@ -336,26 +327,6 @@ async def test_no_option_undoes_a_guard(rig):
     assert (await rig.fetch("app.test/hooks")).headers.getall("Cache-Control") == ["max-age=60"]
 
 
-SPELLINGS = (
-    *("Admin/users", "%41dmin/users", "%2561dmin/users", "adm%C4%B1n/users", "admin%2Fusers", "admin\\users"),
-    *(
-        "admin;x/users",
-        ";x/admin/users",
-        ".;/admin/users",
-        "admin./users",
-        "admin%20/users",
-        "/ADMIN//users",
-    ),
-)
-AMBIGUOUS = (
-    "x/..;/admin/users",
-    "x\\..\\admin/users",
-    "x/%252e%252e/admin/users",
-    ";x%2Fy/admin/users",
-    "/x/admin/users",
-)
-
-
 async def statuses_at(rig, host, paths):
     return {path: (await rig.fetch(f"{host}/{path}")).status for path in paths}
 
@@ -415,11 +386,6 @@ async def received(rig):
         task = App("recorder", server.sockets[0].getsockname()[1])
         await rig.serve(service("app", [private("app.test", open_paths=("/hooks",))], task), web_ui(ANN))
         yield data
-
-
-def chunked(body, trailers="", headers=""):
-    head = f"POST /hooks HTTP/1.1\r\nHost: app.test\r\nConnection: close\r\n{headers}Transfer-Encoding: chunked\r\n\r\n"
-    return head + (f"{len(body):x}\r\n{body}\r\n" if body else "") + f"0\r\n{trailers}\r\n"
 
 
 async def test_a_chunked_upload_arrives_but_never_its_trailers(received):
