@@ -195,6 +195,13 @@ def _without_changes(scope: Scope, specs: StackSpecs) -> StackSpecs:
     return replace(specs, services=services)
 
 
+async def _confirm_removal(scope: Scope, services: Sequence[Service]) -> None:
+    """Say which private paths would fall to another service, and ask at a terminal."""
+    if any(service.spec.domains for service in services):
+        risks = await check_openings(scope.client, removed=[service.id for service in services])
+        confirm_risks(risks, yes=settings().dry_run)
+
+
 async def _orphans(scope: Scope, remove: bool) -> None:
 
     found = [each for each in scope.orphans() if not is_one_off(each)]
@@ -204,6 +211,7 @@ async def _orphans(scope: Scope, remove: bool) -> None:
         names = ", ".join(sorted(each.spec.name for each in found))
         note(f"found orphan services ({names}) for this project: use --remove-orphans to remove them")
         return
+    await _confirm_removal(scope, found)
     for orphan in found:
         if not settings().dry_run:
             await scope.client.remove("service", orphan.id)
@@ -306,6 +314,7 @@ async def discard(
     exited = [
         container.name for container in containers(services, tasks) if not alive(container.task.status.state)
     ]
+    await _confirm_removal(scope, services)
     for service in [each for each in ordered if each in services]:
         if settings().dry_run:
             report_step("Service", short_name(service), "Removing")

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from ipaddress import ip_network
 from itertools import product
 from typing import Literal
 
+from pyswarm.rules.route_ports import published_port
 from pyswarm.specs import EVERYONE, PortConfig, Route, ServiceSpec
 from pyswarm.validation.domains import hosts_overlap, wildcard_for
 
@@ -62,7 +64,7 @@ def find_openings(before: Specs, after: Specs) -> Iterator[Opening]:
                     continue
                 served = [route for route in _match(old_routes, host, prefix) if not route.redirect]
                 # An address that is new to the service is also a new way to what its other addresses protect.
-                is_known = any(route in own for route in served)
+                is_known = any(route in _select_by_port(own, new) for route in served)
                 for ways in (served, [] if is_known else _find_other_ways(own, spec, new, prefix)):
                     lowered = [list(_find_lowered(old, new, prefix)) for old in ways]
                     if lowered and all(lowered):
@@ -73,7 +75,9 @@ def find_bypasses(spec: ServiceSpec) -> Iterator[tuple[PortConfig, Route]]:
     """Yield each published port that may lead to the same server as a route with a guard, and that route."""
     guarded = [route for route in spec.domains if list_guards(route) and not route.redirect]
     for port in (port for port in spec.endpoint.ports if port.protocol == "tcp"):
-        if route := next((route for route in guarded if route.port in (0, port.target_port)), None):
+        if route := next(
+            (route for route in guarded if (route.port or published_port(spec)) == port.target_port), None
+        ):
             yield port, route
 
 
@@ -86,15 +90,16 @@ def keep_protection(
     """Return the `wanted` services of an unattended change, with the protection that it would take from `running`.
 
     For a commit, `committed` has the services of the commit before it: a difference from those is a request."""
-    specs = {spec.name: spec for spec in wanted}
+    specs = {spec.name: _merge_lists(spec, running, committed) for spec in wanted}
     taken = {route.address for spec in wanted for route in spec.domains}
     others = {name: spec for name, spec in running.items() if name not in specs and name not in removed}
     is_requested = _read_requests({**others, **committed}, others | specs) if committed else None
+    is_restored = partial(_is_restored, running, dict(specs)) if committed is None else None
     handled: list[Opening] = []
     # One at a time, because a kept route changes where other requests go.
     while opening := next((o for o in find_openings(running, others | specs) if o not in handled), None):
         handled.append(opening)
-        if is_requested and is_requested(opening):
+        if (is_requested and is_requested(opening)) or (is_restored and is_restored(opening)):
             continue
         if opening.service in specs:
             specs[opening.service] = _put_route(specs[opening.service], _close(opening))
@@ -141,10 +146,17 @@ def _match(routes: Iterable[Route], host: str, prefix: str) -> list[Route]:
     return [route for route in matching if rank(route) == max(map(rank, matching))]
 
 
+def _select_by_port(own: Sequence[Route], new: Route) -> Sequence[Route]:
+    """Return a service's routes that name the port of `new`. If none does, any of them may lead to that server."""
+    return [route for route in own if new.port and route.port == new.port] or own
+
+
 def _find_other_ways(own: Sequence[Route], spec: ServiceSpec, new: Route, prefix: str) -> list[Route]:
     """Return the service's earlier routes to this path on any host, or else those that `new` may replace."""
     other_ports = {route.port for route in spec.domains if new.port} - {0, new.port}
-    routes = [route for route in own if not route.redirect and route.port not in other_ports]
+    routes = [
+        route for route in _select_by_port(own, new) if not route.redirect and route.port not in other_ports
+    ]
     ways = [way for host in sorted({route.host for route in routes}) for way in _match(routes, host, prefix)]
     staying = {route.address for route in spec.domains}
     return ways or [route for route in routes if route.address not in staying]
@@ -175,6 +187,63 @@ def _is_within(entry: str, allowed: Iterable[str]) -> bool:
     except ValueError:
         return True  # validation refuses the change, so it opens nothing
     return any(inner[0] in network and inner[-1] in network for network in networks)
+
+
+def _merge_lists(spec: ServiceSpec, running: Specs, committed: Specs | None) -> ServiceSpec:
+    """Return the spec without the entries of `allow`, `sign_in` and `open_paths` that were withdrawn from the running
+    service, except those that a commit adds. A rollback also keeps the running passwords."""
+    present, earlier = (
+        {r.address: r for r in _routes(specs, spec.name)} for specs in (running, committed or {})
+    )
+
+    def merge(route: Route) -> Route:
+        if (live := present.get(route.address)) is None:
+            return route
+        base = route if committed is None else earlier.get(route.address, Route(host=""))
+        if route.sign_in and live.sign_in:
+            paths = _merge_entries(route.open_paths, live.open_paths, base.open_paths, _is_below)
+            users = _merge_entries(route.sign_in, live.sign_in, base.sign_in, _is_admitted)
+            route = replace(
+                route, open_paths=paths, sign_in=users or (route if committed is None else live).sign_in
+            )
+        if route.allow and live.allow:
+            networks = _merge_entries(route.allow, live.allow, base.allow, _is_within)
+            route = replace(route, allow=networks or (route if committed is None else live).allow)
+        keeps_passwords = committed is None and route.passwords and live.passwords
+        return replace(route, basic_auth=live.basic_auth) if keeps_passwords else route
+
+    return replace(spec, domains=tuple(map(merge, spec.domains)))
+
+
+def _merge_entries(
+    wanted: Sequence[str],
+    running: Sequence[str],
+    base: Sequence[str],
+    covers: Callable[[str, Sequence[str]], bool],
+) -> tuple[str, ...]:
+    """Return what both lists admit, and the `wanted` entries that are new since `base`."""
+    kept = [entry for entry in wanted if covers(entry, running) or not covers(entry, base)]
+    return (*kept, *(entry for entry in running if covers(entry, wanted) and not covers(entry, kept)))
+
+
+def _is_below(path: str, paths: Sequence[str]) -> bool:
+    return _prefix(path).startswith(tuple(map(_prefix, paths)))
+
+
+def _is_admitted(entry: str, admitted: Sequence[str]) -> bool:
+    return entry in admitted or EVERYONE in admitted
+
+
+def _is_restored(running: Specs, wanted: Specs, opening: Opening) -> bool:
+    """Return whether a rollback may make an opening, because it undoes no protection that was added."""
+    old, new, restored = opening.old, opening.new, _routes(wanted, opening.service)
+    if old.address == new.address:
+        # After `_merge_lists`, the lists differ only if they share no entry. Then the failed release's is not kept.
+        return opening.guard in ("allow", "sign_in") and new in restored and bool(getattr(new, opening.guard))
+    # The address is this open already, and returns to a service that had it beside the guarded one.
+    served = _match((r for spec in running.values() for r in spec.domains), opening.host, opening.prefix)
+    is_open = any(not (route.redirect or any(_find_lowered(route, new, opening.prefix))) for route in served)
+    return is_open and old in restored
 
 
 def _read_requests(committed: Specs, wanted: Specs) -> Callable[[Opening], bool]:
@@ -228,10 +297,15 @@ def _drop_bypasses(spec: ServiceSpec, running: Specs, committed: Specs | None) -
     """Return the spec without the ports that would newly bypass its guards, except those that a commit adds."""
     if not any(map(list_guards, _routes(running, spec.name))):
         return spec
-    published = {port.target_port for port in running[spec.name].endpoint.ports}
+    present = running[spec.name].endpoint.ports
+    published = {port.target_port for port in present}
+    # A port that is still published has only been led elsewhere, so nobody has closed it.
+    in_use = {port.published_port for port in present} - {0}
     unasked = (spec if committed is None else committed.get(spec.name, spec)).endpoint.ports
     dropped = [
-        port for port, _ in find_bypasses(spec) if port.target_port not in published and port in unasked
+        port
+        for port, _ in find_bypasses(spec)
+        if port.target_port not in published and port.published_port not in in_use and port in unasked
     ]
     ports = tuple(port for port in spec.endpoint.ports if port not in dropped)
     return replace(spec, endpoint=replace(spec.endpoint, ports=ports))

@@ -48,6 +48,13 @@ def test_a_terminal_asks_and_the_channels_hear(tmp_path, project, monkeypatch, c
         assert WARNING in notice.body
 
 
+def test_compose_down_names_the_path_that_falls_to_another_service(tmp_path, project):
+    with running_with_domains(tmp_path / "run") as swarm:
+        write(project, services(PRIVATE), name="shop")
+        swarm("stack", "deploy")
+        assert WARNING in swarm("compose", "--dry-run", "down", "admin").stderr
+
+
 async def test_the_web_ui_asks(tmp_path):
     def upload(domain):
         return {"stack": "shop", "files": {"compose.yml": json.dumps({"services": services(domain)})}}

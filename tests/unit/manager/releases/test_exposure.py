@@ -45,6 +45,8 @@ def opened(before, after):
         ("a.test,sign-in", "", ""),
         ("a.test,sign-in", "a.test,sign-in b.test,redirect=https://a.test", ""),
         ("a.test,sign-in,port=1", "a.test,sign-in,port=1 b.test,port=2", ""),
+        ("a.test,sign-in,port=1 b.test,port=2", "a.test,sign-in,port=1 b.test,port=1", "b.test"),
+        ("a.test,sign-in,port=1 b.test", "a.test,sign-in,port=1 b.test c.test,port=1", "c.test"),
         ("a.test,sign-in b.test", "a.test,sign-in b.test c.test", ""),
     ],
 )
@@ -126,3 +128,43 @@ def test_an_outgoing_route_gets_its_successors_guards_at_once():
     tracker.refresh(shop.view)
     served = [(s.name, r.sign_in) for s in tracker.value.services for r in s.routes if r.host == "a.test"]
     assert served == [("web", ("*",))]
+
+
+def test_a_rollback_returns_a_public_host_to_a_service_with_a_private_one():
+    good = web("shop.test admin.test,sign-in")
+    running = {"web": web("admin.test,sign-in"), "front": web("shop.test", name="front")}
+    assert keep_protection(running, [good], removed=["front"]) == (good,)
+
+
+@pytest.mark.parametrize("target", [22, 80])
+def test_a_rollback_leads_a_port_back(target):
+    good, bad = (
+        web(
+            "a.test,sign-in",
+            endpoint=EndpointSpec(ports=(PortConfig(target_port=port, published_port=2222),)),
+        )
+        for port in (target, 2222)
+    )
+    assert keep_protection({"web": bad}, [good]) == (good,)
+
+
+@pytest.mark.parametrize(
+    ("committed", "running", "wanted", "expected"),
+    [
+        (None, "allow=10.0.0.0/24", "allow=192.0.2.1", "allow=192.0.2.1"),
+        (None, "sign-in=ann,sign-in=eve", "sign-in=ann,sign-in=bob", "sign-in=ann"),
+        (None, "basic-auth=new", "basic-auth=old", "basic-auth=new"),
+        ("sign-in,open-path=/a", "sign-in", "sign-in,open-path=/a,open-path=/b", "sign-in,open-path=/b"),
+        (
+            "sign-in=ann,sign-in=bob",
+            "sign-in=ann",
+            "sign-in=ann,sign-in=bob,sign-in=cy",
+            "sign-in=ann,sign-in=cy",
+        ),
+        ("allow=10.0.0.1", "allow=10.0.0.2", "allow=10.0.0.1", "allow=10.0.0.2"),
+    ],
+)
+def test_lists_are_merged_by_entry(committed, running, wanted, expected):
+    running, wanted, expected = (web(f"a.test,{guard}") for guard in (running, wanted, expected))
+    committed = committed and {"web": web(f"a.test,{committed}")}
+    assert keep_protection({"web": running}, [wanted], committed=committed) == (expected,)
