@@ -52,7 +52,7 @@ def test_compose_down_names_the_path_that_falls_to_another_service(tmp_path, pro
     with running_with_domains(tmp_path / "run") as swarm:
         write(project, services(PRIVATE), name="shop")
         swarm("stack", "deploy")
-        assert WARNING in swarm("compose", "--dry-run", "down", "admin").stderr
+        assert WARNING in swarm("compose", "--dry-run", "down", "--allow-stack", "admin").stderr
 
 
 async def test_the_web_ui_asks(tmp_path):
