@@ -317,10 +317,18 @@ def _needs_successor(context: ServiceContext, slot: Slot) -> bool:
     # A successor failed while its predecessor still runs: try again.
     return (
         not paused(context.service)
-        and context.clean(newest)
-        and newest.status.state in SELF_ENDED
+        and is_failed_attempt(context, newest)
         and restarts.should_restart(newest, context.service)
     )
+
+
+def is_failed_attempt(context: ServiceContext, task: Task) -> bool:
+    """Return whether the task tried the current spec and exited. An attempt that was rolled back does not count: the
+    same spec then gets a new update, which can be rolled back too."""
+    service = context.service
+    is_new_update = service.update_status is None or service.update_status.state == "updating"
+    is_rolled_back = is_new_update and task.spec_version < service.previous_spec_version
+    return context.clean(task) and task.status.state in SELF_ENDED and not is_rolled_back
 
 
 def completed(slot: Slot) -> bool:

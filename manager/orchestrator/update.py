@@ -47,6 +47,7 @@ from manager.orchestrator.slots import (
     create,
     create_successor,
     failed_rollout,
+    is_failed_attempt,
     monitor_period,
     probation_end,
     release,
@@ -328,7 +329,7 @@ def _outdated(context: ServiceContext, slot: Slot) -> bool:
         if any(context.clean(t) for t in tasks):
             return False
         # The current spec failed here and will not be retried, so the old task stays.
-        return not (context.clean(newest) and newest.status.state in SELF_ENDED)
+        return not is_failed_attempt(context, newest)
     status = context.service.update_status
     if status is not None and status.state in ("rollback_started", "rollback_paused"):
         return False

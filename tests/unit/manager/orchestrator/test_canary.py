@@ -172,3 +172,11 @@ def test_a_canarys_errors_outlast_its_tasks(command) -> None:
     for line in ("traffic web.1 requests=3 errors=3", "tick 3s", command, "tick 120s"):
         stage.do(line)
     assert next(stage.view.services()).spec.task.container.image == "a:1"
+
+
+def test_a_canary_that_crashes_again_is_rolled_back_again() -> None:
+    stage = Stage()
+    attempt = ("update web image=crash:2", "tick 60s")
+    for line in ("node n1", "ingress", "create web image=a:1 canary=0.5", "tick 9s", *attempt, *attempt):
+        stage.do(line)
+    assert next(stage.view.services()).spec.task.container.image == "a:1"
