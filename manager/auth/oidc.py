@@ -12,7 +12,7 @@ import ssl
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import cached_property, partial
 from http.client import HTTPException, HTTPResponse
@@ -63,8 +63,9 @@ class OidcClient:
     cluster_root: str = ""
     """The root of the cluster's own CA for domains, because the provider may run on this cluster."""
     maps_groups: bool = True
-    maps_emails: bool = True
-    """Whether a person's roles can depend on her groups, and on her address."""
+    """Whether a person's roles can depend on her groups."""
+    mapped_emails: Collection[str] | None = None
+    """The addresses and `*@DOMAIN` patterns that give roles. None if any may."""
 
     def discover_endpoints(self) -> tuple[str, ...]:
         """Return the URLs whose answers a sign-in trusts."""
@@ -191,12 +192,25 @@ class OidcClient:
         if status == 200 and info is not None and (not info or str(info.get("sub")) == claims["sub"]):
             return info
         # Read as empty, a failure would take her roles. But some providers never answer this client here.
-        if status >= 500 or (lacks_groups and self.maps_groups) or (lacks_email and self.maps_emails):
+        if (
+            status >= 500
+            or (lacks_groups and self.maps_groups)
+            or (lacks_email and self._may_map_email(claims))
+        ):
             raise Invalid(
                 f"the provider's userinfo endpoint sent no JSON about you (status {status}): try again, or ask an "
                 "administrator to put your groups and verified address into the ID token"
             )
         return {}
+
+    def _may_map_email(self, claims: Json) -> bool:
+        """Return whether the person's roles can depend on an address that the ID token lacks, or does not verify."""
+        email = str(claims.get("email") or "").lower()
+        if self.mapped_emails is None:
+            return True
+        return any(
+            not email or entry in (email, f"*@{email.rpartition('@')[2]}") for entry in self.mapped_emails
+        )
 
     def _redeem(self, code: str, verifier: str, client_secret: str) -> tuple[int, Json]:
         form = {

@@ -8,10 +8,10 @@ from dataclasses import replace
 from manager.planner import Transaction
 from manager.routing.previews import apply_settings
 from pyswarm.api import DeployResponse
-from pyswarm.objects import Object, Reason, Service, StackPreviews
+from pyswarm.objects import Object, PreviewSettings, Reason, Service, StackPreviews
 from pyswarm.risks.private_domains import describe_openings
 from pyswarm.rules.exposure import Specs
-from pyswarm.specs import ServiceSpec
+from pyswarm.specs import Route, ServiceSpec
 from pyswarm.stack_names import stack_of
 
 
@@ -24,7 +24,24 @@ def find_staged(tx: Transaction) -> list[Reason]:
     if not changed:
         return []
     after = [*tx.view.services_with_domains(), *tx.view.all(StackPreviews)]
-    return describe_openings(_read_specs(tx, map(tx.original, (*after, *changed))), _read_specs(tx, after))
+    openings = describe_openings(
+        _read_specs(tx, map(tx.original, (*after, *changed))), _read_specs(tx, after)
+    )
+    for record in (
+        record for record in tx.view.all(StackPreviews) if not record.active
+    ):  # for previews to come
+        earlier = tx.original(record)
+        if isinstance(earlier, StackPreviews) and earlier.settings and (settings := record.settings):
+            openings += describe_openings(
+                as_specs(earlier.settings, settings.domain), as_specs(settings, settings.domain)
+            )
+    return openings
+
+
+def as_specs(settings: PreviewSettings, domain: str) -> Specs:
+    """Return a service that stands for all previews below `domain`, with the guards of these settings."""
+    route = Route(host=f"*.{domain}", tls=settings.tls, allow=settings.allow, basic_auth=settings.basic_auth)
+    return {"": ServiceSpec(domains=(route.with_sign_in(settings.sign_in),))}
 
 
 def add_staged(tx: Transaction, response: DeployResponse) -> DeployResponse:

@@ -185,7 +185,7 @@ def _client(view: View, settings: SsoSettings, client_secret: bytes) -> OidcClie
         f"https://{host}{CALLBACK_PATH}",
         ca.root if ca else "",
         maps_groups=bool(settings.groups),
-        maps_emails=bool(settings.emails),
+        mapped_emails=tuple(settings.emails),
     )
 
 

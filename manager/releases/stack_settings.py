@@ -8,15 +8,16 @@ from dataclasses import replace
 from manager.auth import privileges
 from manager.auth.rbac import Access
 from manager.changes import previews
+from manager.changes.openings import as_specs
 from manager.orchestrator.volume_replication import backup_secret
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import RevisionContent
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import PreviewSettings, Volume
-from pyswarm.rules.exposure import add_guards
+from pyswarm.rules.exposure import keep_protection
 from pyswarm.rules.outside_changes import merged
-from pyswarm.specs import Route, VolumeSpec
+from pyswarm.specs import VolumeSpec
 
 
 def apply_previews(tx: Transaction, stack: str, settings: PreviewSettings | None) -> None:
@@ -36,7 +37,11 @@ def restored_previews(
         return PreviewSettings()
     if not automatic:
         return settings
-    kept = add_guards(_as_route(settings), _as_route(present))  # nobody has asked to open them
+    # Nobody has asked to open them.
+    (spec,) = keep_protection(
+        as_specs(present, settings.domain), list(as_specs(settings, settings.domain).values())
+    )
+    (kept,) = spec.domains
     return replace(
         settings,
         basic_auth=kept.passwords,
@@ -44,13 +49,6 @@ def restored_previews(
         sign_in=kept.sign_in,
         tls=present.tls if kept.tls != settings.tls else settings.tls,
     )
-
-
-def _as_route(settings: PreviewSettings) -> Route:
-    route = Route(
-        host=settings.domain, tls=settings.tls, allow=settings.allow, basic_auth=settings.basic_auth
-    )
-    return route.with_sign_in(settings.sign_in)
 
 
 def restored_volumes(

@@ -73,6 +73,14 @@ async def test_the_web_ui_asks(tmp_path):
         assert not specs(ui.manager)["shop_admin"].domains
 
 
+async def test_the_web_ui_asks_before_it_removes_a_stack_with_a_private_path(tmp_path):
+    async with web_client_over(tmp_path) as ui:
+        for name, spec in services(PRIVATE).items():
+            files = {"compose.yml": json.dumps({"services": {name: spec}})}
+            await ui("POST", "/api/compose/deploy", {"stack": name, "files": files})
+        assert WARNING in (await ui("DELETE", "/api/stacks/admin", status=409))["error"]
+
+
 async def test_a_docker_client_gets_a_warning(tmp_path):
     async with rest_over(tmp_path) as rest:
         for command in (

@@ -234,6 +234,7 @@ async def test_a_failed_read_of_userinfo_takes_nothing_away(site, provider):
         provider.answers["/userinfo"] = answer
         assert not await site.sign_in() and not await site.sign_in(groups=[])
         assert await site.user(session), answer
+    assert await site.sign_in(groups=["admins"], email="ann@other.test"), "no mapping has her address"
     await site.cli("user", "sso", "--email", "*@shop.test", "none")
     assert await site.sign_in(groups=["admins"]), "the token has all that the mappings read"
 

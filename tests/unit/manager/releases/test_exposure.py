@@ -11,6 +11,7 @@ from manager.auth.rbac import Access
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.releases import deploys
 from pyswarm.api import DeployRequest, Release
+from pyswarm.objects import PreviewSettings
 from pyswarm.risks.private_domains import describe_openings
 from pyswarm.rules.exposure import keep_protection
 from pyswarm.specs import EndpointSpec, PortConfig, with_container
@@ -168,3 +169,11 @@ def test_lists_are_merged_by_entry(committed, running, wanted, expected):
     running, wanted, expected = (web(f"a.test,{guard}") for guard in (running, wanted, expected))
     committed = committed and {"web": web(f"a.test,{committed}")}
     assert keep_protection({"web": running}, [wanted], committed=committed) == (expected,)
+
+
+def test_dropping_the_guard_of_future_previews_is_an_opening():
+    public, responses = PreviewSettings(domain="try.test"), []
+    shop = Shop(previews=replace(public, sign_in=("*",)))
+    request = DeployRequest(stack="shop", services=(GOOD,), previews=public)
+    shop.apply(lambda tx: responses.append(deploys.deploy(tx, FACTORY, request, Access())))
+    assert [opening.argument("address") for opening in responses[0].openings] == ["*.try.test"]

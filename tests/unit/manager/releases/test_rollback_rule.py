@@ -80,6 +80,7 @@ def test_a_repeated_rollback_undoes_the_edits_too():
     [
         ("atomic", PRIVATE, replace(PUBLIC, expire_after=3600), PRIVATE),
         ("atomic", PUBLIC, replace(PRIVATE, limit=1), PRIVATE),
+        ("atomic", PRIVATE, replace(PRIVATE, allow=("10.0.0.0/8",)), PRIVATE),
         ("atomic", None, PUBLIC, None),
         ("stack", PRIVATE, PUBLIC, PRIVATE),
         ("stack", PUBLIC, PRIVATE, PUBLIC),
