@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from cli.app import current_app
+from cli.app import current_app, show_warning
 from cli.backups.selection import at_option, parse_time
 from cli.commands.backup import PASSPHRASE, read_passphrase
 from cli.lazy import GoCommand
@@ -150,6 +150,10 @@ def restore(
                 ask_unlock_key=read_unlock_key,
                 force=force,
             )
+        show_warning(
+            "users and domains are as in the backup, so access that was withdrawn since is back: check "
+            "`pyswarm user ls` and `pyswarm domain ls`"
+        )
         click.echo(f"Swarm restored: current node ({config.node_id}) is now its manager.")
         return
     ports = Ports(api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port)

@@ -367,6 +367,9 @@ class Access:
         ):
             return
         self.authorize_secrets(view, reserved_secrets.mounted_by(view, after.spec.task))
+        mounted = before.spec.task.container.secrets if isinstance(before, Service) else ()
+        for file in (file for file in after.spec.task.container.secrets if file not in mounted):
+            self._refuse_reserved(file.source_name, reserved_hosts.setting_of_secret(view, file.source_id))
         self._refuse(f"service {after.spec.name}", privileges.of_task(after.spec.task))
         if not self.may("operator"):
             _authorize_references(view, after.spec, stack_of(after))

@@ -45,6 +45,14 @@ def served_by(view: View, service: Service | None) -> set[str]:
     return hosts and hosts & of_settings(view.settings).keys()
 
 
+def setting_of_secret(view: View, secret_id: str) -> str:
+    """Return the setting whose host is served with this secret, such as the provider's signing key, or ""."""
+    hosts = (
+        host for service in view.services_with_secret(secret_id) for host in sorted(served_by(view, service))
+    )
+    return next((of_settings(view.settings)[host] for host in hosts), "")
+
+
 def check_new(view: View, urls: Iterable[str]) -> None:
     """Raise Conflict if an operator may have taken a path on another stack's host before it becomes reserved."""
     for host in sorted(set(_parse_hosts(urls)) - of_settings(view.settings).keys()):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pyswarm.objects import Reason
@@ -27,5 +28,13 @@ async def check_openings(
 ) -> list[Reason]:
     """Return what opens if these services are written, and those with the `removed` names or ids are removed."""
     services = await client.services()
-    staying = (s.spec for s in services if s.spec.name not in removed and not s.id.startswith(tuple(removed)))
-    return describe_openings({s.spec.name: s.spec for s in services}, {s.name: s for s in (*staying, *specs)})
+    staying = [s for s in services if s.spec.name not in removed and not s.id.startswith(tuple(removed))]
+    after = {spec.name: spec for spec in (*(service.spec for service in staying), *specs)}
+    claimed = {route.address for spec in after.values() for route in spec.domains}
+    for service in staying:  # without its successor, a route stays with the service that was handing it over
+        spec, returning = (
+            after[service.spec.name],
+            (r for r in service.outgoing_routes if r.address not in claimed),
+        )
+        after[spec.name] = replace(spec, domains=(*spec.domains, *returning))
+    return describe_openings({service.spec.name: service.spec for service in services}, after)

@@ -29,6 +29,7 @@ from pyswarm.specs import (
     SsoProvider,
     SsoSettings,
     VolumeSpec,
+    with_container,
 )
 from tests.unit.leader import task
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, of, service
@@ -284,3 +285,14 @@ async def test_an_operator_can_only_scale_a_service_at_a_reserved_host():
         access, view = Access("ann", grants=(OPERATOR,)), c.leader.controller.state.view
         assert not may_enter(access, view, Task(id="t1", service_id=provider.id))
         assert may_enter(access, view, Task(id="t2", service_id=wildcard.id))
+
+
+async def test_an_operator_cannot_mount_a_secret_of_the_service_at_a_reserved_host():
+    async with cluster() as c:
+        ann = await c.user("ann", OPERATOR)
+        await c.create(ROOT, secret=SecretSpec(name="key", data=b"1"))
+        key = (FileReference(source_name="key"),)
+        await c.create(ROOT, service=routed(with_container(service(), secrets=key), "id.corp.test"))
+        await store_settings(c, sso=SSO)
+        with pytest.raises(PermissionDenied, match="secret key, which is reserved"):
+            await c.create(ann, service=with_container(service("reader"), secrets=key))

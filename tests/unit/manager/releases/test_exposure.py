@@ -1,6 +1,7 @@
 """Protection is lowered only on request."""
 
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 from hypothesis import given, settings
@@ -11,7 +12,8 @@ from manager.auth.rbac import Access
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.releases import deploys
 from pyswarm.api import DeployRequest, Release
-from pyswarm.objects import PreviewSettings
+from pyswarm.objects import PreviewSettings, Service
+from pyswarm.remote.change_risks import check_openings
 from pyswarm.risks.private_domains import describe_openings
 from pyswarm.rules.exposure import keep_protection
 from pyswarm.specs import EndpointSpec, PortConfig, with_container
@@ -177,3 +179,13 @@ def test_dropping_the_guard_of_future_previews_is_an_opening():
     request = DeployRequest(stack="shop", services=(GOOD,), previews=public)
     shop.apply(lambda tx: responses.append(deploys.deploy(tx, FACTORY, request, Access())))
     assert [opening.argument("address") for opening in responses[0].openings] == ["*.try.test"]
+
+
+async def test_removing_a_private_successor_opens_the_route_that_it_was_to_take():
+    old = Service(id="1", spec=web(""), outgoing_routes=(route("a.test"),))
+    successor = Service(id="2", spec=web("a.test,sign-in", name="next"))
+    client = AsyncMock(services=AsyncMock(return_value=[old, successor]))
+    assert not await check_openings(client)
+    assert [opening.argument("address") for opening in await check_openings(client, removed=["next"])] == [
+        "a.test"
+    ]
