@@ -6,6 +6,7 @@ request for each host and path that a route names stands for all requests."""
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -15,7 +16,7 @@ from typing import Literal
 
 from pyswarm.rules.route_ports import published_port
 from pyswarm.specs import EVERYONE, PortConfig, Route, ServiceSpec
-from pyswarm.validation.domains import hosts_overlap, wildcard_for
+from pyswarm.validation.domains import wildcard_for
 
 Specs = Mapping[str, ServiceSpec]
 Guard = Literal["sign_in", "open_paths", "basic_auth", "allow"]
@@ -41,6 +42,21 @@ class Opening:
         return not (self.new.allow or _needs_login(self.new, self.prefix))
 
 
+class _RouteIndex:
+    """Finds routes by host, so that a comparison does not grow with the square of the cluster's domains."""
+
+    def __init__(self, routes: Iterable[Route]) -> None:
+        self._at, self._below = defaultdict[str, list[Route]](list), defaultdict[str, list[Route]](list)
+        for route in routes:
+            self._at[route.host].append(route)
+            self._below[wildcard_for(route.host)].append(route)
+
+    def overlapping(self, host: str) -> list[Route]:
+        """Return the routes that share requests with this host or wildcard."""
+        wildcard = wildcard_for(host)
+        return self._below[host] if host == wildcard else [*self._at[host], *self._at[wildcard]]
+
+
 def list_guards(route: Route) -> list[str]:
     values = {"sign_in": route.sign_in, "basic_auth": route.passwords, "allow": route.allow}
     return [guard for guard, value in values.items() if value]
@@ -49,20 +65,29 @@ def list_guards(route: Route) -> list[str]:
 def find_openings(before: Specs, after: Specs) -> Iterator[Opening]:
     """Yield the requests that need less after the change. Both arguments have all services with domains, by name."""
     old_routes, new_routes = (
-        [r for spec in specs.values() for r in spec.domains] for specs in (before, after)
+        _RouteIndex(r for spec in specs.values() for r in spec.domains) for specs in (before, after)
     )
     changed = [name for name in {*before, *after} if _routes(before, name) != _routes(after, name)]
-    hosts = {route.host for name in changed for route in (*_routes(before, name), *_routes(after, name))}
+    changed_routes = _RouteIndex(
+        r for name in changed for r in (*_routes(before, name), *_routes(after, name))
+    )
     for name, spec in sorted(after.items()):
+        own = _routes(before, name)
+        has_guards = any(map(list_guards, own))
         for new in spec.domains:
-            if new.redirect or not any(hosts_overlap(new.host, host) for host in hosts):
+            if new.redirect or not changed_routes.overlapping(new.host):
                 continue
-            own = _routes(before, name)
-            related = [new, *own, *(route for route in old_routes if hosts_overlap(route.host, new.host))]
-            for host, prefix in _list_requests(new, related) if any(map(list_guards, related)) else ():
-                if new not in _match(new_routes, host, prefix):
+            earlier = old_routes.overlapping(new.host)
+            if not (has_guards or any(map(list_guards, earlier))):
+                continue
+            for host, prefix in _list_requests(new, [new, *own, *earlier]):
+                if new not in _match(new_routes.overlapping(host), host, prefix):
                     continue
-                served = [route for route in _match(old_routes, host, prefix) if not route.redirect]
+                served = [
+                    route
+                    for route in _match(old_routes.overlapping(host), host, prefix)
+                    if not route.redirect
+                ]
                 # An address that is new to the service is also a new way to what its other addresses protect.
                 is_known = any(route in _select_by_port(own, new) for route in served)
                 for ways in (served, [] if is_known else _find_other_ways(own, spec, new, prefix)):
