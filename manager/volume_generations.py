@@ -1,4 +1,4 @@
-"""Changes a volume's record when it gets another home node or other data. Every such change goes through here.
+"""Changes a volume's record when it leaves its home node or gets other data. Every such change goes through here.
 
 So `Volume.copies` never lists a replica of replaced data, and no failover, metric or view can count one."""
 
@@ -16,6 +16,7 @@ from pyswarm.specs import VolumeSpec
 from pyswarm.stack_names import stack_labels, stack_of
 
 _KEPT_TIMES = 20
+"""The most entries of `Volume.replaced_at`."""
 
 
 def copy_on(volume: Volume, node_id: str) -> VolumeCopy | None:

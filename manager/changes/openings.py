@@ -27,9 +27,9 @@ def find_staged(tx: Transaction) -> list[Reason]:
     openings = describe_openings(
         _read_specs(tx, map(tx.original, (*after, *changed))), _read_specs(tx, after)
     )
-    for record in (
-        record for record in tx.view.all(StackPreviews) if not record.active
-    ):  # for previews to come
+    for record in tx.view.all(StackPreviews):
+        if record.active:
+            continue  # its previews were compared above; otherwise the settings stand for those to come
         earlier = tx.original(record)
         if isinstance(earlier, StackPreviews) and earlier.settings and (settings := record.settings):
             openings += describe_openings(

@@ -1,7 +1,8 @@
 """Compares the nodes' disks with the volume records that may be wrong (`Volume.unchecked_nodes`).
 
 A record from a backup does not know the moves, restores and failovers since. A restore that was aborted at its very end
-may have replaced the data all the same. At any other time the record decides, so that no node can claim a volume."""
+may have replaced the data all the same. A record that was inferred from the nodes' lists may name a replica. At any
+other time the record decides, so that no node can claim a volume."""
 
 from __future__ import annotations
 
