@@ -318,8 +318,9 @@ class Access:
 
     def _authorize_hosts(self, view: View, before: Service | None, after: Service | None) -> None:
         """Raise PermissionDenied if the change affects what answers at a reserved host. Scaling does not."""
+        # A path below the service's own `/` gets only requests that the service had already.
         known = {route.address for route in (before.routes if before else ())}
-        hosts = {route.host for route in (after.routes if after else ()) if route.address not in known}
+        hosts = {r.host for r in (after.routes if after else ()) if not {r.address, r.host} & known}
         # A removal counts too: it would pass the host's requests on to a wildcard.
         if (served := reserved_hosts.served_by(view, before)) and _serving_fields(before) != _serving_fields(
             after

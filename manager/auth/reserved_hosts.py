@@ -53,9 +53,9 @@ def setting_of_secret(view: View, secret_id: str) -> str:
     return next((of_settings(view.settings)[host] for host in hosts), "")
 
 
-def check_new(view: View, urls: Iterable[str]) -> None:
+def check_new(view: View, before: ClusterSpec, after: ClusterSpec) -> None:
     """Raise Conflict if an operator may have taken a path on another stack's host before it becomes reserved."""
-    for host in sorted(set(_parse_hosts(urls)) - of_settings(view.settings).keys()):
+    for host in sorted(of_settings(after).keys() - of_settings(before).keys()):
         services = [
             service
             for service in view.services_at_host(host)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from manager.auth import reserved_secrets
+from manager.auth import reserved_hosts, reserved_secrets
 from manager.auth.redaction import has_password
 from manager.backups.checks import Candidate, prepare_destination, shares_disk
 from manager.backups.cluster_verifier import with_failures_due
@@ -125,6 +125,7 @@ class BackupService:
         validate.secret(secret)
         validate.cluster(spec)
         reserved_secrets.check_new(view, current, spec)
+        reserved_hosts.check_new(view, current, spec)
         return _Setting(spec, state, schedule, secret)
 
     def _candidate(self, view: View, request: SetUpBackupsRequest) -> Candidate:

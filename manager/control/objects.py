@@ -9,7 +9,7 @@ from functools import partial
 from typing import TypeVar
 
 from manager import query
-from manager.auth import reserved_secrets
+from manager.auth import reserved_hosts, reserved_secrets
 from manager.auth.redaction import box, redacted
 from manager.backup_series import end_restore, request_state_backup
 from manager.bundles.references import claim_bundles
@@ -228,6 +228,7 @@ class ObjectService:
         cluster = with_ui_link(tx, cluster, host, self.factory.seal)
         changed = desired.update_cluster(tx, cluster, spec, lambda c: self.manager.locked(c, False))
         reserved_secrets.check_new(tx.view, cluster.spec, changed.spec)
+        reserved_hosts.check_new(tx.view, cluster.spec, changed.spec)
         return changed
 
     def _update_service(self, tx: Transaction, service: Service, request: UpdateRequest) -> Service:

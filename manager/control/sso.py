@@ -29,7 +29,7 @@ from pyswarm.compatibility import Feature, manager_without
 from pyswarm.errors import Conflict, InUse, Invalid, PermissionDenied
 from pyswarm.objects import Issuer, Secret, SsoAccount, User
 from pyswarm.rules.sign_in import CALLBACK_PATH
-from pyswarm.specs import SecretSpec, SsoProvider, SsoSettings
+from pyswarm.specs import ClusterSpec, SecretSpec, SsoProvider, SsoSettings
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.sso import MAX_TEXT, check_settings
 
@@ -85,8 +85,10 @@ class SsoService:
         endpoints: tuple[str, ...] = ()
         if client := await self._controller.read_latest(client_to_check):
             endpoints = await self._ask(client.discover_endpoints)
-            urls = (client.provider.issuer, *endpoints)
-            await self._controller.read_latest(lambda view: reserved_hosts.check_new(view, urls))
+            trusted = ClusterSpec(sso=SsoSettings(provider=client.provider, endpoints=endpoints))
+            await self._controller.read_latest(
+                lambda view: reserved_hosts.check_new(view, view.settings, trusted)
+            )
             await self._ask(client.check)
         return await self._controller.submit(self._permissions.authorized(peer, write))
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+import string
 from collections.abc import Callable
 from dataclasses import dataclass
+from urllib.parse import quote
 
 from manager.auth.rbac import access_of, session_digest
 from manager.controller import Controller
@@ -54,12 +56,13 @@ class VisitService:
     def _ticket(self, request: VisitRequest, session: str, proxy_credentials: bytes) -> str:
         from joserfc import jwk, jwt  # most managers never need it
 
+        path = quote(request.path, safe=string.punctuation)
         claims = {
             "aud": request.host,
             "exp": int(self.clock.now()) + sign_in.TICKET_LIFETIME,
             "sid": sign_in.session_id(session_digest(session)),
             "state": request.state,
-            "path": request.path if _PATH.fullmatch(request.path) else "/",
+            "path": path if _PATH.fullmatch(path) else "/",
         }
         key = jwk.OctKey.import_key(sign_in.signing_key(proxy_credentials, "ticket"))
         return jwt.encode({"alg": "HS256"}, claims, key)

@@ -8,7 +8,7 @@ from manager.changes import openings
 from manager.notifications import outbox
 from manager.notifications.quoting import body_of
 from manager.planner import Transaction
-from pyswarm.objects import Notice, Reason, Service, StackPreviews
+from pyswarm.objects import Channel, Notice, Reason, Service, StackPreviews
 from pyswarm.stack_names import stack_of
 
 
@@ -21,7 +21,12 @@ def report_openings(tx: Transaction) -> None:
 
 
 def report(tx: Transaction, stack: str, title: str, reasons: Sequence[Reason]) -> None:
-    """Notify the channels that would hear of a failed deploy."""
+    """Notify the channels that would hear of a failed deploy of this stack, or of another at the same hosts."""
     title, body = f"{stack or 'cluster'}: {title}", body_of(*(reason.text for reason in reasons))
-    owner = tx.view.stack(stack).owner
-    outbox.post(tx, Notice(topic="deploy-failure", stack=owner, level="warning", title=title, body=body))
+    hosts = {reason.argument("address").partition("/")[0] for reason in reasons}
+    neighbors = {stack_of(service) for host in hosts for service in tx.view.services_at_host(host)}
+    channels = list(tx.view.all(Channel))
+    for owner in (tx.view.stack(name).owner for name in (stack, *sorted(neighbors))):
+        notice = Notice(topic="deploy-failure", stack=owner, level="warning", title=title, body=body)
+        outbox.post(tx, notice, channels)
+        channels = [channel for channel in channels if not outbox.wants(channel, notice)]

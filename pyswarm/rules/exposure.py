@@ -188,8 +188,7 @@ def _find_other_ways(own: Sequence[Route], spec: ServiceSpec, new: Route, prefix
 
 
 def _needs_login(route: Route, prefix: str) -> bool:
-    is_open = prefix.startswith(tuple(map(_prefix, route.open_paths)))
-    return bool(route.passwords or (route.sign_in and not is_open))
+    return bool(route.passwords or (route.sign_in and not _is_below(prefix, route.open_paths)))
 
 
 def _find_lowered(old: Route, new: Route, prefix: str) -> Iterator[Guard]:

@@ -48,6 +48,22 @@ def test_a_terminal_asks_and_the_channels_hear(tmp_path, project, monkeypatch, c
         assert WARNING in notice.body
 
 
+def test_the_channels_of_each_stack_at_the_host_hear_once(tmp_path, project):
+    channels = {"all": (), "shop": ("shop",), "blog": ("blog",), "other": ("other",)}
+    with running_with_domains(tmp_path / "run") as swarm:
+        swarm._call(
+            lambda tx: [
+                tx.put(Channel(id=name, topics=("deploy-failure",), stacks=stacks))
+                for name, stacks in channels.items()
+            ]
+        )
+        for stack, domain in (("shop", PRIVATE), ("blog", "a.test/admin/blog")):
+            write(project, {"web": service(**{"x-pyswarm": {"domains": [domain]}})}, name=stack)
+            swarm("stack", "deploy")
+        heard = swarm.objects(lambda view: {channel.id: len(channel.outbox) for channel in view.all(Channel)})
+        assert heard == {"all": 1, "shop": 1, "blog": 1, "other": 0}
+
+
 def test_compose_down_names_the_path_that_falls_to_another_service(tmp_path, project):
     with running_with_domains(tmp_path / "run") as swarm:
         write(project, services(PRIVATE), name="shop")

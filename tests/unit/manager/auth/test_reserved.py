@@ -267,6 +267,15 @@ async def test_only_an_administrator_takes_a_host_that_a_setting_trusts(setting)
         await c.create(ROOT, service=routed(service("auth"), "id.corp.test"))
 
 
+async def test_no_setting_begins_to_trust_a_host_where_an_operator_has_a_path():
+    async with cluster() as c:
+        ann = await c.user("ann", OPERATOR)
+        await c.create(ROOT, service=routed(service("ca"), "ca.corp.test"))
+        await c.create(ann, service=routed(service("blog"), "ca.corp.test/acme"))
+        with pytest.raises(Conflict, match="blog_web, ca_web share it"):
+            await configure(c, acme=AcmeSettings(directory="https://ca.corp.test/acme"))
+
+
 async def test_an_operator_can_only_scale_a_service_at_a_reserved_host():
     async with cluster() as c:
         ann = await c.user("ann", OPERATOR)
@@ -281,7 +290,9 @@ async def test_an_operator_can_only_scale_a_service_at_a_reserved_host():
             with pytest.raises(PermissionDenied, match="reserved for the cluster's setting"):
                 await attempt()
         await c.update(ann, provider, replace(provider.spec, mode=ServiceMode(replicas=2)))
-        await c.update(ann, wildcard, routed(service("blog", user="other"), "*.corp.test"))
+        await c.update(
+            ann, wildcard, routed(service("blog", user="other"), "*.corp.test", "*.corp.test/admin")
+        )
         access, view = Access("ann", grants=(OPERATOR,)), c.leader.controller.state.view
         assert not may_enter(access, view, Task(id="t1", service_id=provider.id))
         assert may_enter(access, view, Task(id="t2", service_id=wildcard.id))

@@ -334,7 +334,8 @@ async def test_a_ticket_leads_only_to_a_private_domain_of_this_cluster(site, pro
         "/a?b=%20": "/a?b=%20",
         "@evil.test": "/",
         ".evil.test": "/",
-        "/\r\nX: y": "/",
+        "/\r\nX: y": "/%0D%0AX:%20y",
+        "/café": "/caf%C3%A9",
     }.items():
         (ticket,) = parse_qs(urlsplit(await visit("app.test", path)).query)["ticket"]
         assert json.loads(base64.urlsafe_b64decode(ticket.split(".")[1] + "=="))["path"] == expected
