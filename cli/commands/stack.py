@@ -17,6 +17,7 @@ from cli.app import (
     frees_space,
     quiet_option,
     read_only,
+    show_warning,
     task_options,
     warn,
 )
@@ -185,6 +186,8 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
         warn(f"Removing stack {name} on {current_app().cluster_description}")
         for action in response.actions:
             click.echo(action_line(replace(action, action="remove")))
+        for opening in response.openings:
+            show_warning(opening.text)
         removed.append(name)
         if name in previews:
             warn("It is a preview, so its volumes and variables are deleted too")

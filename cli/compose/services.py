@@ -106,7 +106,7 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
     if options.no_recreate:
         specs = _without_changes(scope, specs)
     risks = await check_writers(scope.client, *specs.services)
-    if any(spec.domains for spec in specs.services):
+    if any(spec.domains for spec in (*specs.services, *(service.spec for service in scope.services))):
         risks += await check_openings(scope.client, specs.services)
     confirm_risks(risks, yes=options.yes or settings().dry_run)
     previous = {task.id for task in scope.tasks}

@@ -252,6 +252,34 @@ async def test_a_websocket_needs_the_cookie(rig):
         await rig.client.ws_connect(rig.url("app.test/ws"))
 
 
+async def test_an_open_websocket_outlasts_its_session(rig):
+    async with rig.client.ws_connect(rig.url("app.test/ws"), headers=cookie()) as stream:
+        await rig.serve(*rig.apps, web_ui(BOB))
+        assert (await rig.fetch("app.test/", headers=cookie())).status == 401
+        await stream.send_str("hello")
+        assert await stream.receive_str() == "hello"
+
+
+async def test_the_identity_is_in_each_documented_header(rig):
+    await rig.serve(*rig.apps, web_ui(replace(ANN, name="ann", groups=("5%", "a,b", "c|d"))))
+    seen = await rig.seen("app.test/", headers=cookie())
+    assert seen["remote-user"] == seen["x-forwarded-user"] == seen["x-webauth-user"] == "ann"
+    assert seen["remote-email"] == seen["x-forwarded-email"] == ANN.email
+    assert seen["remote-groups"] == seen["x-forwarded-groups"] == "5%25,a%2Cb,c%7Cd"
+
+
+async def test_an_open_path_has_only_the_documented_characters(rig):
+    expected = {"hooks/aZ0._~@:+=,()$!-": 200}
+    expected |= dict.fromkeys(("hooks/.env", "hooks//a", "hooks/a*", "hooks/a%20b"), 401)
+    assert await statuses_at(rig, "app.test", expected) == expected
+
+
+async def test_a_sibling_host_may_use_the_methods_that_only_read(rig):
+    headers = {"Origin": "https://blog.app.test", **cookie()}
+    for method in ("GET", "HEAD", "OPTIONS"):
+        assert (await rig.fetch("app.test/", method, headers=headers)).status == 200
+
+
 async def test_a_removed_session_ends_without_a_reload_and_the_gate_fails_closed(rig):
     async def status(*services, **claims):
         await rig.serve(*services)

@@ -3,6 +3,7 @@
 import asyncio
 import json
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -14,6 +15,25 @@ from tests.unit.web_client import web_client_over
 
 WARNING = "makes a.test/admin public"
 PRIVATE = {"host": "a.test", "path": "/admin", "allow": "192.0.2.1"}
+
+
+@pytest.fixture
+def swarm(tmp_path, monkeypatch):
+    """A cluster with a channel. Its commands run on a terminal that answers no question."""
+    terminal = SimpleNamespace(isatty=lambda: True)
+    monkeypatch.setattr("cli.pruning.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    with running_with_domains(tmp_path / "run") as swarm:
+        add_channel(swarm)
+        yield swarm
+
+
+def add_channel(swarm):
+    swarm._call(lambda tx: tx.put(Channel(id="chat", topics=("deploy-failure",))))
+
+
+def read_notice(swarm):
+    (notice,) = swarm.objects(lambda view: view.get(Channel, "chat").outbox)
+    return notice.body
 
 
 def services(*domains):
@@ -31,37 +51,62 @@ def services(*domains):
         "stack deploy -d",
     ],
 )
-def test_a_terminal_asks_and_the_channels_hear(tmp_path, project, monkeypatch, command):
-    terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.pruning.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
-    with running_with_domains(tmp_path / "run") as swarm:
-        for domain in ("a.test/admin", PRIVATE):
-            write(project, services(domain), name="shop")
-            swarm("stack", "deploy")
-        write(project, services("a.test/admin"), name="shop")
-        swarm._call(lambda tx: tx.put(Channel(id="chat", topics=("deploy-failure",))))
-        before, words = specs(swarm), command.split()
-        assert WARNING in swarm(*words, code=130).stderr
-        assert specs(swarm) == before
-        assert swarm(*words[:2], "--yes", *words[2:]).stderr.count(WARNING) == 1
-        (notice,) = swarm.objects(lambda view: view.get(Channel, "chat").outbox)
-        assert WARNING in notice.body
+def test_a_terminal_asks_and_the_channels_hear(swarm, project, command):
+    for domain in ("a.test/admin", PRIVATE):
+        write(project, services(domain), name="shop")
+        swarm("stack", "deploy")
+    write(project, services("a.test/admin"), name="shop")
+    before, words = specs(swarm), command.split()
+    assert WARNING in swarm(*words, code=130).stderr
+    assert specs(swarm) == before
+    assert swarm(*words[:2], "--yes", *words[2:]).stderr.count(WARNING) == 1
+    assert WARNING in read_notice(swarm)
 
 
-def test_the_channels_of_each_stack_at_the_host_hear_once(tmp_path, project):
-    channels = {"all": (), "shop": ("shop",), "blog": ("blog",), "other": ("other",)}
-    with running_with_domains(tmp_path / "run") as swarm:
-        swarm._call(
-            lambda tx: [
-                tx.put(Channel(id=name, topics=("deploy-failure",), stacks=stacks))
-                for name, stacks in channels.items()
-            ]
-        )
-        for stack, domain in (("shop", PRIVATE), ("blog", "a.test/admin/blog")):
-            write(project, {"web": service(**{"x-pyswarm": {"domains": [domain]}})}, name=stack)
-            swarm("stack", "deploy")
-        heard = swarm.objects(lambda view: {channel.id: len(channel.outbox) for channel in view.all(Channel)})
-        assert heard == {"all": 1, "shop": 1, "blog": 1, "other": 0}
+@pytest.mark.parametrize("domains", [["a.test/admin"], []], ids=["guard", "last domain"])
+def test_compose_up_asks_before_it_removes_protection(swarm, project, domains):
+    swarm.played.answers["image.inspect"] = {"Id": "sha256:abc", "Config": {}, "Os": "linux"}
+    write(project, services(PRIVATE), name="shop")
+    swarm("stack", "deploy")
+    write(project, services(*domains), name="shop")
+    before = specs(swarm)
+    assert WARNING in swarm("compose", "up", "-d", "--allow-stack", "admin", code=130).stderr
+    assert specs(swarm) == before
+
+
+def test_stack_rm_only_warns(swarm, project):
+    for name, spec in services(PRIVATE).items():
+        write(project, {name: spec}, name=name)
+        swarm("stack", "deploy")
+    assert WARNING in swarm("stack", "rm", "admin").stderr
+    assert WARNING in read_notice(swarm)
+
+
+def test_a_restore_in_place_warns_that_withdrawn_access_is_back(swarm, tmp_path, monkeypatch):
+    """The restore's own steps are replaced, because they restart this machine's daemons."""
+    (backup := tmp_path / "backup").write_text("state")
+    node = SimpleNamespace(state=tmp_path, node_id="m1")
+    monkeypatch.setattr("cli.backups.journal.existing_node", lambda _: node)
+    monkeypatch.setattr("cli.backups.new_machine.is_repeated", Mock(return_value=False))
+    monkeypatch.setattr("cli.machine.state_backups.needs_passphrase", Mock(return_value=False))
+    monkeypatch.setattr("cli.machine.restoring.restore_in_place", Mock())
+    assert "access that was withdrawn since is back" in swarm("restore", str(backup)).stderr
+
+
+def test_domain_ls_shows_the_guard_of_a_moving_domain_as_it_is_served(swarm, project):
+    def move(**guard):
+        domains = {"x-pyswarm": {"domains": [{"host": "a.test", **guard}]}}
+        write(project, {"web": service(), "next": service(environment=["HANG=1"], **domains)}, name="shop")
+        swarm("stack", "deploy", "-d", "--yes")
+        assert swarm.objects(lambda view: view.service_named("shop_web").outgoing_routes)
+        return swarm("domain", "ls").stdout
+
+    swarm("swarm", "update", "--ui-domain", "ui.test")
+    domains = [{"host": "a.test", "port": 80, "sign_in": True}]
+    write(project, {"web": service(**{"x-pyswarm": {"domains": domains}})}, name="shop")
+    swarm("stack", "deploy")
+    assert "any user" in move()
+    assert "group:devs" in move(sign_in=["group:devs"])
 
 
 def test_compose_down_names_the_path_that_falls_to_another_service(tmp_path, project):
@@ -107,3 +152,13 @@ async def test_a_docker_client_gets_a_warning(tmp_path):
         version = (await rest("GET", "/services/web"))["Version"]["Index"]
         answer = await rest("POST", f"/services/web/update?version={version}&rollback=previous", {})
         assert WARNING in answer["Warnings"][0]
+
+
+async def test_the_channels_hear_of_a_docker_clients_removal(tmp_path):
+    async with rest_over(tmp_path) as rest:
+        await asyncio.to_thread(add_channel, rest.manager)
+        for name, domain in {"web": "a.test", "admin": "a.test/admin,allow=::1"}.items():
+            command = f"service create -d --name {name} --domain {domain} app"
+            await asyncio.to_thread(rest.manager, *command.split())
+        await rest("DELETE", "/services/admin")
+        assert WARNING in read_notice(rest.manager)

@@ -8,10 +8,13 @@ from dataclasses import replace
 import pytest
 
 from manager.auth import reserved_secrets
+from manager.auth.builds import sandboxed
 from manager.auth.command_permissions import may_enter
 from manager.auth.rbac import Access
 from manager.git import sources
+from manager.git.builds import confined
 from pyswarm.api import Empty, RemoveRequest, SpecBox, UpdateRequest
+from pyswarm.api.node_commands import BuildImage, BuildInSandbox
 from pyswarm.errors import Conflict, InUse, PermissionDenied
 from pyswarm.objects import GitSettings, GitSource, Grant, Secret, Service, Task
 from pyswarm.specs import (
@@ -33,6 +36,7 @@ from pyswarm.specs import (
 )
 from tests.unit.leader import task
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster, of, service
+from tests.unit.manager.releases.staged_shop import FACTORY
 from tests.unit.manager.routed_specs import routed
 
 pytestmark = pytest.mark.usefixtures("cheap_hashing")
@@ -307,3 +311,21 @@ async def test_an_operator_cannot_mount_a_secret_of_the_service_at_a_reserved_ho
         await store_settings(c, sso=SSO)
         with pytest.raises(PermissionDenied, match="secret key, which is reserved"):
             await c.create(ann, service=with_container(service("reader"), secrets=key))
+
+
+@pytest.mark.parametrize("builder", ["operator", "repository"])
+async def test_only_an_administrator_builds_the_image_of_the_service_at_a_reserved_host(builder):
+    def build(view):
+        command = BuildImage(context="-", stack="blog", tags=("shop-web",)).command()
+        if builder == "repository":
+            return confined(view, FACTORY, command)
+        return sandboxed(Access("ann", grants=(SHOP,)), view, command, {})
+
+    async with cluster() as c:
+        source = GitSource(id="blog", settings=GitSettings(url="/blog.git"))
+        await c.leader.controller.submit(lambda tx: tx.put(source))
+        await c.create(ROOT, service=routed(service(image="shop-web"), "id.corp.test"))
+        assert build(c.leader.controller.state.view).verb == BuildInSandbox.verb
+        await store_settings(c, sso=SSO)
+        with pytest.raises(PermissionDenied, match="may not build shop-web"):
+            build(c.leader.controller.state.view)

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
+import ssl
 import time
 from dataclasses import dataclass, replace
+from types import SimpleNamespace
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
@@ -14,17 +16,25 @@ from aiohttp import DummyCookieJar
 from aiohttp.test_utils import TestClient, TestServer
 from joserfc import jwk, jwt
 
+from manager import bootstrap
 from manager.auth import passwords, reserved_hosts
 from manager.auth.oidc import OidcClient
+from manager.auth.rbac import access_of
+from manager.certificates.pem import CLUSTER_CA
 from manager.control import users
 from manager.dispatcher.proxy_table import ProxyTracker
+from manager.store.backup import Backup
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
-from pyswarm.objects import Secret
+from pyswarm.errors import PermissionDenied
+from pyswarm.images.access import RegistryAccess
+from pyswarm.objects import Issuer, Node, Secret
 from pyswarm.specs import SsoProvider
+from pyswarm.transport import node_proxy, pki
+from pyswarm.transport.rpc import Peer
 from tests import oidc_provider
 from tests.oidc_provider import CLIENT_ID, CLIENT_SECRET, new_key
-from tests.unit.previews import deploy_preview, running_with_domains, write_shop
+from tests.unit.previews import PREVIEWS, deploy_preview, running_with_domains, write_shop
 from tests.unit.stack_releases import service, write
 from web import sign_in
 from web.app import application
@@ -137,6 +147,117 @@ async def test_a_person_gets_the_roles_of_her_groups_and_is_known_by_subject(sit
     assert not await site.sign_in(groups=["other"])
     assert await site.user(ann) is None
     assert "ann@shop.test none" in await site.roles()
+
+
+async def test_roles_add_up_and_a_person_without_a_mapping_learns_what_was_reported(site):
+    claims = {"groups": ["sales"], **verified("ann@a.test")}
+    _, answer, _ = await site.ask("POST", "/api/sso/finish", *await site.begin(**claims))
+    assert "the groups sales and the verified address ann@a.test" in answer["error"]
+    await site.cli(
+        "user", "sso", "--group", "sales", "operator=crm", "--email", "ann@a.test", "operator=blog"
+    )
+    session = await site.sign_in(**claims | {"groups": ["sales", "devs"]})
+    assert set((await site.ask("GET", "/api/session", session))[1]["user"]["stacks"]) == {
+        "blog",
+        "crm",
+        "shop",
+    }
+
+
+async def test_a_mapping_for_a_group_that_was_not_stored_needs_the_next_sign_in(site):
+    groups = [f"{number:099}" for number in range(11)]  # each takes 100 bytes with its comma
+    await site.sign_in(groups=groups, **verified("ann@shop.test"))
+    await site.cli("user", "sso", "--group", groups[9], "viewer", "--group", groups[10], "admin")
+    assert await site.roles() == ["ann@shop.test viewer"]
+    await site.sign_in(groups=groups, **verified("ann@shop.test"))
+    assert "admin" in (await site.roles())[0]
+
+
+async def test_an_unusable_address_or_another_issuer_gives_another_name(site):
+    claims = {"preferred_username": "ann", **verified("o'hara@shop.test")}
+    first = await site.user(await site.sign_in(**claims))
+    with oidc_provider.serving() as site.provider:
+        await asyncio.to_thread(
+            connect, site.manager, site.provider.issuer, "--email", "*@shop.test", "guest"
+        )
+        second = await site.user(await site.sign_in(**claims))
+    assert first != second and first.startswith("ann-") and second.startswith("ann-")
+
+
+async def test_roles_can_come_from_another_claim_and_scopes_can_be_set(site):
+    await site.cli("user", "sso", "--groups-claim", "roles", "--scope", "profile", "--scope", "email")
+    assert "scope=openid+profile+email&" in (await site.ask("POST", "/api/sso/begin"))[1]["url"]
+    assert await site.sign_in(roles=["devs"])
+    assert not await site.sign_in(groups=["devs"])
+
+
+async def test_a_session_lasts_12_hours_but_not_through_a_restore(site):
+    await site.sign_in(groups=["devs"])
+    cluster = site.manager.objects(lambda view: view.cluster)
+    (user,) = cluster.users
+    assert user.sessions[0].limit == user.created_at + 12 * 3600
+    backup = Backup(objects=(cluster,), created_at=0.0, revision=1)
+    restored, _ = bootstrap._restored_records(backup, cluster, Node(id="new"), 0.0)
+    assert restored.users == (replace(user, sessions=()),)
+
+
+async def test_a_context_outlasts_her_session_and_follows_the_mappings(site):
+    def read_roles(view):
+        return [
+            grant.role for grant in access_of(view, Peer("user", user.id), user.sessions[0].limit + 1).grants
+        ]
+
+    await site.sign_in(groups=["devs"])
+    (user,) = site.manager.objects(lambda view: view.cluster.users)
+    assert site.manager.objects(read_roles) == ["operator"]
+    await site.cli("user", "sso", "--group", "devs", "none")
+    assert site.manager.objects(read_roles) == []
+    await site.cli("user", "rm", user.name)
+    with pytest.raises(PermissionDenied, match="user was removed"):
+        site.manager.objects(read_roles)
+
+
+def test_a_new_domain_for_the_web_ui_changes_the_cookies_key(manager):
+    before = manager.objects(lambda view: view.cluster.ui_link)
+    manager("swarm", "update", "--ui-domain", "ui2.test")
+    assert manager.objects(lambda view: view.cluster.ui_link).proxy != before.proxy
+
+
+def test_a_terminal_asks_for_the_client_secret(manager, provider, monkeypatch):
+    monkeypatch.setattr("cli.commands.sso.sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True)))
+    manager("user", "sso", "--off")
+    options = ("--issuer", provider.issuer, "--client-id", CLIENT_ID, "--allow-http")
+    output = manager("user", "sso", *options, input=f"{CLIENT_SECRET}\n").output
+    assert "Client secret:" in output and CLIENT_SECRET not in output
+
+
+@pytest.mark.parametrize("trusted_by", ["system", "cluster", "flag"])
+def test_the_providers_certificate_needs_a_trusted_ca(manager, tmp_path, monkeypatch, trusted_by):
+    root, root_file = pki.create_root(time.time()), tmp_path / "root.pem"
+    root_file.write_bytes(root.cert)
+    pair = pki.issue(root, pki.Subject("id", "manager", "c"), time.time())
+    (tmp_path / "server.pem").write_bytes(pair.cert + pair.key)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(tmp_path / "server.pem")
+    with oidc_provider.serving(tls) as provider:
+        assert "--cacert" in connect(manager, provider.issuer, code=1).stderr
+        if trusted_by == "system":
+            monkeypatch.setenv("SSL_CERT_FILE", str(root_file))
+        elif trusted_by == "cluster":
+            manager._call(lambda tx: tx.put(Issuer(id=CLUSTER_CA, root=root.cert.decode())))
+        options = ("--cacert", str(root_file)) if trusted_by == "flag" else ()
+        assert provider.issuer in connect(manager, provider.issuer, *options).stdout
+
+
+def test_the_provider_is_reached_through_the_nodes_proxy(provider, monkeypatch):
+    monkeypatch.setattr(RegistryAccess, "is_direct", lambda *_: False)  # loopback would skip the proxy
+    monkeypatch.setenv("no_proxy", "")
+    provider.down = True
+    with oidc_provider.serving() as proxy:
+        proxy.answers[f"{provider.issuer}/.well-known/openid-configuration"] = 200, provider.metadata
+        monkeypatch.setattr(node_proxy, "_current", RegistryAccess(proxy=proxy.issuer))
+        client = OidcClient(SsoProvider(issuer=provider.issuer), "", "")
+        assert f"{provider.issuer}/token" in client.discover_endpoints()
 
 
 async def test_a_token_that_proves_nothing_gives_nothing(site, provider):
@@ -373,6 +494,7 @@ def test_the_provider_is_checked_and_its_secret_is_reserved(manager, provider):
 def test_google_vouches_only_for_the_addresses_that_it_hosts():
     client = OidcClient(SsoProvider(issuer="https://accounts.google.com"), "", "")
     assert client._verified_email([{**verified("ann@shop.test"), "hd": "shop.test"}])
+    assert client._verified_email([verified("ann@gmail.com")])
     assert not client._verified_email([verified("ann@shop.test")])
 
 
@@ -443,3 +565,17 @@ def test_a_branch_cannot_open_a_private_preview(manager, project):
     assert all(replace(each, sign_in=()).passwords for each in routes)
     write_shop(project)
     assert "makes a-shop-x.try.test public" in manager("stack", "plan").output
+
+
+def test_a_preview_has_its_branchs_guards_and_not_productions(manager, project):
+    def write_guard(**guard):
+        domains = [{"host": "shop.test", **guard}]
+        write(project, {"web": service(**{"x-pyswarm": {"domains": domains}})}, name="shop", **PREVIEWS)
+
+    write_guard(sign_in=True)
+    manager("deploy")
+    write_guard(allow="192.0.2.0/24")
+    deploy_preview(manager, "a")
+    table = manager.objects(lambda view: ProxyTracker(view).value)
+    ((route,),) = (entry.routes for entry in table.services if entry.name == "shop--a_web")
+    assert (route.sign_in, route.allow) == ((), ("192.0.2.0/24",))

@@ -11,8 +11,10 @@ from cli.parsing.domains import route
 from manager.auth.rbac import Access
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.releases import deploys
+from manager.routing.previews import read_routed_specs
 from pyswarm.api import DeployRequest, Release
-from pyswarm.objects import PreviewSettings, Service
+from pyswarm.errors import Invalid
+from pyswarm.objects import PreviewSettings, Service, StackPreviews
 from pyswarm.remote.change_risks import check_openings
 from pyswarm.risks.private_domains import describe_openings
 from pyswarm.rules.exposure import keep_protection
@@ -189,3 +191,55 @@ async def test_removing_a_private_successor_opens_the_route_that_it_was_to_take(
     assert [opening.argument("address") for opening in await check_openings(client, removed=["next"])] == [
         "a.test"
     ]
+
+
+@pytest.mark.parametrize(
+    ("current", "added", "expected"),
+    [
+        ("sign-in=ann,open-path=/x", "port=81", "port=81,sign-in=ann,open-path=/x"),
+        ("sign-in", "port=81,sign-in=false", "port=81"),
+        ("sign-in", "basic-auth=s", "basic-auth=s"),
+        ("basic-auth=s,allow=::1", "port=81", "port=81"),
+    ],
+)
+def test_domain_add_keeps_only_sign_in(current, added, expected):
+    assert route(f"a.test,{added}", [route(f"a.test,{current}")]) == route(f"a.test,{expected}")
+
+
+def test_sign_in_cannot_be_combined_with_basic_auth():
+    with pytest.raises(Invalid, match="cannot be combined with `basic_auth`"):
+        validate.service(web("a.test,sign-in,basic-auth=s"))
+
+
+def test_a_services_last_public_host_returns_private():
+    (kept,) = keep_protection({"web": web("admin.test,sign-in")}, [web("shop.test admin.test,sign-in")])
+    assert kept == web("shop.test,sign-in admin.test,sign-in")
+
+
+def test_a_new_host_is_compared_only_with_its_own_service():
+    assert not opened([web("a.test,sign-in")], [web("b.test", name="renamed")])
+    assert opened([web("a.test,sign-in")], [web("a.test", name="renamed")]) == "a.test"
+
+
+def test_the_paths_of_a_rolled_back_new_service_return_to_their_earlier_service():
+    shop = Shop()
+    shop.deploy(web("a.test/admin,port=80,sign-in", name="admin"))
+    assert read_routed_specs(shop.view).keys() == {"web", "admin"}
+    shop.roll_back("atomic")
+    assert read_routed_specs(shop.view) == {"web": GOOD}
+
+
+@pytest.mark.parametrize(("pre_deploy", "admitted"), [((), ("*",)), (("migrate",), ())])
+def test_added_protection_waits_only_for_pre_deploy(pre_deploy, admitted):
+    shop = Shop()
+    shop.deploy(web("a.test,port=80,sign-in", with_container(GOOD, image="crash:1"), pre_deploy=pre_deploy))
+    table = ProxyTracker(shop.view).value
+    assert [r.sign_in for s in table.services for r in s.routes if r.host == "a.test"] == [admitted]
+
+
+def test_a_commit_always_sets_the_previews_protection():
+    public = PreviewSettings(domain="try.test")
+    shop = Shop(previews=replace(public, sign_in=("*",)))
+    request = DeployRequest(stack="shop", services=(GOOD,), previews=public, release=Release(trigger="git"))
+    shop.apply(lambda tx: deploys.deploy(tx, FACTORY, request, Access()))
+    assert shop.view.get(StackPreviews, "shop").settings == public
