@@ -21,7 +21,7 @@ help: ## List the main targets (see also docs/contributing/testing.md)
 deps:
 	@scripts/install-deps.sh --demo
 
-deps-test deps-dev deps-migrate deps-machines:
+deps-test deps-dev deps-extended deps-migrate deps-machines:
 	@scripts/install-deps.sh --$(@:deps-%=%)
 
 deps-dev: deps-s3

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the Debian or Ubuntu packages that a pyswarm node needs. An option adds those for `make demo` (--demo),
-# `make test` (--test), the other tests (--dev), the migration tests (--migrate) or virtual machines (--machines).
+# `make test` (--test), the other tests (--dev, --extended, --migrate) or virtual machines (--machines).
 # Contacts no mirror if all are installed. `--missing` only prints the missing ones, `--list` all that a node needs.
 set -eu
 packages=(etcd-server crun runc conmon buildah nftables libnftables1 iproute2 catatonit
@@ -46,6 +46,7 @@ case "${1:-}" in
             packages=("${fast_tests[@]}")
         fi
         ;;
+    --extended) command -v javac > /dev/null || packages+=(default-jdk-headless) ;;
     --migrate) packages+=(iptables) ;;
     --dev) packages+=("${examples[@]}" "${dev[@]}") ;;
     --machines) packages+=("${machines[@]}") ;;
