@@ -220,6 +220,30 @@ def test_a_guest_opens_only_her_apps_and_signs_out(swarm: LabCluster, page: Page
 
 
 @pytest.mark.extended
+def test_a_failed_sign_out_says_so(swarm: LabCluster, page: Page) -> None:
+    swarm.cli("user", "create", "eve", "--role", "viewer", "--password-stdin", input=PASSWORD)
+    page.goto(f"https://{UI}/")
+    enter_password(page, "eve")
+    button = page.get_by_role("button", name="Sign out")
+    expect(button).to_be_visible()
+    page.route(
+        "**/api/session",
+        lambda route: route.abort() if route.request.method == "DELETE" else route.fallback(),
+    )
+    for path in ("/sign-in", "/"):
+        page.goto(f"https://{UI}{path}")
+        button.click()
+        expect(page.get_by_role("alert").filter(has_text="You may still be signed in.")).to_be_visible()
+        expect(button).to_be_visible()
+    check_both_widths(page, "sign-out-failed")
+
+    page.unroute("**/api/session")
+    button.click()
+    expect(page.get_by_label("User name")).to_be_visible()
+    expect(page.get_by_text("You may still be signed in.")).to_have_count(0)
+
+
+@pytest.mark.extended
 def test_a_form_outlives_the_cookie_but_access_ends_with_the_user(swarm: LabCluster, page: Page) -> None:
     sign_in_as_new_guest(swarm, page, "cat")
     page.locator("[name=note]").fill("draft")

@@ -1,6 +1,6 @@
 // Requests to the web UI's server.
 
-import { confirm, notify, notifyError } from "./notices.js";
+import { confirm, dismissErrors, notify, notifyError } from "./notices.js";
 
 /** An error response; the message is the server's reason. */
 export class RequestError extends Error {
@@ -48,6 +48,12 @@ export async function act(method, path, body, done) {
     notifyError(error.message);
     return null;
   }
+}
+
+/** Signs out. Returns the response, or undefined after showing the error. */
+export function endSession() {
+  dismissErrors();
+  return fetchJson("DELETE", "/api/session").catch((error) => notifyError(`You may still be signed in. Signing out failed: ${error.message}`));
 }
 
 /** Returns a `submit` function for `form`: it posts the values, merged with `more`, and then shows `done(values)`. */

@@ -1,6 +1,6 @@
 // The web UI's frame: sign-in, header, menu, keyboard shortcuts and the banners.
 
-import { act, fetchJson } from "./api.js";
+import { endSession, fetchJson } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
 import { followDismissals } from "./dismissed.js";
 import { h, render } from "./dom.js";
@@ -140,7 +140,7 @@ async function changePassword() {
 }
 
 async function signOut() {
-  if (!(await act("DELETE", "/api/session"))) return;
+  if (!(await endSession())) return;
   session.user = null;
   showSignIn("", "password");
 }

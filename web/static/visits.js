@@ -1,6 +1,6 @@
 // Single sign-on, and the way from the sign-in page back to a private app.
 
-import { act, fetchJson } from "./api.js";
+import { endSession, fetchJson } from "./api.js";
 import { h, render } from "./dom.js";
 
 const RETURN_KEY = "after-sso";
@@ -66,7 +66,7 @@ async function finishAtProvider(answer) {
 }
 
 async function signOut() {
-  if (await act("DELETE", "/api/session")) location.reload();
+  if (await endSession()) location.reload();
 }
 
 /** Adds a way to sign out to the sign-in form, if the browser's session still opens private apps. */
