@@ -85,12 +85,13 @@ export async function confirm(question, { text = "", warnings = [], yes = "Yes",
   return Boolean(
     await dialog(question, (close) => [
       text && h("p", {}, text),
-      warnings.map((warning) => h("p", { class: "bad-text above" }, withCode(`${warning}.`))),
+      warnings.map((warning) => h("p", { class: "bad-text above break" }, withCode(`${warning}.`))),
       h(
         "div",
         { class: "row end" },
-        h("button", { class: "button quiet", onclick: () => close(false) }, no),
-        h("button", { class: danger ? "button danger" : "button primary", autofocus: true, onclick: () => close(true) }, yes),
+        // A warning may follow another question, and a second Enter must not accept it unread.
+        h("button", { class: "button quiet", autofocus: warnings.length > 0, onclick: () => close(false) }, no),
+        h("button", { class: danger ? "button danger" : "button primary", autofocus: warnings.length === 0, onclick: () => close(true) }, yes),
       ),
     ]),
   );

@@ -126,6 +126,7 @@ async def test_the_web_ui_asks(tmp_path):
         for request in (
             ("POST", "/api/compose/deploy", upload("a.test/admin")),
             ("POST", "/api/services/shop_admin/rollback", {}),
+            ("POST", "/api/stacks/shop/revisions/1/rollback", {}),
             ("DELETE", "/api/services/shop_admin/domains?address=a.test/admin"),
             ("DELETE", "/api/services/shop_admin"),
         ):

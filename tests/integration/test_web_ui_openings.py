@@ -1,0 +1,105 @@
+"""The web UI names what a change opens to strangers, and asks first."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.e2e.browser import check, open_web_ui, visit
+from tests.integration.web_pages import check_on_phone, press
+from tests.unit.previews import running_with_domains
+from tests.unit.stack_releases import service, specs, write
+
+HOST = "invoices.accountspayable.backoffice.internal.mycompany.test"
+"""It is wider than a dialog."""
+ADDRESS = f"{HOST}/admin"
+PRIVATE = {"host": HOST, "path": "/admin", "allow": "192.0.2.1"}
+WARNING = f"makes {ADDRESS} public"
+
+
+def build_services(domain):
+    return {"web": service(**{"x-pyswarm": {"domains": [domain]}})}
+
+
+@pytest.fixture
+def manager(tmp_path_factory, project):
+    with running_with_domains(tmp_path_factory.mktemp("manager")) as manager:
+        for stack, domain in (("site", HOST), ("admin", ADDRESS), ("admin", PRIVATE)):
+            write(project, build_services(domain), name=stack)
+            manager("stack", "deploy")
+        yield manager
+
+
+def expect_whole_warning(scope):
+    warning = scope.get_by_text(WARNING)
+    expect(warning).to_be_visible()
+    assert warning.evaluate("text => text.scrollWidth <= text.clientWidth")
+
+
+def remove_domain(page):
+    visit(page, "/domains")
+    page.get_by_role("row").filter(has_text=ADDRESS).get_by_role("button", name="Remove").click()
+    press(page.get_by_role("dialog"), "Remove")
+
+
+def remove_service(page):
+    visit(page, "/services/admin_web")
+    press(page, "Remove")
+    press(page.get_by_role("dialog"), "Remove")
+
+
+def remove_stack(page):
+    visit(page, "/stacks/admin")
+    press(page, "Remove")
+    press(page.get_by_role("dialog"), "Remove")
+
+
+def roll_back_service(page):
+    visit(page, "/services/admin_web")
+    press(page, "Roll back")
+    press(page.get_by_role("dialog"), "Roll back")
+
+
+def roll_back_stack(page):
+    visit(page, "/history/admin/1?rollback")
+    expect_whole_warning(page.get_by_role("region", name="Changes"))
+    press(page, "Roll back admin")
+
+
+def deploy(page):
+    visit(page, "/deploy")
+    page.get_by_label("Stack", exact=True).fill("admin")
+    page.get_by_label("compose.yml").fill(json.dumps({"services": build_services(ADDRESS)}))
+    press(page, "Preview changes")
+    expect_whole_warning(page.locator(".plan"))
+    check_on_phone(page, "opening-plan")
+    press(page, "Deploy admin")
+
+
+def test_each_change_asks_before_it_opens_a_domain(manager, tmp_path_factory):
+    before = specs(manager)
+    with open_web_ui({"PYSWARM_RUN_DIR": str(manager.run_dir)}, tmp_path_factory.mktemp("browser")) as page:
+        question = page.get_by_role("dialog", name="Continue with this change?")
+        for change in (
+            remove_domain,
+            remove_service,
+            remove_stack,
+            roll_back_service,
+            deploy,
+            roll_back_stack,
+        ):
+            change(page)
+            expect_whole_warning(question)
+            page.keyboard.press("Enter")  # one key press too many must open nothing
+            expect(page.get_by_text("You cancelled the change.")).to_be_visible()
+            assert specs(manager) == before
+
+        remove_domain(page)
+        expect(question).to_be_visible()
+        check(page, "opening")
+        check_on_phone(page, "opening")
+        press(question, "Continue")
+        expect(page.get_by_text(f"Removed {ADDRESS}.")).to_be_visible()
+        assert not specs(manager)["admin_web"].domains
