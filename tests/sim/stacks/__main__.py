@@ -1,6 +1,7 @@
 """`python -m tests.sim.stacks` takes the same options as `python -m tests.sim`, and shrinks a failing history.
 
-The seeds from `FIRST_DATA_SEED` on give the histories that are biased to data."""
+The seeds from `FIRST_DATA_SEED` on give the histories that are biased to data, and those from `FIRST_GUARD_SEED` on
+the histories for guards."""
 
 import sys
 from collections import Counter

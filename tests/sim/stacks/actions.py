@@ -74,7 +74,9 @@ def deploy_files(team: Team, flags: str = "") -> Result:
     old_web = team.spec(WEB)
     command = _deploy_command(team, flags)
     result = _release(team, command)
-    works = project.web.startswith("good") and project.migration != "fail"
+    works = (
+        project.web.startswith("good") and project.panel.startswith("good") and project.migration != "fail"
+    )
     if result.code != 0:
         all_worked = whole and before and team.outside.database() is not None and old_web.mode.replicas <= 3
         began = re.search(r"revision \d+ .*failed", result.text)

@@ -6,7 +6,7 @@ behave as in `tests.sim.agent`."""
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from types import SimpleNamespace
 
@@ -14,7 +14,16 @@ from node_agent.task import written_volumes
 from node_agent.task.lifecycle import HealthPolicy, Step, started_before
 from node_agent.task.monitor import Monitor
 from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.objects import Assignments, Reason, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
+from pyswarm.objects import (
+    Assignments,
+    ProxyTable,
+    Reason,
+    Task,
+    TaskState,
+    TaskStatus,
+    TaskStatusUpdate,
+    terminal,
+)
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from tests.sim.agent import Agent, LocalTask
@@ -82,6 +91,8 @@ class StackAgent(Agent):
     def __init__(self, rules: Rules, *args) -> None:
         super().__init__(*args)
         self._rules = rules
+        self.on_table: Callable[[str, ProxyTable], None] = lambda node_id, table: None
+        """Called with the proxy's whole routing table after each change."""
         self.sick: dict[str, int] = {}
         """The tasks whose check has begun to fail, and how often it has failed."""
         self.stuck: set[str] = set()
@@ -91,8 +102,10 @@ class StackAgent(Agent):
         self._writes: dict[str, str] = {}
 
     def apply(self, assignments: Assignments) -> None:
-        known = set(self.tasks_by_id)
+        known, table = set(self.tasks_by_id), self.tables.proxy
         super().apply(assignments)
+        if self.tables.proxy != table:
+            self.on_table(self.node_id, self.tables.proxy)
         for id, local in self.tasks_by_id.items():
             if id not in known and id in self._saved:
                 local.status = started_before(local.status, self._saved[id])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from random import Random
 
@@ -24,10 +25,11 @@ def prepare(team: Team, rng: Random):
     actions.deploy_files(team)
 
 
-def _write_domains(team: Team, domains: list[dict]) -> None:
-    written = tuple({"host": "app.test", **domain} for domain in domains)
-    team.reach.commit_changes_domains = "git" in team.project.features and written != team.project.domains
-    team.project = replace(team.project, domains=written)
+def _write_domains(team: Team, of_web: Sequence[dict], of_panel: Sequence[dict] = ()) -> None:
+    web, panel = (tuple({"host": "app.test", **domain} for domain in own) for own in (of_web, of_panel))
+    written = replace(team.project, domains=web, panel_domains=panel)
+    team.reach.commit_changes_domains = "git" in written.features and written != team.project
+    team.project = written
 
 
 def _choose_domains(rng: Random) -> list[dict]:
@@ -53,16 +55,24 @@ def deploy_guards_with_a_crash(team: Team, rng: Random):
     team.project = working
 
 
+def hand_over_path(team: Team, rng: Random):
+    """Give a path to a second service, with other guards. If that crashes, `web` goes on serving the path."""
+    *kept, moved = team.project.domains
+    _write_domains(
+        team,
+        kept or [{"path": "/api" if moved["path"] == "/" else "/"}],
+        [{"path": moved["path"], **rng.choice(GUARDS)}],
+    )
+    working = team.project
+    team.project = replace(working, panel=rng.choice(("good0", "crash1")))
+    actions.deploy_files(team, rng.choice(("", "--atomic")))
+    team.project = working
+
+
 def edit_guards(team: Team, rng: Random):
     options = "".join(f",{key}={value}" for key, value in rng.choice(GUARDS).items())
     team.run(f"service update --domain-add app.test{rng.choice(('', '/admin', '/api'))}{options} {WEB}")
 
 
-ACTIONS = (
-    deploy_guards,
-    deploy_guards_with_a_crash,
-    edit_guards,
-    edit_guards,
-    actions.deploy,
-    actions.roll_back,
-)
+COMMANDS = {deploy_guards: 3, deploy_guards_with_a_crash: 2, hand_over_path: 2, edit_guards: 4}
+ACTIONS = COMMANDS | {actions.deploy: 2, actions.roll_back: 2, actions.change_leader: 1, actions.repair: 2}

@@ -20,7 +20,7 @@ from pyswarm.transport.wire import from_bytes, to_bytes
 from tests.sim import process
 from tests.sim.clock import VirtualLoop
 from tests.sim.history import Outcome
-from tests.sim.stacks import actions, previews, volume_actions
+from tests.sim.stacks import actions, guards, previews, volume_actions
 from tests.sim.stacks.advice import bring_back_rows
 from tests.sim.stacks.cluster import StackCluster
 from tests.sim.stacks.coverage import pair
@@ -32,6 +32,8 @@ from tests.sim.stacks.terminal import Terminal
 STEPS_PER_HISTORY = 8
 FIRST_DATA_SEED = 1_000_000
 """From this seed on, histories are half as long, and biased to the features and steps that put data at risk."""
+FIRST_GUARD_SEED = 2_000_000
+"""From this seed on, histories change the paths and guards of a domain instead."""
 PREVIEW_SHARE = 0.25
 """Of the histories."""
 TIMINGS = {
@@ -48,7 +50,7 @@ TIMINGS = {
 """Rarer polls than in production, where waiting would take most of a history's CPU time."""
 
 Action = Callable[[Team, Random], bool | None]
-COMMANDS = actions.COMMANDS | volume_actions.COMMANDS
+COMMANDS = actions.COMMANDS | volume_actions.COMMANDS | guards.COMMANDS
 ACTIONS = actions.ACTIONS | volume_actions.ACTIONS
 OVERLAPPING = {
     volume_actions.prune_volumes: 1,
@@ -61,7 +63,7 @@ OVERLAPPING = {
 }
 """The commands that a colleague runs during another command."""
 DISTURBANCES = actions.FAULTS | OVERLAPPING | {actions.interrupt: 3}
-EVENTS = ACTIONS | DISTURBANCES | previews.ACTIONS
+EVENTS = ACTIONS | DISTURBANCES | previews.ACTIONS | guards.COMMANDS
 DATA_FEATURES = ("named volume", "cluster backups", "copies", "failover", "pre_deploy", "canary")
 DATA_ACTIONS = volume_actions.ACTIONS | {
     actions.cut_power: 4,
@@ -107,6 +109,8 @@ class History:
 
     @staticmethod
     def generate(seed: int, length: int = STEPS_PER_HISTORY) -> History:
+        if seed >= FIRST_GUARD_SEED:
+            return History._generate_for_guards(seed, length * 3 // 4)
         if seed >= FIRST_DATA_SEED:
             return History._generate_for_data(seed, length // 2)
         rng = Random(seed)
@@ -133,6 +137,13 @@ class History:
             sequels = SEQUELS.get(steps[-1].action) if steps and rng.random() < 0.6 else None
             steps.append(_choose_step(rng, dict.fromkeys(sequels, 1) if sequels else DATA_ACTIONS, 0.5))
         return History(features, tuple(steps), seed)
+
+    @staticmethod
+    def _generate_for_guards(seed: int, length: int) -> History:
+        rng = Random(seed)
+        features = ((), ("git",), ("canary",), ("git", "canary", "pre_deploy"))[seed % 4]
+        steps = (_choose_step(rng, guards.ACTIONS, 0.5) for _ in range(length))
+        return History(features, (Step(guards.prepare), *steps), seed)
 
     def with_previews(self, rng: Random) -> History:
         """Turn the feature on, and give it the first step and a third of the others."""
@@ -180,6 +191,8 @@ class History:
             patches.enter_context(patch.dict("os.environ", HOME=str(cluster.directory), COLUMNS="400"))
             team.record(f"features {sorted(self.features)}")
             loop.run_until_complete(cluster.start())
+            for agent in cluster.agents.values():
+                agent.on_table = team.reach.note_table
             browser = loop.create_task(team.views.browse())
             try:
                 team.terminal.wait(2.0)

@@ -8,7 +8,7 @@ import math
 import sys
 from collections.abc import Mapping
 from contextlib import ExitStack
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import islice
 from unittest.mock import AsyncMock, patch
 
@@ -18,6 +18,7 @@ from cli.interrupts import StartedWork
 from manager import bootstrap, query, replica_volumes, volume_generations
 from manager.changes import desired, scaling
 from manager.control import variables
+from manager.dispatcher.proxy_table import ProxyTracker
 from manager.orchestrator import (
     canary,
     left_data,
@@ -29,6 +30,7 @@ from manager.orchestrator import (
     volume_replication,
 )
 from manager.releases import deploys, preview_cleanup, rollbacks
+from manager.routing import targets
 from manager.scheduler.scheduler import Scheduler
 from pyswarm.backups import protection
 from pyswarm.diagnosis.convergence import progress
@@ -41,6 +43,7 @@ from pyswarm.rules import generations, jobs, restarts, startup
 from pyswarm.rules.canary import versions
 from tests.sim.stacks import guards
 from tests.sim.stacks.actions import (
+    change_leader,
     change_load,
     cut_power,
     deploy,
@@ -56,7 +59,7 @@ from tests.sim.stacks.actions import (
     toggle_autoscale,
 )
 from tests.sim.stacks.agent import StackAgent
-from tests.sim.stacks.history import FIRST_DATA_SEED, History, Step
+from tests.sim.stacks.history import FIRST_DATA_SEED, FIRST_GUARD_SEED, History, Step
 from tests.sim.stacks.previews import deploy_preview, let_previews_expire, remove_preview
 from tests.sim.stacks.volume_actions import (
     copy_left_data,
@@ -97,6 +100,8 @@ class Mutant:
             histories = map(storm, range(1000))
         else:
             first = FIRST_DATA_SEED if self in DATA_MUTANTS.values() else 0
+            if Step(guards.prepare) in self.shortest.steps:
+                first = FIRST_GUARD_SEED
             generated = map(History.generate, range(first, first + FIRST_DATA_SEED))
             histories = islice(filter(self._is_promising, generated), 100)
         return next((h for h in histories if self.is_found_by(h) and h.play().error is None), None)
@@ -115,6 +120,12 @@ def storm(seed: int) -> History:
 
 def _always(answer):
     return lambda *args, **kwargs: answer
+
+
+def _drop_allow(tracker: ProxyTracker, read_table=ProxyTracker.value.fget):
+    table = read_table(tracker)
+    services = (replace(s, routes=tuple(replace(r, allow=()) for r in s.routes)) for s in table.services)
+    return replace(table, services=tuple(services))
 
 
 async def _always_written(*args):
@@ -359,6 +370,20 @@ MUTANTS = DATA_MUTANTS | {
         lambda running, wanted, *_: wanted,
         "reach:",
         History((), (Step(guards.prepare), Step(guards.deploy_guards_with_a_crash, 0))),
+    ),
+    "the table for a new session lacks allow": Mutant(
+        ProxyTracker,
+        "value",
+        property(_drop_allow),
+        "opens ('app.test",
+        History((), (Step(guards.prepare), Step(guards.edit_guards, 0), Step(change_leader))),
+    ),
+    "a moving route gets its guards only with a ready task": Mutant(
+        targets,
+        "served_route",
+        lambda view, service, route: route,
+        "still admits",
+        History((), (Step(guards.prepare), Step(guards.hand_over_path, 0))),
     ),
     "written volumes are not recorded": Mutant(replica_volumes, "new_records", _always(()), EMPTY),
     "a write during shutdown is not passed on": Mutant(slots, "_pass_on_volumes", _always(None), EMPTY),

@@ -82,6 +82,9 @@ class Project:
     rows_volume: dict = field(default_factory=dict)
     """More keys of the volume `rows`."""
     domains: tuple[dict, ...] = ()
+    panel: str = "good0"
+    panel_domains: tuple[dict, ...] = ()
+    """With these, a second service shares the host of `web`."""
 
     def write(self, directory: Path) -> None:
         (directory / "site").mkdir(exist_ok=True, parents=True)
@@ -93,6 +96,13 @@ class Project:
         services = {"web": self._web(), self.db_name: self._db()}
         if self.features & {"schedule", "nightly"}:
             services["report"] = self._report()
+        if self.panel_domains:
+            settings = {"domains": self.panel_domains, "progress_deadline": "60s", "restart_max_delay": "30s"}
+            services["panel"] = {
+                "image": image("api", self.panel),
+                "restart": "always",
+                "x-pyswarm": settings,
+            }
         seed = {"deploy": {"mode": "replicated-job", "replicas": 2}, "x-pyswarm": {"max_concurrent": 1}}
         services |= self._with("job", seed={"image": image("job", "good0"), **seed})
         services |= self._with(

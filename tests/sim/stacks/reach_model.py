@@ -1,18 +1,25 @@
-"""No commit to the store admits a stranger's request that was refused before, unless a user asked and was told."""
+"""No commit to the store admits a stranger's request that was refused before, unless a user asked and was told.
+
+The routing table of each node follows: it opens only what a commit has opened, and soon refuses what one has closed."""
 
 from __future__ import annotations
 
 import re
+from collections import defaultdict
+from collections.abc import Iterable
 from ipaddress import ip_address, ip_network
 from itertools import product
 
+from pyswarm.objects import ProxyTable
 from tests.sim.stacks.model import require
 
 PATHS = ("/", "/admin", "/admin/hooks", "/api")
 CLIENTS = ("192.0.2.1", "192.0.2.200", "203.0.113.1")
 
+Answers = dict[tuple[str, str], bool]
 
-def answer_requests(routes) -> dict[tuple[str, str], bool]:
+
+def answer_requests(routes) -> Answers:
     """Return whether a stranger is admitted, by address and client. A request without a route is left out."""
     answers = {}
     for route, path, client in product(sorted(routes, key=lambda route: len(route.path)), PATHS, CLIENTS):
@@ -23,10 +30,19 @@ def answer_requests(routes) -> dict[tuple[str, str], bool]:
     return answers
 
 
+def _select(answers: Answers, *, admitted: bool) -> set[tuple[str, str]]:
+    return {request for request, admits in answers.items() if admits == admitted}
+
+
 class ReachModel:
     def __init__(self, exercised: set[str]) -> None:
         self._exercised = exercised
-        self._answers: dict[tuple[str, str], bool] = {}
+        self._answers: Answers = {}
+        self._served = defaultdict[str, Answers](dict)
+        """The answers of each node's routing table."""
+        self._closed = defaultdict[str, set](set)
+        """For each node, the requests that its table has refused, and that no commit has admitted since."""
+        self._leaks: list[str] = []
         self._opened: set[str] = set()
         self._announced: set[str] = set()
         self.commit_changes_domains = False
@@ -39,6 +55,24 @@ class ReachModel:
             key[0] for key, admits in answers.items() if admits and self._answers.get(key) is False
         }
         self._answers = answers
+        for closed in self._closed.values():
+            closed.difference_update(_select(answers, admitted=True))
+
+    def note_table(self, node_id: str, table: ProxyTable) -> None:
+        served = answer_requests(route for service in table.services for route in service.routes)
+        if leaked := self._closed[node_id] & _select(served, admitted=True):
+            self._leaks.append(f"{node_id} opens {min(leaked)} without a request")
+        self._closed[node_id] |= _select(served, admitted=False) - _select(self._answers, admitted=True)
+        self._served[node_id] = served
+
+    def check_tables(self, connected_nodes: Iterable[str]) -> None:
+        require("routing table", not self._leaks, "; ".join(self._leaks[:3]))
+        refused = _select(self._answers, admitted=False)
+        for node_id in connected_nodes:
+            late = refused & _select(self._served[node_id], admitted=True)
+            require("routing table", not late, f"{node_id} still admits {sorted(late)}")
+            if self._closed[node_id]:
+                self._exercised.add("reach: a routing table refuses a stranger")
 
     def hear(self, text: str) -> None:
         self._announced.update(

@@ -185,6 +185,7 @@ class Team:
             command, outline = self._after_interrupt
             require("interrupt", outline == self._outline(), f"`{command}` goes on after Ctrl-C, in silence")
         self.reach.check()
+        self.reach.check_tables(sorted(self.cluster.agents.keys() - self.cluster.lost_nodes()))
         self.previews.check(began)
         self.data.check()
         if self.outside.storage.snapshots:

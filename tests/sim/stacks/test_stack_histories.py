@@ -8,8 +8,8 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.sim.stacks import actions, coverage, guards, previews, sign_in, volume_actions
-from tests.sim.stacks.history import EVENTS, FIRST_DATA_SEED, History, Step, play
+from tests.sim.stacks import actions, coverage, previews, sign_in, volume_actions
+from tests.sim.stacks.history import EVENTS, FIRST_DATA_SEED, FIRST_GUARD_SEED, History, Step, play
 from tests.sim.stacks.mutants import MUTANTS, storm
 from tests.sim.stacks.project import FEATURES, Project
 from tests.suites import parameters
@@ -185,10 +185,7 @@ def test_the_nodes_admit_exactly_the_open_sessions(seed: int) -> None:
 @pytest.mark.sim
 @pytest.mark.parametrize("seed", parameters(range(16), extended=range(2, 16)))
 def test_nothing_opens_without_a_request(seed: int) -> None:
-    rng = Random(seed)
-    features = ((), ("git",), ("canary",), ("git", "canary", "pre_deploy"))[seed % 4]
-    steps = (Step(action, rng.randrange(100)) for action in rng.sample(guards.ACTIONS, len(guards.ACTIONS)))
-    passed(History(features, (Step(guards.prepare), *steps), seed))
+    passed(History.generate(FIRST_GUARD_SEED + seed))
 
 
 @pytest.mark.sim
