@@ -1,4 +1,4 @@
-"""Warns about routes in Traefik labels that nothing in the cluster serves. Does no I/O."""
+"""Warns about Traefik labels that have no effect in the cluster. Does no I/O."""
 
 from __future__ import annotations
 
@@ -17,8 +17,16 @@ def is_traefik(image: str, arguments: Iterable[str]) -> bool:
 
 
 def traefik_warnings(deployed: Iterable[ServiceSpec], cluster: Iterable[ServiceSpec]) -> Iterator[str]:
-    """Yield a warning if deployed services have a Traefik rule and no domain, and no service runs Traefik."""
-    names = sorted(spec.name for spec in deployed if not spec.domains and _has_rule(spec))
+    """Yield warnings for middlewares beside domains, and for rules without a domain if no service runs Traefik."""
+    names: list[str] = []
+    for spec in sorted(deployed, key=lambda spec: spec.name):
+        if spec.domains and _has_label(spec, ".middlewares"):
+            yield (
+                f"the Traefik middlewares in the labels of {spec.name} do not protect its domains: "
+                "give the domains `basic_auth`, `allow` or `sign_in` as needed, and remove the labels"
+            )
+        elif not spec.domains and _has_label(spec, ".rule"):
+            names.append(spec.name)
     if names and not any(map(_runs_traefik, cluster)):
         yield (
             f"nothing serves the routes in the Traefik labels of {', '.join(names)}, because no service runs "
@@ -32,11 +40,11 @@ def _runs_traefik(spec: ServiceSpec) -> bool:
     return spec.name.rpartition("_")[2] == "traefik" or is_traefik(container.image, arguments)
 
 
-def _has_rule(spec: ServiceSpec) -> bool:
+def _has_label(spec: ServiceSpec, suffix: str) -> bool:
     labels = {
         key.lower(): value.lower()
         for key, value in (*spec.task.container.labels.items(), *spec.labels.items())
     }
     return labels.get("traefik.enable") != "false" and any(
-        key.startswith("traefik.") and key.endswith(".rule") for key in labels
+        key.startswith("traefik.") and key.endswith(suffix) for key in labels
     )

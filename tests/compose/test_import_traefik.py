@@ -24,6 +24,8 @@ DEFINED = [
     f"{M}strip.stripprefix.prefixes=/api",
     f"{M}secure.redirectscheme.scheme=https",
     f"{M}safe.headers.frameDeny=true",
+    f"{M}slash.redirectregex.regex=^(.*)/ui$$",
+    f"{M}slash.redirectregex.replacement=$$1/ui/",
     M + r"bare.redirectregex.regex=^https://www\.(.*)",
     M + "bare.redirectregex.replacement=https://$${1}",
 ]
@@ -51,7 +53,7 @@ def traefik(*flags, port="443:443", **more):
 
 
 def convert(file, files=None):
-    imported = import_file(Source("f", json.dumps(file)), read_file=(files or {}).get)
+    imported = import_file(Source("compose.yml", json.dumps(file)), read_file=(files or {}).get)
     return Document(Source("f", imported.text)).data, "\n".join(map(str, imported.notes))
 
 
@@ -76,7 +78,10 @@ def domains(labels, files=None, **services):
             [{"port": 81}],
         ),
         (router(entryPoints="web"), [{"tls": "off"}]),
-        (router() + router("b", entryPoints="web"), [{"https_redirect": False}]),
+        (router() + router("b", entryPoints="web"), [{}]),
+        ([f"{R}a.rule={HOST}"], [{}]),
+        ([*router(entryPoints="${ENTRY:-websecure}"), "traefik.enable=${ON:-true}"], [{}]),
+        (under("/ui", middlewares="slash") + router(), [{"path": "/ui"}, {}]),
         (router() + router("b", entryPoints="web", middlewares="secure"), [{}]),
         (router(middlewares="both"), [{"basic_auth": "auth-users", "allow": LAN}]),
         (router(middlewares="old"), [{"basic_auth": "old-users"}]),
@@ -156,9 +161,14 @@ def test_no_route_gets_around_a_restriction(labels, reason):
         (traefik(volumes=["./missing.yml:/traefik.yml"]), []),
         (traefik(volumes=["./missing:/etc/traefik"], command=[]), []),
         (traefik(port="127.0.0.1:443:443"), []),
+        (traefik(port="${LISTEN:-127.0.0.1:8443}:443"), []),
+        (traefik(port="${LISTEN}:443"), []),
+        (traefik(port="${PORT:-443}:443"), [None]),
+        (traefik(port="443"), []),
+        (traefik("--providers.docker"), []),
         (traefik(port={"host_ip": "${IP:-0.0.0.0}", "published": 443, "target": 443}), []),
-        (traefik("--providers.docker.exposedByDefault=false"), []),
-        (traefik("--providers.docker.constraints=Label(`zone`,`public`)"), []),
+        (traefik("--providers.swarm.exposedByDefault=false"), []),
+        (traefik("--providers.swarm.constraints=Label(`zone`,`public`)"), []),
     ],
 )
 def test_traefiks_own_settings_apply(proxy, allowed):
@@ -185,3 +195,80 @@ def test_traefik_goes_with_its_network_and_volume_unless_it_routes_tcp():
     }
     app["labels"].append("traefik.tcp.routers.ssh.rule=HostSNI(`*`)")
     assert convert(file)[0]["services"]["proxy"]["ports"] == []
+
+
+APP = {"image": "app", "labels": router()}
+
+
+@pytest.mark.parametrize(
+    ("services", "files", "reason"),
+    [
+        ({}, {"docker-compose.override.yaml": f"{R}a.middlewares=auth"}, "docker-compose.override.yaml"),
+        ({"admin": {"label_file": "admin.labels"}}, {}, "admin.labels"),
+        ({"worker": {"extends": "app"}}, {}, "worker extends"),
+        ({"other": {"labels": ["traefik.enable=true"]}}, {}, "traefik.enable is not set"),
+        ({"app": {"labels": [*router(), "traefik.enable=${ON:-true}"]}}, {".env": "ON=false"}, "${ON:-true}"),
+        ({"app": {"labels": router(entryPoints="${ENTRY}")}}, {}, "${ENTRY}"),
+        ({"app": {"labels": router(**{"tls.future": "x"})}}, {}, "tls.future"),
+        ({"app": APP | {"deploy": {"labels": router(middlewares="")}}}, {}, "differ"),
+        ({"app": APP | {"ports": ["127.0.0.1:9229:9229"]}}, {}, "names no port"),
+        ({"proxy": traefik("--providers.docker.exposedByDefault=false")}, {}, "needs traefik.enable"),
+    ],
+)
+def test_a_route_in_doubt_is_refused(services, files, reason):
+    file = {"services": {"app": APP, **services}}
+    data, notes = convert(file, files)
+    assert data == file
+    assert reason in notes
+
+
+@pytest.mark.parametrize(
+    ("text", "published"), [(None, False), ("image: traefik", False), ("image: db", True)]
+)
+def test_an_included_file_blocks_unless_it_is_unrelated(text, published):
+    data, _ = convert({"include": [{"path": ["b.yml"]}], "services": {"app": APP}}, {"b.yml": text})
+    assert ("x-pyswarm" in data["services"]["app"]) == published
+
+
+def test_all_that_traefik_did_is_kept_or_listed():
+    proxy = traefik(
+        "--providers.docker.defaultRule=x",
+        "--certificatesresolvers.a.acme.dnschallenge.provider=x",
+        "--future.setting=hidden",
+        port="8443:443",
+        networks={"sealed": {"aliases": ["sso.test"]}},
+        profiles=["edge"],
+    )
+    app = APP | {"networks": ["sealed"], "expose": [9000, 800]}
+    tunnel = {"command": "--url https://proxy:443", "networks": ["sealed"]}
+    networks = {"sealed": {"internal": True}}
+    data, notes = convert({"services": {"app": app, "proxy": proxy, "tunnel": tunnel}, "networks": networks})
+    assert data["networks"] == networks
+    assert data["services"]["app"]["x-pyswarm"]["domains"] == [{"host": "a.test", "port": 800}]
+    for text in (
+        "--dns-always",
+        "future.setting",
+        "8443",
+        "sso.test",
+        "profiles",
+        "tunnel.command",
+        "tunnel.labels",
+    ):
+        assert text in notes
+    assert "hidden" not in notes
+
+
+def test_plain_http_is_served_with_a_note_if_traefik_did_so():
+    proxy = traefik("--entrypoints.web.address=:80", ports=["80:80", "443:443"])
+    published, notes = domains(router(tls=True) + router("b", entryPoints="web"), proxy=proxy)
+    assert published == [{"host": "a.test", "https_redirect": False}]
+    assert "unencrypted" in notes
+
+
+def test_a_kept_traefik_gets_no_http_routers():
+    stream = "traefik.tcp.routers.ssh.rule=HostSNI(`*`)"
+    data, _ = convert(
+        {"services": {"app": APP, "git": {"labels": [*under("/git"), stream]}, "proxy": traefik()}}
+    )
+    assert data["services"]["app"]["labels"] == {"traefik.enable": "false"}
+    assert data["services"]["git"]["labels"] == [stream]

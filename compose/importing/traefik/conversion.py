@@ -5,11 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from copy import deepcopy
+from functools import partial
 from itertools import islice
+from operator import or_
 
 from compose.importing.document import Data, Document, as_list, pairs
-from compose.importing.traefik.entry_points import ReadFile, entry_points, static_settings
-from compose.importing.traefik.removal import remove_traefik
+from compose.importing.traefik.entry_points import ReadFile, entry_points, port_fields, static_settings
+from compose.importing.traefik.project import MERGE_ADVICE, check_other_files, resolve_variable
+from compose.importing.traefik.removal import remove_traefik, report_settings
 from compose.importing.traefik.routers import Candidate, Routers
 from compose.importing.traefik.selection import select
 from compose.importing.traefik.settings import (
@@ -29,95 +32,143 @@ from pyswarm.validation.domains import basic_auth_users
 MAX_CANDIDATES, MAX_LABELS = 400, 2000
 """Limits on the work, as each candidate is compared with every other."""
 _UNDERSTOOD = re.compile(
-    r"traefik\.(enable$|constraint|docker\.|swarm\.|http\.(routers|services|middlewares)\.)"
+    r"traefik\.(enable$|constraint|(docker|swarm)\.(network|lbswarm)$|http\.(routers|services|middlewares)\.)"
 )
 
 
 def convert_traefik(document: Document, read_file: ReadFile) -> None:
     """Convert the labels. If no router becomes a domain, the document only gets notes."""
-    labels = {
-        name: read_labels(service.get("labels")) | read_labels(pairs(service.get("deploy")).get("labels"))
-        for name, service in document.services.items()
-    }
-    if not any(key.startswith("traefik.") for settings in labels.values() for key in settings):
+    labels = {name: or_(*_read_both_labels(service)) for name, service in document.services.items()}
+    if not any(map(_traefik_labels, labels.values())):
         return
     proxies = [name for name, service in document.services.items() if _runs_traefik(name, service)]
     try:
-        candidates = _read_candidates(document, proxies, labels, read_file)
+        if len(proxies) > 1:
+            raise Unconvertible(f"both {proxies[0]} and {proxies[1]} run Traefik")
+        check_other_files(document, proxies, read_file)
+        proxy = next(iter(proxies), None)
+        static = static_settings(document, document.services[proxy], read_file) if proxy else {}
+        candidates = _read_candidates(document, proxy, static, labels, read_file(".env") or "")
     except Unconvertible as error:
         document.not_converted(
             "services", f"no Traefik router is published, as its restrictions are unknown: {error}"
         )
         return
     published = select(candidates)
+    for candidate in published:
+        _decide_plain_http(document, candidate, proxy)
+        _add_domain(document, candidate)
+    redirected = {route.address for route in published if route.tls and "https_redirect" not in route.options}
     for candidate in candidates:
         if candidate.problem and not candidate.upgrades:
             address = candidate.match.host + candidate.address[1] or "any host"
-            _report(document, candidate, f"({address}) is not published: {candidate.problem}")
-    for candidate in published:
-        _add_domain(document, candidate)
+            if candidate.public and not candidate.tls and candidate.address in redirected:
+                document.note(candidate.labels_path, f"router {candidate.router} becomes a redirect to HTTPS")
+            else:
+                _report(document, candidate, f"({address}) is not published: {candidate.problem}")
     if published:
-        remove_traefik(document, next(iter(proxies), None), labels)
-        if not proxies:
-            document.note(
+        remove_traefik(document, proxy, labels)
+        if proxy:
+            report_settings(document, proxy, static)
+        else:
+            document.not_converted(
                 "services",
                 "Traefik is not in this file: if its entry points or a firewall restricted access, "
                 "add `allow` or `basic_auth` to the domains before you deploy",
             )
 
 
+def _read_both_labels(service: Data) -> tuple[dict[str, str], dict[str, str]]:
+    return read_labels(service.get("labels")), read_labels(pairs(service.get("deploy")).get("labels"))
+
+
+def _traefik_labels(labels: Settings) -> Settings:
+    return {key: value for key, value in labels.items() if key.startswith("traefik.")}
+
+
 def _runs_traefik(name: str, service: Data) -> bool:
-    return name == "traefik" or is_traefik(
-        str(service.get("image")), map(str, as_list(service.get("command")))
-    )
+    fragment = service.keys() <= {"labels", "networks", "deploy"}  # for other services to extend
+    command = map(str, as_list(service.get("command")))
+    return (name == "traefik" and not fragment) or is_traefik(str(service.get("image")), command)
 
 
 def _read_candidates(
-    document: Document, proxies: list[str], labels: Mapping[str, Settings], read_file: ReadFile
+    document: Document, proxy: str | None, static: Settings, labels: Mapping[str, Settings], dotenv: str
 ) -> list[Candidate]:
     if sum(map(len, labels.values())) > MAX_LABELS:
         raise Unconvertible(f"the file has more than {MAX_LABELS} labels")
-    if len(proxies) > 1:
-        raise Unconvertible(f"both {proxies[0]} and {proxies[1]} run Traefik")
-    services = document.services
-    traefik = services[proxies[0]] if proxies else None
-    static = {} if traefik is None else static_settings(document, traefik, read_file)
-    if is_on(static, "providers.file"):
-        document.not_converted(
-            f"services.{proxies[0]}",
-            "the file provider's routers and TLS options: check them for restrictions before you deploy",
-        )
+    services, resolve = document.services, partial(resolve_variable, document, dotenv)
+    traefik = dict(services[proxy]) if proxy else None
+    if traefik:
+        ports = as_list(traefik.get("ports"))
+        traefik["ports"] = [resolve(port) if isinstance(port, str) else port for port in ports]
     providers = sections(static, "providers.")
-    provider = providers.get("docker", {}) | providers.get("swarm", {})
-    default = {"traefik.enable": provider.get("exposedbydefault", "true")}
-    enabled = {
-        name: settings
-        for name, settings in labels.items()
-        if is_on(default | dict(settings), "traefik.enable")
-    }
-    for name, settings in enabled.items():
-        _report_other_labels(document, name, settings)
+    docker, swarm = providers.get("docker", {}), providers.get("swarm", {})
+    if is_on(docker, "swarmmode"):
+        docker, swarm = swarm, docker
+    # If one service asks an unseen Traefik for routes, the others probably have to ask too.
+    opt_in = not proxy and any(is_on(settings, "traefik.enable") for settings in labels.values())
+    enabled: dict[str, Settings] = {}
+    problems: dict[str, str] = {}
+    for name, written in labels.items():
+        on_container, on_service = map(_traefik_labels, _read_both_labels(services[name]))
+        if on_container and on_service and on_container != on_service:
+            raise Unconvertible(f"`labels` and `deploy.labels` of {name} differ: keep only one of them")
+        provider = (docker if on_container else swarm) if on_container != on_service else docker or swarm
+        default = "not set" if opt_in else provider.get("exposedbydefault", "true")
+        settings = {"traefik.enable": default, **written}
+        if is_on(settings, "traefik.enable"):  # also with a variable, so that its restrictions count
+            for key in settings:
+                if re.fullmatch(r"traefik\.(enable|http\..*\.entrypoints)", key):
+                    settings[key] = resolve(settings[key])
+            enabled[name], problems[name] = settings, _service_problem(services, name, settings, provider)
+            if providers and not provider:
+                problems[name] = "Traefik reads only `labels` for Docker, and `deploy.labels` for Swarm"
+            _report_other_labels(document, name, written, provider)
+        elif routers := ", ".join(sections(written, "traefik.http.routers.")):
+            document.not_converted(f"services.{name}.labels", f"router {routers} needs traefik.enable=true")
     candidates = list(
         islice(Routers(enabled, entry_points(static, traefik)).candidates(), MAX_CANDIDATES + 1)
     )
     if len(candidates) > MAX_CANDIDATES:
         raise Unconvertible(f"the labels have more than {MAX_CANDIDATES} routes")
     for candidate in candidates:
-        name = candidate.service
-        if name in proxies:
+        if candidate.service == proxy:
             candidate.problem = "it belongs to Traefik's own service"
-        candidate.problem = candidate.problem or _service_problem(services[name], labels[name], provider)
+        candidate.problem = candidate.problem or problems[candidate.owner] or problems[candidate.service]
+        if not (candidate.problem or candidate.upgrades or candidate.options.keys() & {"port", "redirect"}):
+            _infer_port(document, candidate, services[candidate.service])
+        if not (proxy or candidate.problem or "traefik.enable" in labels[candidate.owner]):
+            document.note(candidate.labels_path, "traefik.enable is not set, and was taken as true")
     return candidates
 
 
-def _service_problem(service: Data, labels: Settings, provider: Settings) -> str:
+def _infer_port(document: Document, candidate: Candidate, service: Data) -> None:
+    """Write out Traefik's choice, the container's lowest port, as far as the file shows it."""
+    ports = [port_fields(port) for key in ("expose", "ports") for port in as_list(service.get(key))]
+    shared = {target for host, published, target in ports if not host and not has_variable(published)}
+    lowest = min((target for *_, target in ports), key=lambda port: (len(port), port), default=None)
+    advice = "set the label loadbalancer.server.port"
+    if lowest in shared and re.fullmatch("[0-9]{1,5}", lowest):
+        candidate.options["port"] = int(lowest)
+        document.note(candidate.labels_path, f"took port {lowest}: if the image has a lower one, {advice}")
+    elif ports:  # a port on one address may be a debugger, beside a lower one that only the image names
+        candidate.problem = f"it names no port, and those of the service may be private: {advice}"
+
+
+def _service_problem(services: Mapping[str, Data], name: str, labels: Settings, provider: Settings) -> str:
     """Return the reason why none of a service's routers may be published, or ""."""
-    if "network_mode" in service:
+    if "network_mode" in services[name]:
         return "a service with a network_mode cannot have domains"
-    if "extends" in service or "label_file" in service or any(key.startswith("$") for key in labels):
-        return "the service may have more labels: import the output of `pyswarm compose config`"
-    if not is_true(labels.get("traefik.enable", provider.get("exposedbydefault", "true"))):
-        return "it may be switched off: write traefik.enable=true"
+    if "extends" in services[name]:
+        return f"the service may have more labels: {MERGE_ADVICE}"
+    if any(key.startswith("$") for key in labels):
+        return "a variable may give the service more labels: write them out"
+    for heir, service in services.items():
+        if service.get("extends") in (name, {"service": name}):
+            return f"{heir} extends the service, and would inherit its domains: {MERGE_ADVICE}"
+    if not is_true(labels["traefik.enable"]):
+        return f"it may be switched off, as traefik.enable is {labels['traefik.enable']}: set it to true"
     if constraints := provider.get("constraints"):
         wanted = re.fullmatch(r"Label\(`([^`]*)`, *`([^`]*)`\)", constraints)
         if not wanted or labels.get(canonical(wanted[1])) != wanted[2]:
@@ -125,24 +176,30 @@ def _service_problem(service: Data, labels: Settings, provider: Settings) -> str
     return ""
 
 
-def _report_other_labels(document: Document, service: str, labels: Settings) -> None:
+def _report_other_labels(document: Document, service: str, labels: Settings, provider: Settings) -> None:
     path = f"services.{service}.labels"
     others = {key: value for key, value in labels.items() if not _UNDERSTOOD.match(key)}
     for kind in sections(others, "traefik."):
-        if kind in ("tcp", "udp"):
-            document.not_converted(
-                path, f"traefik.{kind}: domains serve only HTTP; publish the port with `ports`"
-            )
-        else:
-            document.not_converted(
-                path, f"traefik.{kind}: only the HTTP routers of Traefik 2 and 3 are converted"
-            )
-    if is_true(labels.get("traefik.enable")) and not any(key.endswith(".rule") for key in labels):
-        document.note(path, "no router has a rule: add a domain if the service needs an address")
+        advice = ": it needs Traefik, or else `ports`" if kind in ("tcp", "udp") else ""
+        document.not_converted(
+            path, f"traefik.{kind}: only the HTTP routers of Traefik 2 and 3 are converted{advice}"
+        )
+    routed = "defaultrule" in provider or _traefik_labels(labels)
+    if routed and not any(key.endswith(".rule") for key in labels):
+        document.not_converted(path, "any address from Traefik's defaultRule: add a domain if you need it")
+
+
+def _decide_plain_http(document: Document, candidate: Candidate, proxy: str | None) -> None:
+    address = candidate.match.host + candidate.address[1]
+    if "https_redirect" in candidate.options and not proxy:  # an unseen entry point usually redirects
+        del candidate.options["https_redirect"]
+        document.note(candidate.labels_path, f"{address} redirects to HTTPS, unless you set `https_redirect`")
+    elif candidate.options.keys() & {"https_redirect", "tls"}:
+        document.note(candidate.labels_path, f"{address} is served unencrypted over plain HTTP")
 
 
 def _report(document: Document, candidate: Candidate, text: str) -> None:
-    document.not_converted(f"services.{candidate.service}.labels", f"router {candidate.router} {text}")
+    document.not_converted(candidate.labels_path, f"router {candidate.router} {text}")
 
 
 def _add_domain(document: Document, candidate: Candidate) -> None:

@@ -10,10 +10,11 @@ from dataclasses import dataclass
 from compose.errors import ComposeErrors, Source
 from compose.importing.document import Data, Document, as_list, pairs, plain
 from compose.importing.traefik.settings import (
-    VARIABLE,
     Settings,
     Unconvertible,
+    canonical,
     flatten,
+    has_variable,
     is_on,
     is_true,
     read_labels,
@@ -59,8 +60,10 @@ def static_settings(document: Document, traefik: Data, read_file: ReadFile) -> S
             return _parse_file(text, target)
     variables = {key.replace("_", "."): value for key, value in flatten(pairs(traefik.get("environment")))}
     settings = flags or sections(variables).get("traefik", {})
-    if "configfile" in settings or not settings or (not flags and "env_file" in traefik):
-        raise Unconvertible("Traefik's own settings cannot be read")
+    incomplete = "extends" in traefik or (not flags and "env_file" in traefik)
+    if "configfile" in settings or not settings or incomplete:
+        expected = settings.get("configfile", "/etc/traefik/traefik.yml")
+        raise Unconvertible(f"Traefik's own settings cannot be read: expected flags, or a mounted {expected}")
     return {key: value or "true" for key, value in settings.items()}
 
 
@@ -118,18 +121,20 @@ def entry_points(settings: Settings, traefik: Data | None) -> dict[str, EntryPoi
 
 
 def _public_port(name: str, address: str, traefik: Data) -> str:
-    host, _, target = VARIABLE.sub(r"\1\2", address).removesuffix("/tcp").rpartition(":")
+    host, _, target = canonical(address).removesuffix("/tcp").rpartition(":")
     on_host = [(host, target, target)] if traefik.get("network_mode") == "host" else []
     for host_ip, published, container_port in on_host or map(port_fields, as_list(traefik.get("ports"))):
         everywhere = {host, host_ip} <= {"", "0.0.0.0", "::", "[::]"}
-        if container_port == target and everywhere and not _PRIVATE.search(name):
+        # A variable in place of the published port may hold an address too.
+        fixed = published and (host_ip or published == target or not has_variable(published))
+        if container_port == target and everywhere and fixed and not _PRIVATE.search(name):
             return published if published in WEB_PORTS else _USUAL_PORTS.get(name, "")
     return ""
 
 
 def port_fields(port: object) -> tuple[str, ...]:
-    """Return the host address, published port and target of an entry of `ports`, with variables as their names."""
-    fields = {key: VARIABLE.sub(r"\1\2", value) for key, value in flatten(port)}
+    """Return the host address, published port and target of an entry of `ports`, with canonical variables."""
+    fields = {key: canonical(value) for key, value in flatten(port)}
     if "" in fields:
         return ("", "", *fields[""].removesuffix("/tcp").rsplit(":", 2))[-3:]
     return tuple(fields.get(key, "") for key in ("host_ip", "published", "target"))

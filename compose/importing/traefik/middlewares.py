@@ -70,7 +70,8 @@ def apply_middlewares(effect: Effect, names: Sequence[str], defined: Mapping[str
     for count in range(MAX_MIDDLEWARES + 1):
         if not pending or effect.upgrades or "redirect" in effect.options:
             return
-        name = local_name(pending.pop(0))
+        written = pending.pop(0)
+        name = local_name(written)
         kinds = sections(defined.get(name, {}))
         try:
             if count == MAX_MIDDLEWARES:
@@ -88,7 +89,7 @@ def apply_middlewares(effect: Effect, names: Sequence[str], defined: Mapping[str
                 raise Unconvertible(f"({kind}) has no equivalent")
         except Unconvertible as error:
             effect.restrictions.add(name)
-            effect.problem = effect.problem or f"middleware {name} {error}"
+            effect.problem = effect.problem or f"middleware {written} {error}"
 
 
 def _items(settings: Settings, name: str) -> list[str]:
@@ -135,8 +136,11 @@ def _redirect_scheme(effect: Effect, name: str, settings: Settings) -> None:
 def _redirect_regex(effect: Effect, name: str, settings: Settings) -> None:
     """Convert the usual redirects between hosts. The file's expression is never run: it could take any time."""
     pattern = settings.get("regex", "").replace("\\", "").removeprefix("^").rstrip("$")
-    if "/.well-known" in pattern:
-        effect.dropped.append(f"middleware {name} (a redirect under /.well-known)")
+    unchanged = re.sub(r"\([^()]*\)", "$", pattern).replace("https?:", "https:")
+    adds_slash = re.sub(r"\$\$(\d|\{\d\})", "$", settings.get("replacement", "")) == f"{unchanged}/"
+    if adds_slash or "/.well-known" in pattern:
+        kind = "that adds a final /" if adds_slash else "under /.well-known"
+        effect.dropped.append(f"middleware {name} (a redirect {kind})")
         return
     source = re.fullmatch(r"(http|https|https\?)://(\(\?:www\.\)\?)?([^/()|*+\[]*/?)\(\.[*+]\)", pattern)
     target = re.fullmatch(r"(https?://.*)\$\$(?:1|\{1\})", settings.get("replacement", ""))
@@ -180,6 +184,7 @@ def _headers(effect: Effect, name: str, settings: Settings) -> None:
 
 def _compress(effect: Effect, name: str, settings: Settings) -> None:
     effect.options["compress"] = True
+    effect.dropped += [f"{key} of middleware {name}" for key in settings if key]
 
 
 def _rate_limit(effect: Effect, name: str, settings: Settings) -> None:

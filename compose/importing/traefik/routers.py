@@ -22,16 +22,10 @@ from compose.importing.traefik.settings import (
 from pyswarm.specs import Route
 from pyswarm.validation.domains import route_problems, split_address
 
-_ROUTER_KEYS = (
-    "rule",
-    "rulesyntax",
-    "entrypoints",
-    "middlewares",
-    "service",
-    "priority",
-    "tls",
-    "observability",
+_ROUTER_KEYS = re.compile(
+    r"rule|rulesyntax|entrypoints|middlewares|service|priority|observability\..*|tls(\.(certresolver|options|domains.*))?"
 )
+_PUBLIC = "a public one has a name like websecure, and a fixed port on all addresses"
 _PLATFORM_MIDDLEWARES = {"redirect-to-https@file": {"redirectscheme.scheme": "https"}}
 """Dokploy defines this one for every project."""
 
@@ -41,6 +35,8 @@ class Candidate(Effect):
     """One alternative of a router's rule, on one entry point."""
 
     router: str
+    owner: str
+    """The Compose service whose labels define the router."""
     service: str
     """The Compose service that gets the requests."""
     rule: str
@@ -48,6 +44,10 @@ class Candidate(Effect):
     public: bool
     internal: bool = False
     """Whether it leads to Traefik's own dashboard or metrics."""
+
+    @property
+    def labels_path(self) -> str:
+        return f"services.{self.owner}.labels"
 
     @property
     def address(self) -> tuple[str, str]:
@@ -85,7 +85,7 @@ class Routers:
         """Return a router's entry points, without those on which no browser can reach it."""
         known = self._entry_points
         named = [
-            known.get(name, EntryPoint(name)) for name in split(canonical(router.get("entrypoints", "")))
+            known.get(canonical(name), EntryPoint(name)) for name in split(router.get("entrypoints", ""))
         ]
         entries = named or [entry for entry in known.values() if entry.default] or list(known.values())
         usable = [
@@ -101,6 +101,7 @@ class Routers:
                 tls,
                 entry.upgrades and not tls,
                 router=name,
+                owner=service,
                 service=service,
                 rule=rule,
                 priority=router.get("priority", "0"),
@@ -109,16 +110,18 @@ class Routers:
             apply_middlewares(
                 candidate, (*entry.middlewares, *split(router.get("middlewares", ""))), self._middlewares
             )
-            unknown = [key for key in sections(router) if key not in _ROUTER_KEYS]
+            unknown = [key for key in router if not _ROUTER_KEYS.fullmatch(key)]
             if router.get("tls.options", entry.tls_options) not in ("", "default"):
                 unknown.append("tls.options")
             candidate.restrictions.update(unknown)
+            if any(key.startswith("tls.domains") for key in router):
+                candidate.dropped.append("tls.domains (each domain gets its own certificate)")
             try:
                 self._connect(candidate, local_name(router.get("service", "")))
                 if unknown:
                     raise Unconvertible(f"sets {unknown[0]}, which may restrict access")
                 if not entry.port:
-                    raise Unconvertible(f"uses the entry point {entry.name}, which may be private")
+                    raise Unconvertible(f"uses the entry point {entry.name}, which may be private: {_PUBLIC}")
                 _validate(candidate)
             except Unconvertible as error:
                 candidate.problem = candidate.problem or f"it {error}"

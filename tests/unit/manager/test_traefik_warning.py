@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pyswarm.api import DeployRequest
-from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
+from pyswarm.risks.traefik_labels import traefik_warnings
+from pyswarm.specs import ContainerSpec, Route, ServiceSpec, TaskSpec
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader import leading
 
@@ -24,3 +25,11 @@ async def test_labels_without_traefik_get_a_warning(image, enable, warns):
                 DeployRequest(stack=stack, services=(spec,)), Peer("admin")
             )
     assert any("pyswarm stack import" in text for text in response.warnings) == warns
+
+
+def test_middlewares_beside_domains_get_a_warning():
+    task = TaskSpec(
+        container=ContainerSpec(image="web", labels={"traefik.http.routers.a.middlewares": "auth"})
+    )
+    [warning] = traefik_warnings([ServiceSpec(name="web", task=task, domains=(Route(host="a.test"),))], [])
+    assert "do not protect its domains" in warning
