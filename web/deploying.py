@@ -316,7 +316,7 @@ async def import_(call: Call) -> web.StreamResponse:
 
     def read_upload(path: str) -> str | None:
         name = posixpath.normpath(posixpath.join(posixpath.dirname(given.main), path))
-        return decode(given.files[name], name).text if name in given.files else None
+        return decode(given.files[name], name, errors="replace").text if name in given.files else None
 
     source = decode(given.files[given.main], given.main)
     imported = await asyncio.to_thread(import_file, source, Form(body).texts("domains"), read_upload)

@@ -36,16 +36,14 @@ def import_(file: BinaryIO, domains: tuple[str, ...]) -> None:
     click.echo(imported.text if is_terminal() else imported.text.encode(), nl=False)
     for note in imported.notes:
         warn(str(note))
-    if imported.text == source.text and not imported.notes:
-        warn(f"note: {source.name} needs no conversion")
 
 
 def read_beside(file: Path, relative: str) -> str | None:
-    """Return the text of a file that the Compose file mounts, or None if it cannot be read."""
+    """Return the text of a file beside the Compose file, or None if it cannot be read."""
     from compose.read import MAX_BYTES, decode
 
     path = file.parent / relative
     with suppress(OSError, ValueError):
         if path.is_file() and path.stat().st_size <= MAX_BYTES:
-            return decode(path.read_bytes(), str(path)).text
+            return decode(path.read_bytes(), str(path), errors="replace").text
     return None

@@ -6,8 +6,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from compose.errors import Position, Source, refusal
+from compose.importing.checking import report_changes, report_remaining_steps
 from compose.importing.coolify import convert_coolify, expand_list_merges
-from compose.importing.document import Document, Note
+from compose.importing.document import Document, Note, read_variable_names
+from compose.importing.other_tools import DOKPLOY_TABLE, describe_dokploy, report_other_tools
 from compose.importing.traefik.conversion import convert_traefik
 from compose.importing.traefik.entry_points import ReadFile
 from compose.importing.writing import write
@@ -27,14 +29,21 @@ class Imported:
 def import_file(
     source: Source, domains: Sequence[str] = (), read_file: ReadFile = lambda path: None
 ) -> Imported:
-    """Convert a file. `domains` are the values of `--domain`, and `read_file` reads mounted files. Raises Invalid."""
+    """Convert a file. `domains` are the values of `--domain`, and `read_file` reads files beside it. Raises Invalid."""
     source = expand_list_merges(source)
     if len(source.text) > MAX_CHARACTERS:
-        raise refusal(
-            f"file is too large to import: the limit is {MAX_CHARACTERS >> 10} KiB", Position(source)
-        )
+        raise refusal(f"file is too large to import: over {MAX_CHARACTERS >> 10} KiB", Position(source))
+    if DOKPLOY_TABLE.search(source.text):
+        advice = "this is Dokploy's template.toml: import the Compose file beside it"
+        raise refusal("\n".join((advice, *describe_dokploy(source.text))), Position(source))
     document = Document(source)
-    convert_coolify(document, domains)
+    supplied = read_variable_names(read_file(".env"))
+    convert_coolify(document, domains, supplied)
     convert_traefik(document, read_file)
     text = write(document)
+    if text == source.text and not document.notes:
+        document.note("result", "unchanged: found no enabled Traefik routers or Coolify variables")
+    report_other_tools(document, read_file)
+    report_changes(document)
+    report_remaining_steps(document, text, read_file, supplied)
     return Imported(text, tuple(dict.fromkeys(document.notes)))

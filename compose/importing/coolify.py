@@ -51,15 +51,15 @@ def expand_list_merges(source: Source) -> Source:
     return source if expanded == text else Source(source.name, expanded)
 
 
-def is_template(document: Document) -> bool:
-    """Return whether the file relies on something that only Coolify does."""
+def is_template(document: Document, own: Collection[str] = ()) -> bool:
+    """Return whether the file relies on something that only Coolify does. The user sets the variables `own`."""
     # A variable that always has a default or a message is the user's own, whatever its name.
     expected = {use.name for use in uses(document.data) if not use.operator}
     expected.update(*map(_unfilled, document.services.values()))
     services = document.services.values()
     mounts = (mount for service in services for mount in as_list(service.get("volumes")))
     return (
-        any(map(is_coolify_variable, expected - _generated(document)))
+        any(map(is_coolify_variable, expected.difference(_generated(document), own)))
         or any("exclude_from_hc" in service for service in services)
         or any(isinstance(mount, dict) and mount.keys() & MOUNT_KEYS for mount in mounts)
         or bool(_has_coolify_style(document) and undeclared_volumes(document))
@@ -100,13 +100,12 @@ def hints_in_errors() -> Generator[None]:
         raise
 
 
-def convert_coolify(document: Document, domains: Sequence[str]) -> None:
-    """Convert the document if it is a template. `domains` are the values of `--domain`."""
+def convert_coolify(document: Document, domains: Sequence[str], supplied: Collection[str]) -> None:
+    """Convert the document if it is a template. `domains` are the values of `--domain`, and `.env` sets `supplied`."""
     if domains and not any(map(ADDRESS.fullmatch, _variables(document))):
-        document.note(
-            "--domain", "not used, because the file has no SERVICE_URL_* or SERVICE_FQDN_* variable"
-        )
-    if not is_template(document):
+        document.note("--domain", "not used: the file has no SERVICE_URL_* or SERVICE_FQDN_* variable")
+    # A variable that .env sets is no sign of Coolify, unless --domain or the catalogue's header says so too.
+    if not is_template(document, () if domains or _HEADER.search(document.source.text) else supplied):
         if "include" not in document.data:
             declare_volumes(document)
         return
@@ -115,6 +114,7 @@ def convert_coolify(document: Document, domains: Sequence[str]) -> None:
         raise refusal(
             f"the template has more than {MAX_ENTRIES} variables and mounts", Position(document.source)
         )
+    document.note("services", "read as a Coolify template, whose services share defaults and a network")
     convert_mounts(document)
     _convert_variables(document, Addresses(document, domains))
     declare_volumes(document)
@@ -160,9 +160,6 @@ def _convert_variables(document: Document, addresses: Addresses) -> None:
             )
             replacements[name] = f"${{{name}:?Coolify makes this value, but pyswarm cannot}}"
     defaults = _shared_defaults(document)
-    required = {use.name for use in uses(document.data) if "?" in use.operator} - defaults.keys()
-    if missing := sorted(name for name in required if not is_coolify_variable(name)):
-        document.note(", ".join(missing), "required: set with `pyswarm stack env set` before the deploy")
     filled = {*defaults, *replacements, *filter(RANDOM.fullmatch, variables)}
     for service in document.services.values():
         _fill_environment(document, service, filled, addresses)

@@ -115,7 +115,8 @@ class Addresses:
         document, path = self._document, f"services.{route.service}"
         service = document.data["services"][route.service]
         labels = pairs(service.get("labels")) | pairs(pairs(service.get("deploy")).get("labels"))
-        if label := next(filter(_MIDDLEWARE.search, labels), None):
+        disabled = "traefik.enable" if str(labels.get("traefik.enable", True)).lower() != "true" else None
+        if label := next(filter(_MIDDLEWARE.search, labels), disabled):
             document.not_converted(
                 path,
                 f"address {route.name} is not published, because {label} may restrict it: add the domain yourself",

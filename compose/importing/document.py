@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from typing import Any
 
@@ -96,3 +97,8 @@ def pairs(value: object) -> Data:
         return dict(value)
     parts = (str(item).partition("=") for item in as_list(value))
     return {name: text if equals else None for name, equals, text in parts}
+
+
+def read_variable_names(env_file: str | None) -> set[str]:
+    """Return the variables to which an env file's text gives a value, even if some of its lines are invalid."""
+    return set(re.findall(r"(?m)^[ \t]*(?:export +)?(\w+) *[=:] *\S", env_file or ""))

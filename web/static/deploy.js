@@ -23,7 +23,7 @@ const EXAMPLE = `services:
 const DISCARDED = "The changes in the editor that were not deployed are discarded.";
 
 // Signs of a Coolify template or of Traefik's labels. The server decides what there is to convert.
-const CONVERTIBLE = /^# slogan:|SERVICE_(URL|FQDN|PASSWORD|USER|BASE64)_|exclude_from_hc|is_directory|traefik\.(http|enable)/im;
+const CONVERTIBLE = /VIRTUAL_HOST|captainVersion|caddy(_\d+)?\.\w*reverse_proxy|\[config[.\]]|^# slogan:|SERVICE_(URL|FQDN|PASSWORD|USER|BASE64)_|exclude_from_hc|is_directory|traefik\.(http|enable)/im;
 
 // The draft is kept while the user visits other views. `deployed` is set if its files are those of a revision.
 // `base` is the `{stack, number}` of the revision that was current when they were opened or last deployed.

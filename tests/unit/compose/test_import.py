@@ -98,7 +98,7 @@ def test_an_address_behind_a_middleware_is_not_published():
     label = "traefik.http.middlewares.auth.basicauth.users=a:b"
     result = imported(f"services: {{a: {{image: a, environment: [SERVICE_URL_A], labels: ['{label}']}}}}")
     assert not routes(load(result.text))
-    assert result.notes[0].lost
+    assert any(note.lost and "not published" in note.message for note in result.notes)
 
 
 @pytest.mark.parametrize("domains", [["a b"], ["$X.test"], ["other=a.test"], ["a.test", "b.test"], [""]])

@@ -1,0 +1,91 @@
+"""`stack import` reports its changes, the steps that remain, and the settings that it does not convert."""
+
+import pytest
+from click.testing import CliRunner
+
+from cli.releases.importing import import_
+from compose.errors import ComposeErrors, Source
+from compose.importing.conversion import import_file
+
+LOOKALIKE = """services:
+  mail: {image: a, environment: ["DEBUG=${DEBUG:-true}"], networks: [sealed]}
+  web: {image: a, environment: ["DEBUG=${DEBUG:-false}", "P=${SERVICE_USER_PASSWORD}"]}
+networks: {sealed: {internal: true}}
+"""
+DOKPLOY = """[variables]
+admin = "${password:32}"
+[config]
+env = ["ADMIN=${admin}", "MODE=fast"]
+domains = [{serviceName = "web", port = 8080, host = "${domain}"}]
+mounts = [{filePath = "app.ini", content = "\\$"}]
+"""
+
+
+def service(settings=""):
+    return f"services: {{web: {{image: a, {settings}}}}}\n"
+
+
+def notes(text, files=None):
+    return "\n".join(map(str, import_file(Source("f.yml", text), read_file=(files or {}).get).notes))
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (LOOKALIKE, "read as a Coolify template"),
+        (LOOKALIKE, 'services.web: DEBUG now defaults to "true" instead of "false"'),
+        (LOOKALIKE, "services.mail: added networks.default"),
+        (service("environment: [SERVICE_URL_A], labels: [traefik.enable=false]"), "A is not published"),
+        (service(), "unchanged"),
+        (service("volumes: ['data:/d']"), "volumes: added data"),
+        (service("networks: [a]") + "networks: {a: {external: true, name: b}}", "network create b`"),
+        (service("secrets: [a]") + "secrets: {a: {external: true}}", "secret create a FILE"),
+        (service("command: '${A:?} $B ${C:-c}'"), "note: A, B: no value"),
+        (service("command: '${A:?}',\n  networks: [gone]"), "does not load"),
+        (service("env_file: gone.env"), "does not load: cannot read gone.env"),
+        (
+            service("deploy: {labels: {caddy_1: a.test, caddy_1.basic_auth.a: b}}"),
+            "a.test, caddy_1.basic_auth.a)",
+        ),
+        (service("environment: [VIRTUAL_HOST=a.test, VIRTUAL_PORT=81]"), "a.test, VIRTUAL_PORT=81"),
+        (service() + "captainVersion: 4", "CapRover's route to port 80"),
+        (
+            service() + "caproverOneClickApp: {variables: [{id: p, defaultValue: $$cap_gen_random_hex(8)}]}",
+            "p: CapRover generates",
+        ),
+    ],
+)
+def test_the_notes_name(text, expected):
+    assert expected in notes(text)
+
+
+def test_a_variable_from_dotenv_does_not_make_a_template():
+    files = {".env": "export SERVICE_USER_PASSWORD=mine\r\n"}
+    assert import_file(Source("f.yml", LOOKALIKE), read_file=files.get).text == LOOKALIKE
+
+
+@pytest.mark.parametrize("dotenv", ["VIRTUAL_HOST=hunter2", "VIRTUAL_HOST='hunter2"])
+def test_no_value_from_dotenv_is_printed(dotenv):
+    said = notes(service("env_file: .env, ports: [$VIRTUAL_HOST]"), {".env": dotenv})
+    assert "VIRTUAL_HOST in .env" in said
+    assert "hunter2" not in said
+    assert "no value" not in said
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "latin-1"])
+def test_dokploys_template_beside_the_file_is_described(tmp_path, encoding):
+    (tmp_path / "template.toml").write_text(DOKPLOY + "# é", encoding, newline="\r\n")
+    (tmp_path / "compose.yml").write_text(service())
+    said = CliRunner().invoke(import_, [str(tmp_path / "compose.yml")]).stderr
+    for expected in ("web:8080", "generates admin", "sets ADMIN=${admin}, MODE", "app.ini"):
+        assert expected in said
+
+
+def test_dokploys_template_itself_is_refused_with_its_routes():
+    with pytest.raises(ComposeErrors, match="web:8080"):
+        notes(DOKPLOY)
+
+
+@pytest.mark.parametrize("text", ["[config", "a=" + "[" * 9999, "a." * 999 + "a=1"], ids=range(3))
+def test_an_unreadable_template_is_named(text):
+    assert "not converted: template.toml: cannot be read" in notes(service(), {"template.toml": text})
