@@ -25,7 +25,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
 from pyswarm.validation.dns import MAX_SECRET_BYTES
-from pyswarm.validation.domains import canonical_host
+from pyswarm.validation.domains import canonical_host, wildcard_for
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -166,7 +166,8 @@ async def _settled(client: Client) -> DnsResponse:
 
 
 async def _take_over(client: Client, host: str) -> None:
-    conflict = next((name.reason for name in (await client.dns()).names if name.id == host), None)
+    conflicts = {name.id: name.reason for name in (await client.dns()).names}
+    conflict = conflicts.get(host if host in conflicts else wildcard_for(host))
     await client.take_over_dns_name(host)
     found = await wait_until_settled(client, lambda each: each.host == host, pending=described.is_publishing)
     for domain in found[:1]:

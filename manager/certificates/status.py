@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from manager.certificates import schedule
 from manager.dns_records import status as dns_status
 from manager.orchestrator.certificates import due_at, is_paused
-from manager.routing import certificate_sources, ui_domain
+from manager.routing import certificate_sources, dns_names, ui_domain
 from manager.routing.members import healthy
 from manager.routing.previews import served_route
 from manager.routing.proxy_nodes import proxy_nodes, understands_routes
@@ -175,7 +175,7 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         *proxies.findings(previous or service, route, certified if record and record.chain else ""),
         *_reach_findings(service, reach, previous),
     ]
-    name = view.get(DnsName, route.host)
+    name = view.get(DnsName, dns_names.choose_record_name(view, service, route.host))
     if name is not None and (finding := dns_status.finding(view, name)):
         findings.insert(0, finding)
     serving = previous or service

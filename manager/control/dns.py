@@ -15,6 +15,7 @@ from manager.controller import Controller
 from manager.dns_records import access_check, provider
 from manager.dns_records.provider import Account, Connect
 from manager.planner import Transaction
+from manager.routing.dns_names import choose_record_name, map_record_names
 from manager.state import View
 from pyswarm.api import DnsResponse, Empty, SetUpDnsRequest, TakeOverDnsNameRequest
 from pyswarm.backups import rehearsal
@@ -41,7 +42,8 @@ class DnsService:
     async def status(self, request: Empty, peer: Peer) -> DnsResponse:
         def read(view: View) -> DnsResponse:
             access = self.permissions.access(view, peer)
-            hosts = {route.host for s in view.services_with_domains() if access.sees(s) for route in s.routes}
+            visible = filter(access.sees, view.services_with_domains())
+            hosts = {choose_record_name(view, s, route.host) for s in visible for route in s.routes}
             names = (
                 name for name in view.all(DnsName) if name.id in hosts or access.may("viewer", name.stack)
             )
@@ -102,11 +104,10 @@ class DnsService:
             if rehearsal.is_rehearsal(tx.view.cluster):
                 raise Conflict(rehearsal.WARNING)
             names = {name.id: name for name in tx.view.all(DnsName) if not name.unused_since}
-            if request.host not in names:
-                raise NoSuchObject(
-                    "domain in the DNS provider's zones", request.host, did_you_mean(request.host, names)
-                )
-            tx.put(replace(names[request.host], take_over=True))
+            host = map_record_names(tx.view).get(request.host, request.host)
+            if host not in names:
+                raise NoSuchObject("domain in the DNS provider's zones", host, did_you_mean(host, names))
+            tx.put(replace(names[host], take_over=True))
 
         await self.controller.submit(self.permissions.authorized(peer, write))
         return Empty()

@@ -57,7 +57,8 @@ def planned(view: View, stack: str, services: Iterable[ServiceSpec]) -> Iterator
         )
         for each in view.all(DnsAddress)
     ]
-    for host in sorted(served.keys() & {route.host for spec in services for route in spec.domains}):
+    names = dns_names.map_record_names(view)
+    for host in sorted(served.keys() & {names.get(r.host, r.host) for s in services for r in s.domains}):
         stored = view.get(DnsName, host)
         name = stored or DnsName(id=host)
         is_new = stored is None or (name.unused_since and not name.published)

@@ -87,6 +87,8 @@ class DnsReconciler:
         for node_id, report in self._reports.items():
             hosts = frozenset(map(attrgetter("host"), report.routes))
             nodes_by_hosts[hosts] = nodes_by_hosts.get(hosts, frozenset[str]()) | {node_id}
+        records = dns_names.map_record_names(view)
+        served = [({records.get(h, h) for h in hosts}, nodes) for hosts, nodes in nodes_by_hosts.items()]
 
         @cache
         def choose(previous: tuple[str, ...], *serving: frozenset[str]) -> tuple[str, ...]:
@@ -96,7 +98,7 @@ class DnsReconciler:
         for host, stack in dns_names.hosts(view, settings).items():
             zone, stored = zone_of(settings, host), view.get(DnsName, host)
             name = stored if stored is not None and stored.zone == zone else DnsName(id=host, zone=zone)
-            wanted = choose(name.wanted, *(nodes for hosts, nodes in nodes_by_hosts.items() if host in hosts))
+            wanted = choose(name.wanted, *(nodes for hosts, nodes in served if host in hosts))
             ours = tuple(sorted({*name.ours, *wanted}))
             names[host] = replace(
                 name, stack=stack, wanted=wanted, ours=ours, unused_since=0.0, removing=False

@@ -21,8 +21,8 @@ from pyswarm.api.node_commands import ForgetPreview
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, NotFound, PyswarmError
-from pyswarm.objects import Certificate, Preview, Service, StackOrder, StackPreviews, StackVariables, Volume
-from pyswarm.rules.previews import owns_host, sandbox_of
+from pyswarm.objects import Preview, Service, StackOrder, StackPreviews, StackVariables, Volume
+from pyswarm.rules.previews import sandbox_of
 from pyswarm.rules.revisions import in_progress
 from pyswarm.stack_names import stack_of
 
@@ -110,14 +110,12 @@ def _advance(stack: str, tx: Transaction) -> None:
 
 
 def _clear(tx: Transaction, preview: Preview) -> None:
-    """Delete the objects of a preview whose services are gone."""
+    """Delete the objects of a preview whose services are gone. Its ACME certificates stay, as a stack's do."""
     view = tx.view
     with suppress(NotFound):  # secrets that a revision still needed, and uploads
         stacks.remove_stack(tx, preview.stack)
-    certificates = [each for each in view.all(Certificate) if each.unused and owns_host(preview, each.id)]
-    records = filter(None, (view.get(kind, preview.stack) for kind in (StackVariables, StackOrder)))
-    for obj in (*certificates, *records):
-        tx.delete(obj)
+    for record in filter(None, (view.get(kind, preview.stack) for kind in (StackVariables, StackOrder))):
+        tx.delete(record)
     nodes, names = sorted(node.id for node in view.nodes()), _delete_volumes(tx, preview)
     previews.put(tx, replace(preview, state="cleared", nodes=tuple(nodes), volumes=tuple(names)))
 

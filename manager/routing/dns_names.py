@@ -13,10 +13,11 @@ from manager.state import View
 from pyswarm.data_path import TUNNEL_RANGE, is_private_address
 from pyswarm.errors import Invalid
 from pyswarm.node_addresses import advertises_nat_address
-from pyswarm.objects import Node
+from pyswarm.objects import DnsName, Node, Service
 from pyswarm.specs import DnsSettings
 from pyswarm.stack_names import stack_of
 from pyswarm.validation.dns import ADDRESS_LABEL, labelled_addresses, zone_of
+from pyswarm.validation.domains import wildcard_for
 
 _SHARED_IPV4, _GLOBAL_IPV6 = ip_network("100.64.0.0/10"), ip_network("2000::/3")
 
@@ -27,14 +28,28 @@ def record_settings(view: View) -> DnsSettings | None:
     return settings if settings is not None and not settings.certificates_only else None
 
 
+def choose_record_name(view: View, service: Service, host: str) -> str:
+    """Return the name whose records answer for a host. Previews share a wildcard, or they could fill a zone."""
+    own = view.get(DnsName, host)
+    # Records from 0.6.0 stay while their preview does, because the wildcard may be someone else's.
+    return wildcard_for(host) if service.preview_of and (own is None or own.unused_since) else host
+
+
+def map_record_names(view: View) -> dict[str, str]:
+    """Return the name of the records for each host of a service."""
+    services = view.services_with_domains()
+    return {route.host: choose_record_name(view, s, route.host) for s in services for route in s.routes}
+
+
 def hosts(view: View, settings: DnsSettings) -> dict[str, str]:
-    """Return the hosts in the provider's zones that the proxies serve, each with the stack of one of its services."""
+    """Return the names in the provider's zones that need records, each with the stack of one of its services."""
     routes = [
         *((service, route) for service in view.services_handing_over() for route in service.outgoing_routes),
         *certificate_sources.routes(view),
     ]
-    routes.sort(key=lambda each: each[1].path, reverse=True)
-    return {route.host: stack_of(service) for service, route in routes if zone_of(settings, route.host)}
+    routes.sort(key=lambda pair: (pair[0].preview_of, pair[1].path), reverse=True)
+    stacks = {choose_record_name(view, service, route.host): stack_of(service) for service, route in routes}
+    return {name: stack for name, stack in stacks.items() if zone_of(settings, name)}
 
 
 def is_public(address: str) -> bool:

@@ -635,7 +635,7 @@ ADVICE: Mapping[str, Template] = {
     Code.DNS_RECORDS_LOST: "If someone else made that change, run `pyswarm domain dns --resume`. Otherwise restore "
     "the records, and use another provider.",
     Code.DNS_STOPPED: "`pyswarm domain dns` shows the cause.",
-    Code.DNS_FOREIGN_RECORDS: "To point {name} only at this cluster, run `pyswarm domain dns --take-over '{name}'`.",
+    Code.DNS_FOREIGN_RECORDS: "To point {host} only at this cluster, run `pyswarm domain dns --take-over '{name}'`.",
     Code.DNS_UNKNOWN_SETTINGS: "If they are plain records, hand them over by adding the TXT record {marker} with the "
     "text `{content}`.",
     Code.DNS_OTHER_CLUSTER: "Remove the domain from that cluster. Or delete the TXT record {marker}, and run "

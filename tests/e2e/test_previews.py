@@ -202,10 +202,11 @@ def disk_use(machine: Machine) -> int:
 
 
 def wait_until_only(swarm: LabCluster, before: set[str]) -> None:
-    """Wait until the store and the disks have nothing beyond `before`."""
+    """Wait until the store and the disks have nothing beyond `before`, except the previews' ACME certificates."""
 
     def is_clean() -> bool:
-        if left := (stored_objects(swarm) | stored_files(swarm)) - before:
+        added = (stored_objects(swarm) | stored_files(swarm)) - before
+        if left := {entry for entry in added if not entry.startswith("certificate ")}:
             raise Conflict(f"left: {sorted(left)}")
         return True
 

@@ -229,3 +229,15 @@ def planning_cost(names, nodes):
 
 def test_the_work_is_linear_in_the_names_and_nodes():
     assert planning_cost(500, 100) < 5.5 * planning_cost(100, 20)
+
+
+def test_previews_share_one_wildcard_but_keep_the_records_that_they_have():
+    hosts = [f"{name}-shop.try.example.com" for name in ("old", "a", "b")]
+    site = Site(A, B)
+    site.reports["n0"] = report(HOST, *hosts)
+    preview = web(*hosts)
+    preview = replace(preview, id="p", spec=replace(preview.spec, name="shop--a_web"), preview_of="shop")
+    site.put(DnsName(id=hosts[0], zone="example.com"), preview)
+    site.advance(1.0)
+    wanted = {name.id: name.wanted for name in site.view.all(DnsName)}
+    assert wanted == {HOST: (A, B), hosts[0]: (A,), "*.try.example.com": (A,)}
