@@ -224,7 +224,7 @@ class Deployment:
         return (
             overreach
             or await generation.refusal(self.client, self.stack)
-            or await variables.refusal(self.client, self.stack)
+            or await variables.refusal(self.client, self.stack, from_git=bool(from_git))
         )
 
     async def open_preview(self) -> None:

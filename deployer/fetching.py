@@ -15,6 +15,7 @@ from deployer.previews import inputs as previews
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.sops.keyring import Keyring
+from pyswarm.stack_names import owner_of
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -78,6 +79,8 @@ async def _fetch_keys(client: Client, stack: str | None, keyring: Keyring) -> bo
     if stack and keyring.has_locked_files:
         try:
             await keyring.add_stack_key(await client.stack_key(stack), partial(client.data_key, stack))
+            if owner_of(stack) != stack and await client.stack_key(owner_of(stack)):
+                keyring.refuses_ciphertext = True
         except Feature.DATA_KEYS.refusal:
             pass
         except PermissionDenied:

@@ -23,7 +23,7 @@ from deployer.deployment import Deployment, Options
 from deployer.events import BindDecided, Event, Notice
 from deployer.fetching import fetch_inputs, load_stack
 from deployer.inputs import StackInputs
-from deployer.loading import Loader, Stack
+from deployer.loading import Loader, Stack, advise_own_file
 from deployer.plan_report import plan_report
 from deployer.variables import git_env_files
 from pyswarm.api import (
@@ -75,14 +75,15 @@ def _with_relative_paths(text: object, job: GitJob) -> str:
 
 
 def _env_file_advice(error: PyswarmError, job: GitJob, checkout: Checkout) -> list[str]:
-    if not isinstance(error, ComposeErrors) or not any(
-        ".env_file" in problem.path for problem in error.problems
-    ):
-        return []
+    paths = [problem.path for problem in error.problems] if isinstance(error, ComposeErrors) else []
     names = {os.path.relpath(path, checkout.root / job.source.settings.path) for path in checkout.missing}
+    needs_values = any(".env_file" in path or path.startswith(("secrets.", "configs.")) for path in paths)
+    if names and needs_values and (stack := job.source.preview_of):
+        return [f"the branch lacks {', '.join(sorted(names))}: {advise_own_file(stack)}"]
     return [
         f"{name} is not in the repository: supply it with `--env-file {name}` or `--env-file {name}=LOCAL-FILE`"
         for name in sorted(names)
+        if any(".env_file" in path for path in paths)
     ]
 
 
@@ -108,9 +109,9 @@ async def _load(client: Client, job: GitJob, checkout: Checkout) -> Stack:
     if not stack.specs.services:
         raise Invalid("the Compose file has no services")
     assert stack.project is not None
-    checkout.check(
-        device_volumes.as_binds(stack.project, stack.specs, running=()), privileged=settings.privileged
-    )
+    # The leader refuses a preview's privileged build, with advice that suits previews.
+    privileged = settings.privileged or bool(job.source.preview_of)
+    checkout.check(device_volumes.as_binds(stack.project, stack.specs, running=()), privileged=privileged)
     return replace(stack, compose_defaults=settings.compose_defaults, reader=DiskReader(directory, checkout))
 
 

@@ -190,7 +190,7 @@ class Loader:
         loader.paths = list(dict.fromkeys([*start.files, *list(filter(self._disk.is_file, overrides))[:1]]))
         loader.project_directory, loader._located_while_locked = Path(start.directory), []
         loader._name, loader._environ = preview.stack, self._environ | {"COMPOSE_PROJECT_NAME": preview.stack}
-        loader.keyring = Keyring(command=f"pyswarm stack key --previews {preview.of}")
+        loader.keyring = Keyring(remedy=advise_own_file(preview.of))
         loader._disk = _ReadOnce(self._disk, loader.keyring)
         return loader
 
@@ -325,6 +325,16 @@ class _WithoutEncrypted(_ReadOnce):
     def read(self, path: str, most: int) -> bytes:
         data = super().read(path, most)
         return b"" if sops.is_encrypted(sops.text_of(data)) else data
+
+
+def advise_own_file(stack: str) -> str:
+    """Return the remedy for a file of the stack that its previews cannot read."""
+    return (
+        "every branch can read what previews get, so give them other values than production's. In compose.preview.yml, "
+        "set `env_file: !override [preview.env]` or a secret's `file`; to encrypt that new file, use "
+        f"`pyswarm stack key --previews {stack}`. Set the Compose file's variables with "
+        f"`pyswarm stack env set --previews {stack} NAME=VALUE`"
+    )
 
 
 def _notice(text: str, names: Collection[str], level: Literal["note", "warning"]) -> list[Notice]:

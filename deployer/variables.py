@@ -34,7 +34,7 @@ async def stored(client: Client, stack: str) -> Mapping[str, str]:
         return {}
 
 
-async def refusal(client: Client, stack: Stack) -> str:
+async def refusal(client: Client, stack: Stack, *, from_git: bool) -> str:
     """Return an error message if the files use an unset variable that had a value in the current revision, or ""."""
     if stack.project is None or not (stack.project.blank_variables or stack.project.lacks_dotenv):
         return ""
@@ -45,12 +45,15 @@ async def refusal(client: Client, stack: Stack) -> str:
         dotenv_values = await asyncio.to_thread(values_in, replace(sources, env_files=(), variables={}))
         blank |= dotenv_values.keys() - set(stack.sources.stored_variables)
         values = dotenv_values | values
+    if stack.preview and from_git:  # a branch cannot have the local values of an earlier `deploy --preview`
+        blank &= set(sources.stored_variables)
     lost = sorted(name for name in blank if values.get(name))
     if not lost:
         return ""
+    alternative = "" if stack.preview else ", or pass --env-file"
     return (
         f"stack {stack.name}: this deploy would blank {', '.join(lost)}, which had a value in revision "
-        f"{number}: store it with `pyswarm stack env set {stack.name} {lost[0]}=VALUE`, or pass --env-file. "
+        f"{number}: store it with `pyswarm stack env set {stack.name} {lost[0]}=VALUE`{alternative}. "
         f"To blank it on purpose, give it an empty value: `{lost[0]}=`"
     )
 

@@ -75,6 +75,7 @@ async def _diagnose(client: Client, name: str, cluster: Snapshot) -> Sequence[An
     volume that shares its name with a service follows it."""
     stacks = {stack_of(service) for service in cluster.known.services.values()} - {""}
     stacks |= {revision.stack for revision in cluster.revisions}
+    stacks |= {preview.stack for record in cluster.previews for preview in record.active}
     if name in stacks or any(each.id == name and each.settings.follow for each in cluster.repositories):
         return explanations.stack(name, cluster)
     with suppress(NotFound):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -14,6 +15,7 @@ from cli.lazy import GoCommand
 from cli.project import stack_argument
 from cli.releases.history import REVISION, history_of
 from pyswarm.api import KEPT_SECRET, StackSources
+from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import StackRevision
 from pyswarm.rules.revisions import current
@@ -71,6 +73,7 @@ async def export(client: Client, name: str, number: int | None, output: Path | N
         _print(sources)
     else:
         _save(name, sources, output)
+        warn(f"To deploy these files, run in {output}:\n  {await _command(client, name, sources)}")
 
 
 async def _edited_files(client: Client, revision: StackRevision, secrets: bool) -> StackSources | None:
@@ -123,14 +126,13 @@ def _save(stack: str, sources: StackSources, output: Path) -> None:
             warn(
                 f"note: {file.name} holds a placeholder instead of the secret; deploying it to {stack} keeps the value"
             )
-    warn(f"To deploy these files, run in {output}:\n  {_command(stack, sources)}")
 
 
 def _is_inside(directory: Path, name: str) -> bool:
     return (directory / name).resolve().is_relative_to(directory.resolve())
 
 
-def _command(stack: str, sources: StackSources) -> str:
+async def _command(client: Client, stack: str, sources: StackSources) -> str:
     arguments = ["pyswarm", "stack", "deploy"]
     for flag, given in (
         ("-c", sources.compose_files),
@@ -140,5 +142,9 @@ def _command(stack: str, sources: StackSources) -> str:
         arguments += [argument for each in given for argument in (flag, each)]
     if sources.compose_files and Path(sources.compose_files[0]).parent != Path(sources.directory):
         arguments += ["--project-directory", sources.directory]
-    command = shlex.join([*arguments, stack])
+    target = [stack]
+    with suppress(Feature.PREVIEW_METHODS.refusal):
+        previews = (preview for record in await client.previews() for preview in record.previews)
+        target = next((["--preview", p.name, p.of] for p in previews if p.stack == stack), target)
+    command = shlex.join([*arguments, *target])
     return f"(. ./{VARIABLES_FILE} && {command})" if sources.variables else command

@@ -115,11 +115,9 @@ async def _hints(client: Client, inputs: StackInputs, wanted: Collection[str]) -
         return []
     stack = inputs.preview.of
     names = sorted(set(wanted).intersection(await client.variables(stack)) - inputs.stored.keys())
-    return [
-        f"previews do not get the variables of stack {stack} ({', '.join(names)}): give them their own with "
-        f"`pyswarm stack env set --previews {stack} {name}=VALUE`"
-        for name in names[:1]
-    ]
+    command = f"pyswarm stack env set --previews {stack} {' '.join(f'{name}=VALUE' for name in names)}"
+    hint = f"previews do not get the variables of stack {stack}: give them their own with `{command}`"
+    return [hint] if names else []
 
 
 def _differ(written: PreviewSettings, effective: PreviewSettings) -> bool:

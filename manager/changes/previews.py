@@ -60,18 +60,23 @@ def _check(settings: PreviewSettings) -> None:
         raise Invalid(f"x-pyswarm.previews.{problem.path[0]}: {problem.text}")
 
 
+def is_valid_name(name: str) -> bool:
+    # U+FFFD replaces the bytes of a branch's name that are not UTF-8, so git would not find the branch.
+    return bool(name.strip()) and len(name) <= MAX_NAME and name.isprintable() and "\ufffd" not in name
+
+
 def open_preview(tx: Transaction, stack: str, name: str, fallback: PreviewSettings | None) -> Preview:
     """Return the stack's preview of that name, which may be new, and postpone its expiry. `fallback` applies if the
     stack's own deploy has no settings."""
     record = record_of(tx.view, stack)
     if tx.view.stack(stack).preview:
         raise Invalid(f"stack {stack} is a preview, and cannot have previews of its own")
-    if not name.strip() or len(name) > MAX_NAME or not name.isprintable():
-        raise Invalid(f"a preview's name must have 1 to {MAX_NAME} printable characters")
+    if not is_valid_name(name):
+        raise Invalid(f"a preview's name must have 1 to {MAX_NAME} printable characters in UTF-8")
     if (settings := record.settings or fallback) is None:
         raise Invalid(
-            f"stack {stack} has no domain for previews: add `x-pyswarm: {{previews: {{domain: try.example.com}}}}` "
-            "at the top level of its Compose file"
+            f"stack {stack} has no domain for previews until it is successfully deployed with "
+            "`x-pyswarm: {previews: {domain: try.example.com}}` at the top level of its Compose file"
         )
     _check(settings)
     preview = record.named(name) or _new(tx, record, name, settings)

@@ -10,6 +10,7 @@ from fnmatch import fnmatchcase
 
 from manager.changes import previews
 from manager.planner import Transaction
+from manager.state import View
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import GitSettings, GitSource, IdleBranch, Preview
 
@@ -20,6 +21,15 @@ MAX_IDLE = 2000
 def matching(settings: GitSettings, commits: Mapping[str, str]) -> dict[str, str]:
     names = (name for name in commits if any(fnmatchcase(name, pattern) for pattern in settings.previews))
     return {name: commits[name] for name in sorted(names)}
+
+
+def list_rivals(stack: str, commits: Mapping[str, str], view: View) -> list[str]:
+    """Return the branches that were pushed since the last look, if their order may decide which get a preview."""
+    record = previews.record_of(view, stack)
+    seen = {branch.name: branch.commit for branch in record.branches}
+    pushed = [name for name in commits if seen.get(name) != commits[name] and not record.named(name)]
+    room = record.settings.limit - len(record.active) if record.settings else 0
+    return list(filter(previews.is_valid_name, pushed)) if max(room, 1) < len(pushed) <= MAX_IDLE else []
 
 
 def synchronize(

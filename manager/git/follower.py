@@ -187,7 +187,7 @@ class GitFollower:
         if result.plan is None:
             kind = Invalid if result.outcome == "broken" else Unavailable
             raise kind(
-                f"commit {commit[:7]} cannot be deployed: {result.error[:MAX_ERROR]}\nNothing was changed"
+                f"commit {commit[:7]} cannot be deployed: {_shorten(result.error)}\nNothing was changed"
             )
         return result.plan
 
@@ -229,6 +229,10 @@ class GitFollower:
             async with self.opened(source) as repository, self._checks:
                 existing = await repository.other_branches()
                 commits = await asyncio.to_thread(branches.matching, source.settings, existing)
+                if rivals := await self._controller.read(partial(branches.list_rivals, source.id, commits)):
+                    async with self._directory(shared_name(source.id)) as directory:
+                        newest = await repository.sort_newest_first(rivals, directory)
+                    commits = {name: commits[name] for name in (*newest, *commits)}
             for stack in await self._controller.submit(partial(write, commits, existing)):
                 if stack not in self.preparations and self._due.get(stack) == math.inf:
                     self.check_soon(stack)
@@ -250,7 +254,7 @@ class GitFollower:
         self._schedule(source.id, source.settings.poll or SLOW_RETRY)
         if not source.trouble:
             log.warning("stack %s cannot be deployed from git: %s", source.id, error)
-        await self._change(source, partial(_with_error, error[:MAX_ERROR]))
+        await self._change(source, partial(_with_error, _shorten(error)))
 
     async def _change(
         self, source: GitSource, change: Callable[[GitSource, Transaction], GitSource]
@@ -366,6 +370,11 @@ class GitFollower:
         return from_bytes(GitJobResult, done.output)
 
 
+def _shorten(error: str) -> str:
+    """Cut a long error in the middle, because its remedy is at the end."""
+    return error if len(error) <= MAX_ERROR else f"{error[: MAX_ERROR // 2]}...{error[-MAX_ERROR // 2 :]}"
+
+
 def _connection(source: GitSource) -> object:
     """Return the settings that a poll of the git repository depends on. A running poll is cancelled if these settings
     change."""
@@ -437,7 +446,7 @@ def _with_result(
         return replace(source, warnings=sources.stored_warnings(result.warnings))
     if source.attempt != attempt:
         return source
-    failure = result.error if len(result.error) <= MAX_ERROR else f"{result.error[:MAX_ERROR]}..."
+    failure = _shorten(result.error)
     log.warning(
         "commit %s of stack %s failed to deploy and is marked as broken: %s",
         source.preparing[:7],

@@ -8,7 +8,7 @@ import re
 import shlex
 import shutil
 import tempfile
-from collections.abc import Generator, Mapping
+from collections.abc import Generator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -230,6 +230,17 @@ class Remote:
             raise GitFailed(f"{self.settings.url} has no branches")
         commits.pop(own.removeprefix("refs/heads/"), None)
         return commits
+
+    async def sort_newest_first(self, branches: Sequence[str], directory: Path) -> Sequence[str]:
+        """Sort branches by their last commits, which it fetches. If that fails, their order stays."""
+        refs = (f"refs/heads/{name}:refs/heads/{name}" for name in branches)
+        fetch = ("fetch", "--quiet", "--no-tags", "--depth=1", "--filter=tree:0", "--", self.settings.url)
+        listing = ("for-each-ref", "--sort=-committerdate", "--format=%(refname:lstrip=2)")
+        with suppress(GitFailed):
+            await self._git("init", "--quiet", "--bare", "--template=", str(directory))
+            await self._git(*fetch, *refs, inside=directory, timeout=LIST_TIMEOUT)
+            return (await self._git(*listing, inside=directory)).split("\n")[:-1]
+        return branches
 
     async def fetch(self, head: Head, directory: Path) -> tuple[str, str]:
         """Fetch the ref into a new repository. Returns the commit's id and its subject line. The commit may be newer

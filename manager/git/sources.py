@@ -132,12 +132,11 @@ def _deploy(
     except InputDenied:
         raise
     except PermissionDenied as error:
-        hint = (
-            ". To allow this, connect the repository with `pyswarm stack deploy --git URL --privileged`"
-            if limited
-            else ""
-        )
-        raise PermissionDenied(f"{error}{hint}") from None
+        if not limited or tx.view.stack(request.stack).preview:  # no option gives a preview privileges
+            raise
+        raise PermissionDenied(
+            f"{error}. To allow this, connect the repository with `pyswarm stack deploy --git URL --privileged`"
+        ) from None
     return response
 
 

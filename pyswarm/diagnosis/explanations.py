@@ -473,7 +473,7 @@ def stack(name: str, cluster: Snapshot) -> list[Answer]:
     if all(service.pending_delete for service in services):
         answers += [_never_started(revision) for revision in revisions if revision.state == "failed"]
     answers.sort(key=lambda answer: (waits_for_others(answer), answer.about))
-    said, todo = ("All services are healthy.",), ()
+    said, todo = ("All services are healthy." if services else "The stack has no services.",), ()
     newest = max(revisions, key=lambda revision: revision.number, default=None)
     if newest and newest.state == "failed" and not newest.applied_at:
         said += (_sentence(f"Revision {newest.number} failed, and changed nothing: {failure_text(newest)}"),)
@@ -502,7 +502,8 @@ def repository(found: GitSource) -> Answer:
             "The managers try again at their next check of the repository.",
         )
     else:
-        text = f"Commit {found.commit[:7]} of {url} cannot be deployed: {found.failure.splitlines()[0]}"
+        failure = "; ".join(filter(None, map(str.strip, found.failure.splitlines())))
+        text = f"Commit {found.commit[:7]} of {url} cannot be deployed: {failure}"
         todo = f"Push a fix, or try again with `pyswarm stack git deploy {name}`."
     return Answer(about=name, well=False, said=(_sentence(text),), todo=(todo,))
 

@@ -70,5 +70,5 @@ def file_warning(file: str, data: bytes) -> str:
         return ""
     return (
         f"{file} is encrypted with SOPS, and containers get its ciphertext: unless they decrypt it themselves, "
-        "decrypt it with `sops --decrypt`, and use the result in its place"
+        "decrypt it with `sops --decrypt`, and use the result in its place (for a preview, use other values)"
     )

@@ -11,14 +11,15 @@ from pyswarm.errors import Invalid
 from pyswarm.sops import Plaintext, age, is_encrypted, text_of
 
 MAX_BYTES = 1024 * 1024
-_KEY_COMMAND = "pyswarm stack key STACK"
 _OTHER_KEY_TYPES = {"pgp", "kms", "gcp_kms", "hckms", "azure_kv", "hc_vault"}
 
 
 class Locked(Invalid):
     """No available key decrypts the file. The message is a clause that says why."""
 
-    remedy = f"encrypt it to the key that `{_KEY_COMMAND}` prints, or use the output of `sops --decrypt`"
+    remedy = (
+        "encrypt it to the key that `pyswarm stack key STACK` prints, or use the output of `sops --decrypt`"
+    )
 
     def error(self, file: str) -> str:
         return f"{file} is encrypted with SOPS, and {self}: {self.remedy}"
@@ -35,15 +36,17 @@ class Altered(Invalid):
 class Keyring:
     """The keys for one project. It remembers the files that it could not decrypt, for `add_stack_key`."""
 
-    def __init__(self, environ: Mapping[str, str] | None = None, *, command: str = _KEY_COMMAND) -> None:
-        """`environ` can name a file on this machine, so it must be the environment of this machine's user. Errors name
-        the `command` that prints the managers' key."""
-        self._command = command
+    def __init__(self, environ: Mapping[str, str] | None = None, *, remedy: str = Locked.remedy) -> None:
+        """`environ` can name a file on this machine, so it must be the environment of this machine's user. `remedy`
+        replaces the advice for a locked file."""
+        self._remedy = remedy
         self._environ = environ or {}
         self._data_keys: dict[str, bytes] = {}
         self._locked: list[Mapping[str, str]] = []
         self.stack_key = ""
         """The stack's public key, once it is known."""
+        self.refuses_ciphertext = False
+        """Whether a locked secret is an error: the stack has a key, or is a preview of one that has."""
         self.is_denied = False
         """Whether the managers refused this user the stack's key."""
         self.decrypted: dict[bytes, Plaintext] = {}
@@ -58,11 +61,11 @@ class Keyring:
     @property
     def key_count(self) -> int:
         """The number of keys from the managers. When it grows, a load may have another result."""
-        return len(self._data_keys) + bool(self.stack_key)
+        return len(self._data_keys) + self.refuses_ciphertext
 
     async def add_stack_key(self, public_key: str, unwrap: Callable[[str], Awaitable[bytes]]) -> None:
         """Get the data keys of the locked files that are encrypted to the stack's key."""
-        self.stack_key = public_key
+        self.stack_key, self.refuses_ciphertext = public_key, bool(public_key)
         wanted = {keys[public_key] for keys in self._locked if public_key in keys}
         for wrapped_key in sorted(wanted - self._data_keys.keys()):
             self._data_keys[wrapped_key] = await unwrap(wrapped_key)
@@ -119,13 +122,14 @@ class Keyring:
         if self.is_denied and not problem:
             raise _Denied("only users with the operator role for the stack may use its key")
         recipients = " or ".join(list(wrapped_keys)[:3])
-        reason = problem or f"neither the stack nor SOPS_AGE_KEY_FILE gave the key for {recipients}"
+        lack = "neither the stack nor SOPS_AGE_KEY_FILE gave" if self._environ else "this deploy lacks"
+        reason = problem or f"{lack} the key for {recipients}"
         raise self._lock(reason, wrapped_keys)
 
     def _lock(self, reason: str, wrapped_keys: Mapping[str, str]) -> Locked:
         self._locked.append(wrapped_keys)
         locked = Locked(reason)
-        locked.remedy = locked.remedy.replace(_KEY_COMMAND, self._command)
+        locked.remedy = self._remedy
         return locked
 
     @cached_property

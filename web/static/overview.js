@@ -174,7 +174,7 @@ customElements.define(
 
     #repositoryProblem({ stack, failed, commit, revision, outcome, error, live, trouble }) {
       const summary = failed ? `Commit ${commit} ${outcome === "rolled back" ? "failed and was rolled back" : "failed"}.` : "The repository cannot be read.";
-      const description = [h("p", {}, summary, live && ` Commit ${live} is live.`), h("p", { class: "break" }, withCode((failed ? error : trouble).split("\n")[0]))];
+      const description = [h("p", {}, summary, live && ` Commit ${live} is live.`), ...(failed ? error : trouble).split("\n").map((line) => h("p", { class: "break" }, withCode(line)))];
       const link = failed && h("a", { class: "button", href: `${linkTo.history(stack)}/${revision || commit}` }, "Show history");
       return h("li", { key: `repository/${stack}` }, icon("warn"), h("a", { class: "name", href: linkTo.stack(stack) }, stack), h("div", { class: "description" }, withRemedies(description, { advice: [] }, link)));
     }

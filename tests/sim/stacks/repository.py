@@ -28,6 +28,9 @@ class BranchedRepository(Repository):
             raise GitFailed("connection refused")
         return {name: branch.newest for name, branch in self.branches.items()}
 
+    async def sort_newest_first(self, branches: list[str], directory: object) -> list[str]:
+        return branches  # simulated commits have no dates
+
     @contextmanager
     def opened(self, settings: GitSettings, *_: object) -> Generator[Repository]:
         """Stand in for `manager.git.remote.opened`."""

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 
 import pytest
 
 from manager.notifications.watcher import _report_deploys
 from manager.routing.targets import proxy_service
-from pyswarm.objects import Channel, NodeState, Preview, StackPreviews
+from pyswarm.objects import Certificate, CertificateSource, Channel, NodeState, Preview, StackPreviews
+from pyswarm.sops import encrypted_names
+from tests import sops_files
 from tests.unit.previews import PREVIEWS, cleaning, deploy_preview, running_with_domains, write_shop
 from tests.unit.stack_releases import CRASH, NODES, service, specs, write
+from tests.unit.timing import DEADLINE
 
 
 @pytest.fixture
@@ -143,3 +147,49 @@ def test_only_a_previews_successes_are_notified_with_their_links(manager, projec
     (notice,) = manager.objects(lambda view: next(view.all(Channel)).outbox)
     assert notice.title == "shop: preview a is live"
     assert notice.body.startswith("https://a-shop.try.test\nhttps://a-shop-api.try.test\n")
+
+
+def test_an_exported_preview_is_deployed_as_that_preview(manager, project, monkeypatch):
+    write(project, {"web": service()}, name="shop", **PREVIEWS)
+    deploy_preview(manager, "fix/a")
+    command = manager("stack", "export", "shop--fix-a", "-o", "out").stderr.splitlines()[-1]
+    assert command.endswith("--preview fix/a shop")
+    monkeypatch.chdir("out")
+    assert "is up to date" in manager(*command.split()[1:]).stdout
+
+
+def test_productions_encrypted_secret_is_not_a_previews_password(manager, project):
+    write(
+        project, {"web": service(secrets=["key"])}, name="shop", secrets={"key": {"file": "key"}}, **PREVIEWS
+    )
+    recipient = manager("stack", "key", "shop").stdout.strip()
+    (project / "key").write_text(sops_files.encrypted_to(recipient, "app.env"))
+    advice = deploy_preview(manager, "a", code=1).stderr
+    assert "compose.preview.yml" in advice and "sops --decrypt" not in advice
+    (project / "compose.preview.yml").write_text("secrets: {key: {file: other}}")
+    (project / "other").write_text("test")
+    deploy_preview(manager, "a")
+
+
+def test_the_previews_variables_replace_productions_encrypted_dotenv(manager, project):
+    text = sops_files.encrypted_to(manager("stack", "key", "shop").stdout.strip(), "app.env")
+    (project / ".env").write_text(text)
+    name = min(encrypted_names(text))
+    write(project, {"web": service(environment=[f"KEY=${name}"])}, name="shop", **PREVIEWS)
+    assert "env set --previews shop" in deploy_preview(manager, "a", code=1).stderr
+    manager("stack", "env", "set", "--previews", "shop", f"{name}=test")
+    deploy_preview(manager, "a")
+    assert "KEY=test" in specs(manager)["shop--a_web"].task.container.env
+
+
+def test_a_removed_preview_leaves_its_acme_certificate(manager, project):
+    write(project, {"web": service()}, name="shop", **PREVIEWS)
+    deploy_preview(manager, "a")
+    issued = Certificate(
+        id="a-shop.try.test", source=CertificateSource(kind="acme"), not_after=4e9, unused=True
+    )
+    storing = manager._controller.submit(lambda tx: tx.put(issued))
+    asyncio.run_coroutine_threadsafe(storing, manager._loop).result(DEADLINE)
+    with cleaning(manager):
+        manager("preview", "rm", "shop", "a")
+    assert manager.objects(lambda view: view.get(Certificate, issued.id))

@@ -8,6 +8,7 @@ from uuid import uuid4
 import pytest
 
 from pyswarm.objects import GitSource, StackPreviews
+from tests import git_server
 from tests.git_server import Repository, serving
 from tests.unit.manager.git.git_stacks import connect
 from tests.unit.previews import cleaning, working
@@ -54,6 +55,14 @@ def wait_for_previews(manager, *names: str) -> StackPreviews:
         return found if settled and [preview.name for preview in found.active] == [*names] else None
 
     return manager.wait_for(record)
+
+
+def wait_for_failure(manager, name: str) -> str:
+    """Return the error of a preview's deploy, once its checkout is gone too."""
+    wait_for_previews(manager, name)
+    while "still being deployed" in (error := manager("stack", "deploy-log", f"shop--{name}").stderr):
+        pass
+    return error
 
 
 def wait_for_polls(manager, repository) -> None:
@@ -119,4 +128,48 @@ def test_a_broken_branch_shows_its_error_and_leaves_its_stack_healthy(manager, r
     wait_for_previews(manager, "a")
     status = json.loads(manager("status", "shop", "--format", "json").stdout)
     assert (status["level"], status["previews"][0]["state"]) == ("healthy", "deploy failed")
+    assert "--privileged" not in status["previews"][0]["problems"][0]["cause"]
     assert "no access to its node (privileged)" in status["previews"][0]["problems"][0]["cause"]
+
+
+def test_the_remedy_at_the_end_of_a_long_error_is_shown(manager, repository):
+    follow(manager, repository)
+    manager("stack", "env", "set", "shop", "KEY=live")
+    web = service(environment=[f"V{number}=${{KEY:?{'very ' * 40}needed}}" for number in range(18)])
+    push(repository, "a", {"compose.yml": json.dumps({"services": {"web": web}})})
+    wait_for_failure(manager, "a")
+    for command, code in (("status shop", 0), ("why shop--a", 1), ("stack deploy-log shop--a", 0)):
+        assert "set --previews shop KEY=VALUE" in " ".join(
+            manager(*command.split(), code=code).output.split()
+        )
+
+
+def test_the_advice_for_a_missing_env_file_works(manager, repository):
+    follow(manager, repository)
+    content = {"compose.yml": json.dumps({"services": {"web": service(env_file="mail.env")}})}
+    push(repository, "a", content)
+    advice, line = wait_for_failure(manager, "a"), "env_file: !override [preview.env]"
+    assert line in advice and "--env-file" not in advice
+    own = {"compose.preview.yml": f"services: {{web: {{{line}}}}}", "preview.env": "KEY=test"}
+    commit = push(repository, "a", content | own)
+    manager.wait_for(lambda view: view.get(GitSource, "shop--a").commit == commit or None)
+    assert "KEY=test" in specs(manager)["shop--a_web"].task.container.env
+
+
+def test_a_push_replaces_a_preview_that_had_local_values(manager, repository, project):
+    follow(manager, repository)
+    text = json.dumps({"services": {"web": service(environment=["NOTE=${NOTE}"])}})
+    (project / "compose.yml").write_text(text)
+    (project / ".env").write_text("NOTE=local")
+    manager("stack", "deploy", "-c", "compose.yml", "--preview", "a", "shop")
+    push(repository, "a", {"compose.yml": text})
+    wait_for_previews(manager, "a")
+    assert "NOTE=" in specs(manager)["shop--a_web"].task.container.env
+
+
+def test_the_newest_branch_with_a_readable_name_is_first(manager, repository, monkeypatch):
+    for name, year in (("a\udcff", 2023), ("b", 2019), ("c", 2022), ("d", 2020)):
+        monkeypatch.setitem(git_server._ENVIRONMENT, "GIT_COMMITTER_DATE", f"{year}-01-01T00:00:00Z")
+        push(repository, name, files(2))
+    follow(manager, repository, limit=1)
+    assert [branch.name for branch in wait_for_previews(manager, "c").branches] == ["d", "b", "a\ufffd"]
