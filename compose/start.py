@@ -279,7 +279,7 @@ def decrypt_secret(path: str, data: bytes, disk: Files) -> bytes:
     try:
         plaintext = keyring.decrypt(shown_path(path), data)
     except Locked as reason:
-        if not keyring.refuses_ciphertext:
+        if not keyring.has_stack_key:
             return data
         message = reason.error(shown_path(path))
         raise refusal(f"{message}. If its service decrypts it, make it a config") from None

@@ -63,7 +63,7 @@ async def complete_stack(client: Client, stack: Stack) -> Stack:
     if stack.lacks_inputs:
         inputs = await fetch_inputs(client, stack.name)
         await _fetch_keys(client, stack.name, origin.loader.keyring)
-        if inputs.stored or origin.loader.keyring.stack_key:
+        if inputs.stored or origin.loader.keyring.has_stack_key:
             if is_edited:
                 raise Invalid(
                     f"stack {stack.name} has stored variables, and its specs changed after loading: pass the "
@@ -79,8 +79,8 @@ async def _fetch_keys(client: Client, stack: str | None, keyring: Keyring) -> bo
     if stack and keyring.has_locked_files:
         try:
             await keyring.add_stack_key(await client.stack_key(stack), partial(client.data_key, stack))
-            if owner_of(stack) != stack and await client.stack_key(owner_of(stack)):
-                keyring.refuses_ciphertext = True
+            if owner_of(stack) != stack:  # production's ciphertext must not become a preview's password
+                keyring.has_stack_key |= bool(await client.stack_key(owner_of(stack)))
         except Feature.DATA_KEYS.refusal:
             pass
         except PermissionDenied:

@@ -53,14 +53,11 @@ async def deploy_log(client: Client, name: str, number: int | None, commit: str)
         click.secho(f"==> {_HEADINGS[section.phase].format(section.service)}", bold=True)
         click.echo("\n".join(plain_lines(section.text)))
     release = f"Revision {log.number}" if log.number else f"Commit {log.commit[:7]}"
+    sources = () if log.number else await client.git_sources()
+    errors = {entry.commit: entry.error for source in sources if source.id == name for entry in source.broken}
     if log.running:
         warn(f"{release} is still being deployed")
-    elif not log.number and (error := await _fetch_commit_error(client, name, log.commit)):
+    elif error := errors.get(log.commit):
         warn("\n".join(plain_lines(f"{release} cannot be deployed: {error}")))
     elif not log.sections:
         warn(f"{release} has no build or pre_deploy output")
-
-
-async def _fetch_commit_error(client: Client, stack: str, commit: str) -> str | None:
-    broken = (entry for source in await client.git_sources() if source.id == stack for entry in source.broken)
-    return next((entry.error for entry in broken if entry.commit == commit), None)

@@ -8,7 +8,7 @@ import re
 import shlex
 import shutil
 import tempfile
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Generator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -231,7 +231,7 @@ class Remote:
         commits.pop(own.removeprefix("refs/heads/"), None)
         return commits
 
-    async def sort_newest_first(self, branches: Sequence[str], directory: Path) -> Sequence[str]:
+    async def sort_newest_first(self, branches: list[str], directory: Path) -> list[str]:
         """Sort branches by their last commits, which it fetches. If that fails, their order stays."""
         refs = (f"refs/heads/{name}:refs/heads/{name}" for name in branches)
         fetch = ("fetch", "--quiet", "--no-tags", "--depth=1", "--filter=tree:0", "--", self.settings.url)

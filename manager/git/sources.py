@@ -129,11 +129,9 @@ def _deploy(
             counts.check_request(tx.view, request, access.sees)
         response = deploys.deploy(tx, factory, request, access, author=tx.by)
         access.authorize(tx.view, tx.changes)
-    except InputDenied:
-        raise
     except PermissionDenied as error:
-        if not limited or tx.view.stack(request.stack).preview:  # no option gives a preview privileges
-            raise
+        if not limited or isinstance(error, InputDenied) or tx.view.stack(request.stack).preview:
+            raise  # --privileged would not help
         raise PermissionDenied(
             f"{error}. To allow this, connect the repository with `pyswarm stack deploy --git URL --privileged`"
         ) from None

@@ -11,22 +11,16 @@ from pyswarm.errors import Invalid
 from pyswarm.sops import Plaintext, age, is_encrypted, text_of
 
 MAX_BYTES = 1024 * 1024
+_REMEDY = "encrypt it to the key that `pyswarm stack key STACK` prints, or use the output of `sops --decrypt`"
+_DENIED = "only users with the operator role for the stack may use its key: ask for that role"
 _OTHER_KEY_TYPES = {"pgp", "kms", "gcp_kms", "hckms", "azure_kv", "hc_vault"}
 
 
 class Locked(Invalid):
-    """No available key decrypts the file. The message is a clause that says why."""
-
-    remedy = (
-        "encrypt it to the key that `pyswarm stack key STACK` prints, or use the output of `sops --decrypt`"
-    )
+    """No available key decrypts the file. The message is a clause that says why, and the remedy."""
 
     def error(self, file: str) -> str:
-        return f"{file} is encrypted with SOPS, and {self}: {self.remedy}"
-
-
-class _Denied(Locked):
-    remedy = "ask for that role, or name your own key in SOPS_AGE_KEY_FILE"
+        return f"{file} is encrypted with SOPS, and {self}"
 
 
 class Altered(Invalid):
@@ -36,17 +30,14 @@ class Altered(Invalid):
 class Keyring:
     """The keys for one project. It remembers the files that it could not decrypt, for `add_stack_key`."""
 
-    def __init__(self, environ: Mapping[str, str] | None = None, *, remedy: str = Locked.remedy) -> None:
-        """`environ` can name a file on this machine, so it must be the environment of this machine's user. `remedy`
-        replaces the advice for a locked file."""
+    def __init__(self, environ: Mapping[str, str] | None = None, *, remedy: str = _REMEDY) -> None:
+        """`environ` can name a file on this machine, so it must be the environment of this machine's user."""
         self._remedy = remedy
         self._environ = environ or {}
         self._data_keys: dict[str, bytes] = {}
         self._locked: list[Mapping[str, str]] = []
-        self.stack_key = ""
-        """The stack's public key, once it is known."""
-        self.refuses_ciphertext = False
-        """Whether a locked secret is an error: the stack has a key, or is a preview of one that has."""
+        self.has_stack_key = False
+        """Whether the stack is known to have a key, or to be a preview of one that has."""
         self.is_denied = False
         """Whether the managers refused this user the stack's key."""
         self.decrypted: dict[bytes, Plaintext] = {}
@@ -61,11 +52,11 @@ class Keyring:
     @property
     def key_count(self) -> int:
         """The number of keys from the managers. When it grows, a load may have another result."""
-        return len(self._data_keys) + self.refuses_ciphertext
+        return len(self._data_keys) + self.has_stack_key
 
     async def add_stack_key(self, public_key: str, unwrap: Callable[[str], Awaitable[bytes]]) -> None:
         """Get the data keys of the locked files that are encrypted to the stack's key."""
-        self.stack_key, self.refuses_ciphertext = public_key, bool(public_key)
+        self.has_stack_key = bool(public_key)
         wanted = {keys[public_key] for keys in self._locked if public_key in keys}
         for wrapped_key in sorted(wanted - self._data_keys.keys()):
             self._data_keys[wrapped_key] = await unwrap(wrapped_key)
@@ -120,17 +111,15 @@ class Keyring:
             if recipient in own_keys:
                 return age.unwrap(wrapped_key, own_keys[recipient])
         if self.is_denied and not problem:
-            raise _Denied("only users with the operator role for the stack may use its key")
+            alternative = ", or name your own key in SOPS_AGE_KEY_FILE" if self._environ else ""
+            raise Locked(f"{_DENIED}{alternative}")
         recipients = " or ".join(list(wrapped_keys)[:3])
         lack = "neither the stack nor SOPS_AGE_KEY_FILE gave" if self._environ else "this deploy lacks"
-        reason = problem or f"{lack} the key for {recipients}"
-        raise self._lock(reason, wrapped_keys)
+        raise self._lock(problem or f"{lack} the key for {recipients}", wrapped_keys)
 
     def _lock(self, reason: str, wrapped_keys: Mapping[str, str]) -> Locked:
         self._locked.append(wrapped_keys)
-        locked = Locked(reason)
-        locked.remedy = self._remedy
-        return locked
+        return Locked(f"{reason}: {self._remedy}")
 
     @cached_property
     def _own_keys(self) -> tuple[dict[str, str], str]:
