@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from copy import deepcopy
 from functools import partial
 from itertools import islice
@@ -50,9 +50,7 @@ def convert_traefik(document: Document, read_file: ReadFile) -> None:
         static = static_settings(document, document.services[proxy], read_file) if proxy else {}
         candidates = _read_candidates(document, proxy, static, labels, read_file(".env") or "")
     except Unconvertible as error:
-        document.not_converted(
-            "services", f"no Traefik router is published, as its restrictions are unknown: {error}"
-        )
+        document.not_converted("services", f"no Traefik router is published: {error}")
         return
     published = select(candidates)
     for candidate in published:
@@ -95,19 +93,39 @@ def _runs_traefik(name: str, service: Data) -> bool:
 def _read_candidates(
     document: Document, proxy: str | None, static: Settings, labels: Mapping[str, Settings], dotenv: str
 ) -> list[Candidate]:
-    if sum(map(len, labels.values())) > MAX_LABELS:
-        raise Unconvertible(f"the file has more than {MAX_LABELS} labels")
+    if len(labels) + sum(map(len, labels.values())) > MAX_LABELS:
+        raise Unconvertible(f"the file has more than {MAX_LABELS} services and labels")
     services, resolve = document.services, partial(resolve_variable, document, dotenv)
     traefik = dict(services[proxy]) if proxy else None
     if traefik:
         ports = as_list(traefik.get("ports"))
         traefik["ports"] = [resolve(port) if isinstance(port, str) else port for port in ports]
-    providers = sections(static, "providers.")
+    enabled, problems = _find_enabled(document, static, labels, resolve)
+    routers = Routers(enabled, entry_points(static, traefik))
+    candidates = list(islice(routers.candidates(), MAX_CANDIDATES + 1))
+    if len(candidates) > MAX_CANDIDATES:
+        raise Unconvertible(f"the labels have more than {MAX_CANDIDATES} routes")
+    for candidate in candidates:
+        if candidate.service == proxy:
+            candidate.problem = "it belongs to Traefik's own service"
+        candidate.problem = candidate.problem or problems[candidate.owner] or problems[candidate.service]
+        if not (candidate.problem or candidate.upgrades or candidate.options.keys() & {"port", "redirect"}):
+            _infer_port(document, candidate, services[candidate.service])
+        if not (proxy or candidate.problem or "traefik.enable" in labels[candidate.owner]):
+            document.note(candidate.labels_path, "traefik.enable is not set, and was taken as true")
+    return candidates
+
+
+def _find_enabled(
+    document: Document, static: Settings, labels: Mapping[str, Settings], resolve: Callable[[str], str]
+) -> tuple[dict[str, Settings], dict[str, str]]:
+    """Return the labels and the `_service_problem` of each service that Traefik may read."""
+    services, providers = document.services, sections(static, "providers.")
     docker, swarm = providers.get("docker", {}), providers.get("swarm", {})
     if is_on(docker, "swarmmode"):
         docker, swarm = swarm, docker
     # If one service asks an unseen Traefik for routes, the others probably have to ask too.
-    opt_in = not proxy and any(is_on(settings, "traefik.enable") for settings in labels.values())
+    opt_in = not static and any(is_on(settings, "traefik.enable") for settings in labels.values())
     enabled: dict[str, Settings] = {}
     problems: dict[str, str] = {}
     for name, written in labels.items():
@@ -127,20 +145,7 @@ def _read_candidates(
             _report_other_labels(document, name, written, provider)
         elif routers := ", ".join(sections(written, "traefik.http.routers.")):
             document.not_converted(f"services.{name}.labels", f"router {routers} needs traefik.enable=true")
-    candidates = list(
-        islice(Routers(enabled, entry_points(static, traefik)).candidates(), MAX_CANDIDATES + 1)
-    )
-    if len(candidates) > MAX_CANDIDATES:
-        raise Unconvertible(f"the labels have more than {MAX_CANDIDATES} routes")
-    for candidate in candidates:
-        if candidate.service == proxy:
-            candidate.problem = "it belongs to Traefik's own service"
-        candidate.problem = candidate.problem or problems[candidate.owner] or problems[candidate.service]
-        if not (candidate.problem or candidate.upgrades or candidate.options.keys() & {"port", "redirect"}):
-            _infer_port(document, candidate, services[candidate.service])
-        if not (proxy or candidate.problem or "traefik.enable" in labels[candidate.owner]):
-            document.note(candidate.labels_path, "traefik.enable is not set, and was taken as true")
-    return candidates
+    return enabled, problems
 
 
 def _infer_port(document: Document, candidate: Candidate, service: Data) -> None:
@@ -180,10 +185,8 @@ def _report_other_labels(document: Document, service: str, labels: Settings, pro
     path = f"services.{service}.labels"
     others = {key: value for key, value in labels.items() if not _UNDERSTOOD.match(key)}
     for kind in sections(others, "traefik."):
-        advice = ": it needs Traefik, or else `ports`" if kind in ("tcp", "udp") else ""
-        document.not_converted(
-            path, f"traefik.{kind}: only the HTTP routers of Traefik 2 and 3 are converted{advice}"
-        )
+        reason = "needs Traefik or `ports`" if kind in ("tcp", "udp") else "not a route of Traefik 2 and 3"
+        document.not_converted(path, f"traefik.{kind}: {reason}")
     routed = "defaultrule" in provider or _traefik_labels(labels)
     if routed and not any(key.endswith(".rule") for key in labels):
         document.not_converted(path, "any address from Traefik's defaultRule: add a domain if you need it")
@@ -208,9 +211,7 @@ def _add_domain(document: Document, candidate: Candidate) -> None:
     if "basic_auth" in domain:
         domain["basic_auth"] = _add_users(document, domain["basic_auth"], candidate.users)
     if any(map(has_variable, domain.get("allow", ()))):
-        document.note(
-            f"services.{candidate.service}.x-pyswarm", "each variable in `allow` must hold one range"
-        )
+        document.note(candidate.labels_path, "each variable in `allow` must hold one range")
     if candidate.dropped:
         _report(document, candidate, f"is published without {', '.join(candidate.dropped)}")
     if candidate.needs_wildcard:

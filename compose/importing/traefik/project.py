@@ -26,7 +26,7 @@ def check_other_files(document: Document, proxies: list[str], read_file: ReadFil
     for path in dict.fromkeys(map(str, paths)):
         text = read_file(path)
         if text is None or any(word.lower() in text.lower() for word in words):
-            raise Unconvertible(f"{path} may add some: {MERGE_ADVICE}")
+            raise Unconvertible(f"{path} may add restrictions: {MERGE_ADVICE}")
 
 
 def resolve_variable(document: Document, dotenv: str, text: str) -> str:

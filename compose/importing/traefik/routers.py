@@ -141,9 +141,8 @@ class Routers:
             else [(candidate.service, backend) for backend in own]
         )
         if len(backends) != 1:
-            candidate.restrictions.add(
-                f"service {name}"
-            )  # a router without a service is a way to block a path
+            # A router without a service is a way to block a path.
+            candidate.restrictions.add(f"service {name}")
             raise Unconvertible("does not lead to exactly one service of this file")
         [(candidate.service, backend)] = backends
         for key, value in backend.items():
