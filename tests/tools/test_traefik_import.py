@@ -12,7 +12,7 @@ import re
 import subprocess
 from collections import Counter
 from contextlib import AsyncExitStack, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import product
 from pathlib import Path
@@ -122,6 +122,8 @@ def difference(old: Answer, new: Answer, at_prefix_end: bool, refused: bool) -> 
     same_destination = old.destination and old.destination == new.destination
     kinds = {
         "same": old == new,
+        "kept out of shared caches": replace(old, headers=old.headers | {("cache-control", "private")})
+        == new,
         "opened": old.status in (401, 403) and new.status == 200,
         "host reported as not published": refused and new.status == 404,
         "308 for another redirect status": same_destination and new.status == 308,

@@ -187,7 +187,9 @@ def _report_other_labels(document: Document, service: str, labels: Settings, pro
     for kind in sections(others, "traefik."):
         reason = "needs Traefik or `ports`" if kind in ("tcp", "udp") else "not a route of Traefik 2 and 3"
         document.not_converted(path, f"traefik.{kind}: {reason}")
-    routed = "defaultrule" in provider or _traefik_labels(labels)
+    routed = (
+        "defaultrule" in provider or is_on(labels, "traefik.enable") or is_on(labels, "traefik.http.services")
+    )
     if routed and not any(key.endswith(".rule") for key in labels):
         document.not_converted(path, "any address from Traefik's defaultRule: add a domain if you need it")
 
