@@ -40,7 +40,7 @@ def _bind(source: Path, target: Path, flags: int) -> None:
     if not target.exists():
         target.mkdir() if source.is_dir() else target.touch()
     mounts.mount(str(source), target, flags=MS_BIND)
-    mounts.mount("", target, flags=MS_BIND | MS_REMOUNT | MS_NOSUID | flags)
+    mounts.mount("", target, flags=MS_BIND | MS_REMOUNT | flags)
 
 
 def _change_root(directory: Path, files: Path) -> None:
@@ -52,15 +52,17 @@ def _change_root(directory: Path, files: Path) -> None:
             "tmpfs", root / name, "tmpfs", MS_NOSUID | MS_NODEV, f"size=256m,uid={FIRST_ID},gid={FIRST_ID}"
         )
     for path in (Path(each) for each in _VISIBLE_PATHS if Path(each).exists()):
-        _bind(path, root / path.relative_to("/"), MS_RDONLY | MS_NODEV)
+        _bind(path, root / path.relative_to("/"), MS_RDONLY | MS_NOSUID | MS_NODEV)
     for name in ("hosts", "resolv.conf"):
         (root / "etc" / name).write_bytes((files / name).read_bytes())
     (root / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\n")
     (root / "etc/group").write_text("root:x:0:\n")
     for name in _DEVICES:
-        _bind(Path("/dev", name), root / "dev" / name, 0)
-    for path in (STORE, WORK):
-        _bind(directory / path.name, root / path.relative_to("/"), MS_NODEV)
+        _bind(Path("/dev", name), root / "dev" / name, MS_NOSUID)
+    _bind(directory / WORK.name, root / WORK.relative_to("/"), MS_NOSUID | MS_NODEV)
+    # buildah mounts secrets from the store without nosuid and nodev, and a user namespace may not drop these flags.
+    # The store is safe without them: the build can create no device, and no file of a user outside the sandbox.
+    _bind(directory / STORE.name, root / STORE.relative_to("/"), 0)
     for name in ("proc", "sys/fs/cgroup", "old"):
         (root / name).mkdir(parents=True)
     mounts.mount("proc", root / "proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC)

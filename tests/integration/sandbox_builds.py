@@ -52,14 +52,23 @@ async def no_more_input() -> AsyncIterator[NodeCommand]:
     yield
 
 
-async def build_in_sandbox(
-    lab: Lab, images: Images, request: BuildInSandbox, limits: Limits, network_type=EmptyNetwork
-) -> tuple[list[str], asyncio.Future[Any]]:
-    """Return the output and the finished build. Its context has busybox and the lab's Dockerfile."""
+def _pack_default_context(lab: Lab) -> bytes:
     context = io.BytesIO()
     with tarfile.open(fileobj=context, mode="w") as archive:
         archive.add(BUSYBOX, "busybox")
         archive.add(lab.context / "Dockerfile", "Dockerfile")
+    return context.getvalue()
+
+
+async def build_in_sandbox(
+    lab: Lab,
+    images: Images,
+    request: BuildInSandbox,
+    limits: Limits,
+    network_type=EmptyNetwork,
+    packed: bytes | None = None,
+) -> tuple[list[str], asyncio.Future[Any]]:
+    """Return the output and the finished build. Its context is `packed`, or busybox and the lab's Dockerfile."""
     layout, parent = cgroups.detect(), f"/{lab.directory.name}"
     network = cast("Any", network_type(lab.paths))
     lab.paths.state.mkdir(exist_ok=True)
@@ -75,7 +84,7 @@ async def build_in_sandbox(
         images.builds.node,
         SystemClock(),
     )
-    exchange = Exchange(NodeCommand(data=context.getvalue(), eof=True), no_more_input())
+    exchange = Exchange(NodeCommand(data=packed or _pack_default_context(lab), eof=True), no_more_input())
     build = asyncio.ensure_future(builds.handlers()[BuildInSandbox](request, exchange))
     try:
         output = [reply.text async for reply in exchange.replies(build)]

@@ -16,14 +16,17 @@ from typing import Any
 
 import pytest
 
+from deployer.builds import context_archive
 from node_agent.images.assembly import Images
 from node_agent.images.builds.builder import Commit
-from pyswarm.api.node_commands import BuildImage
+from node_agent.sandbox.limits import Limits
+from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
 from pyswarm.errors import Invalid
 from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, describe
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, open_images
 from tests.integration.registry_front import serving
+from tests.integration.sandbox_builds import MEMORY, build_in_sandbox
 from tests.suites import parameters
 
 pytestmark = pytest.mark.root
@@ -53,8 +56,34 @@ async def _provide_base(lab: Lab, images: Images, archive: Path) -> None:
         shutil.move(lab.directory / "base.tar", archive)
 
 
+async def _build_sandboxed(lab: Lab, images: Images, request: BuildImage) -> None:
+    """Build as a deploy from git does."""
+    arguments = {**json.loads(request.arguments()), "context": "-", "owner": "ci", "local_bases": True}
+    with context_archive.pack(Path(request.context), "", None, ()) as context:
+        output, build = await build_in_sandbox(
+            lab,
+            images,
+            read(BuildInSandbox, json.dumps(arguments)),
+            Limits(memory=MEMORY),
+            packed=context.read(),
+        )
+    print(*output, sep="\n")
+    build.result()
+
+
 @pytest.mark.parametrize("title", parameters(CASES, extended=set(CASES) - IN_CI))
 async def test_the_image_equals_buildkits(title: str, lab: Lab, images: Images, base_archive: Path) -> None:
+    await _compare_with_buildkit(title, lab, images, base_archive, build_from_client)
+
+
+@pytest.mark.parametrize("title", parameters(CASES, extended=set(CASES) - {"mounts", "heredocs"}))
+async def test_a_sandboxs_image_equals_buildkits(
+    title: str, lab: Lab, images: Images, base_archive: Path
+) -> None:
+    await _compare_with_buildkit(title, lab, images, base_archive, _build_sandboxed)
+
+
+async def _compare_with_buildkit(title: str, lab: Lab, images: Images, base_archive: Path, build) -> None:
     case, recorded = CASES[title], iter(json.loads(RECORDED.read_text())[title])
     await _provide_base(lab, images, base_archive)
     differences: list[str] = []
@@ -64,7 +93,7 @@ async def test_the_image_equals_buildkits(title: str, lab: Lab, images: Images, 
             continue
         expected = next(recorded)
         try:
-            await build_from_client(lab, images, request)
+            await build(lab, images, request)
         except Invalid as error:
             if expected != FAILED and case.get("refused", "\0") not in str(error):
                 differences.append(f"build {number} failed: {error}")
