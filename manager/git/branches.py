@@ -85,6 +85,9 @@ def _request(tx: Transaction, source: GitSource, preview: Preview, commit: str) 
         author_id=source.author_id,
     )
     own = replace(own, requested=own.requested or own.commit != commit)
+    if own.preparing not in ("", commit):
+        # A newer push ends the obsolete build, which may hang. The request stays, so the new commit is built.
+        own = replace(own, attempt="", preparing="", cancellations=own.cancellations + 1)
     if own != stored:
         tx.put(own)
     is_pushed = own.requested and not (stored and (stored.requested or stored.trouble))

@@ -292,6 +292,11 @@ class GitFollower:
         """List the commit in `preparations`, wait for its turn, and yield it with a directory for its files."""
         stack, slots = source.id, self._slots[_kind_of(source)]
         self.preparations[stack] = Preparation(commit)
+        if slots.locked():
+            self.preparations[stack].log.write(
+                f"Waiting for one of {MAX_DEPLOYS} other deploys from git to finish building: `pyswarm stack git ls` "
+                "lists them, and `pyswarm stack cancel STACK` ends one\n".encode()
+            )
         try:
             async with slots, self._directory(stack) as directory:
                 yield self.preparations[stack], directory
@@ -319,6 +324,8 @@ class GitFollower:
         source = await self._change(source, partial(_start_attempt, commit))
         if not source.attempt:
             return
+        if source.preview_of:  # a push during the fetch found no build to end
+            self.check_soon(shared_name(source.preview_of))
         try:
             await repository.check_out(commit, directory / "git", directory / "files")
         except Invalid as error:

@@ -34,7 +34,7 @@ class CommitStatus:
     """Whether that revision failed, so that the commit may run only in part."""
     newest: str
     outcome: str
-    """`building`, `rolled back` or the state of the newest commit's revision; "" if that is not known."""
+    """`waiting`, `building`, `rolled back` or the state of the newest commit's revision; "" if that is not known."""
     error: str = ""
 
 
@@ -45,6 +45,8 @@ def commit_status(source: GitSource, history: Sequence[StackRevision]) -> Commit
     live_failed = bool(live) and settled[-1].state == "failed"
     if source.preparing:
         return CommitStatus(live, live_failed, source.preparing, "building")
+    if source.preview_of and state_of(source) == "preparing":  # other previews may hold all build slots
+        return CommitStatus(live, live_failed, "", "waiting")
     revision = next((r for r in history if r.number == source.revision), None)
     if revision is None:
         return CommitStatus(

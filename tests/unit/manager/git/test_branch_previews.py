@@ -10,6 +10,7 @@ import pytest
 from pyswarm.objects import GitSource, StackPreviews
 from tests import git_server
 from tests.git_server import Repository, serving
+from tests.unit.leader_parts import eventually
 from tests.unit.manager.git.git_stacks import connect
 from tests.unit.previews import cleaning, working
 from tests.unit.stack_releases import pinned, service, specs
@@ -173,3 +174,24 @@ def test_the_newest_branch_with_a_readable_name_is_first(manager, repository, mo
         push(repository, name, files(2))
     follow(manager, repository, limit=1)
     assert [branch.name for branch in wait_for_previews(manager, "c").branches] == ["d", "b", "a\ufffd"]
+
+
+def test_a_branch_says_that_it_waits_for_hanging_builds_and_a_push_ends_one(
+    endless_builds, manager, repository
+):
+    follow(manager, repository)
+    for branch in ("a", "b"):
+        push(repository, branch, {"compose.yml": "services: {web: {build: .}}", "Dockerfile": "FROM scratch"})
+    eventually(lambda: len(endless_builds) == 2)
+    push(repository, "c", files(2))
+    eventually(
+        lambda: (
+            "shop--c waiting" in manager("stack", "git", "ls", "--format", "{{.Stack}} {{.Outcome}}").stdout
+        )
+    )
+    wait_for_polls(manager, repository)
+    assert "Waiting for one of 2 other deploys" in manager("stack", "deploy-log", "shop--c").stdout
+
+    push(repository, "a", files(3))
+    eventually(lambda: {"shop--a_web", "shop--c_web"} <= specs(manager).keys())
+    assert len(endless_builds) == 1

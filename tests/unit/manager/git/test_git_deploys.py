@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import hmac
 import json
 import os
@@ -26,7 +25,6 @@ from pyswarm.api import (
     Empty,
     GitWebhookKeyRequest,
     GitWebhookRequest,
-    NodeReply,
     PlanGitRequest,
     Release,
     RemoveUserRequest,
@@ -39,7 +37,6 @@ from pyswarm.objects import Channel, GitSettings, GitSource, Grant, Secret
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.git import check_settings
 from tests import sops_files
-from tests.unit import cli_manager
 from tests.unit.leader_parts import call, eventually, part
 from tests.unit.manager.git.git_stacks import compose, connect, source
 from tests.unit.stack_releases import history, pinned, service, specs
@@ -110,25 +107,6 @@ def test_good_commits_go_live_and_bad_ones_leave_the_stack_running(swarm, reposi
     )
     assert listed.stdout.splitlines()[3].startswith("- failed Typo: compose.yml:")
     assert swarm("stack", "history", "-q", "shop").stdout.split() == ["4", "3", "2", "1"]
-
-
-@pytest.fixture
-def endless_builds(monkeypatch):
-    """Make every build print one line and hang. The list holds the builds that are running."""
-    builds, command = [], cli_manager.ScriptedStreams.command
-
-    async def hanging(self, messages, peer):
-        async for reply in command(self, messages, peer):
-            yield reply
-            if reply == NodeReply(kind="progress", text="doing image.build"):
-                builds.append(reply)
-                try:
-                    await asyncio.Event().wait()
-                finally:
-                    builds.pop()
-
-    monkeypatch.setattr(cli_manager.ScriptedStreams, "command", hanging)
-    return builds
 
 
 def test_a_cancelled_build_stops_and_keeps_its_log(endless_builds, swarm, repository):

@@ -1,0 +1,29 @@
+"""Fixtures for deploys from git."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from pyswarm.api import NodeReply
+from tests.unit import cli_manager
+
+
+@pytest.fixture
+def endless_builds(monkeypatch):
+    """Make every build print one line and hang. The list holds the builds that are running."""
+    builds, command = [], cli_manager.ScriptedStreams.command
+
+    async def hanging(self, messages, peer):
+        async for reply in command(self, messages, peer):
+            yield reply
+            if reply == NodeReply(kind="progress", text="doing image.build"):
+                builds.append(reply)
+                try:
+                    await asyncio.Event().wait()
+                finally:
+                    builds.pop()
+
+    monkeypatch.setattr(cli_manager.ScriptedStreams, "command", hanging)
+    return builds
