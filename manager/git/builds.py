@@ -37,8 +37,8 @@ def confined(view: View, factory: ObjectFactory, command: NodeCommand) -> NodeCo
         return command
     if preview := view.stack(stack).preview:
         _check_preview_build(view, preview, read(BuildImage, command.args))
-        # A copy of production's cache spares the shared steps, and nothing that a branch does leads back to it.
-        return _in_sandbox(command, owner=sandbox_of(preview.of, previews=True), seed=sandbox_of(preview.of))
+        # Production's cache and the node's images may have been made with secrets or pulled with a login.
+        return _in_sandbox(command, sandbox_of(stack, is_preview=True), local_bases=False)
     source = view.stack(stack).repository
     if source is None:
         raise Conflict(f"stack {stack} was disconnected from its repository")
@@ -55,14 +55,14 @@ def confined(view: View, factory: ObjectFactory, command: NodeCommand) -> NodeCo
             )
     for tag in request.tags:
         _refuse_privileged_image(view, stack, tag)
-    return _in_sandbox(command, owner=sandbox_of(stack))
+    return _in_sandbox(command, sandbox_of(stack), local_bases=True)
 
 
-def _in_sandbox(command: NodeCommand, **sandbox: str) -> NodeCommand:
+def _in_sandbox(command: NodeCommand, owner: str, *, local_bases: bool) -> NodeCommand:
     request = read(BuildImage, command.args)
     if request.mirror:  # the client then sends an archive
         raise Invalid("this build runs in a sandbox, and needs its build context sent as an archive")
-    arguments = {**json.loads(request.arguments()), **sandbox, "local_bases": True}
+    arguments = {**json.loads(request.arguments()), "owner": owner, "local_bases": local_bases}
     return replace(command, verb=BuildInSandbox.verb, args=json.dumps(arguments))
 
 

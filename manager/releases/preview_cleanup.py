@@ -136,7 +136,7 @@ def _list_unshared_volumes(view: View, preview: Preview) -> list[Volume]:
 
 
 def _work_on_nodes(preview: Preview, view: View) -> tuple[ForgetPreview, list[str]]:
-    """Return the request for the nodes, and those that can be asked now. The last preview takes the build cache.
+    """Return the request for the nodes, and those that can be asked now.
 
     A node that was down first has to end the preview's tasks. Their last reports can add records of volumes."""
     labelled = view.stack(preview.stack).members(Volume)
@@ -146,7 +146,7 @@ def _work_on_nodes(preview: Preview, view: View) -> tuple[ForgetPreview, list[st
         stack=preview.stack,
         volumes=tuple(sorted({*preview.volumes, *late})),
         keep=tuple(volume.spec.name for volume in labelled if volume.spec.name not in late),
-        sandbox="" if previews.record_of(view, preview.of).active else sandbox_of(preview.of, previews=True),
+        sandbox=sandbox_of(preview.stack, is_preview=True),
     )
     return request, [node for node in preview.nodes if view.is_ready(node) and node not in busy]
 

@@ -10,8 +10,10 @@ from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.collection.cache_directories import CacheDirectories
 from node_agent.images.store.library import Library
 from node_agent.task_storage.storage import Storage
+from node_agent.volumes.store import remove_tree
 from node_agent.worker import Worker
 from pyswarm.api import node_commands as ask
+from pyswarm.concurrency import unbroken
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.images.references import HUB_DOMAIN
 from pyswarm.objects import PREVIEW_SEPARATOR
@@ -39,13 +41,10 @@ class PreviewCommands:
         await asyncio.to_thread(self._delete_volumes, request)
         await self.worker.bundles.forget(request.stack, self.worker.bundles_in_use())
         await self._release_images(request.stack)
-        sandbox = self.sandboxes / request.sandbox
-        if (
-            request.sandbox
-            and await asyncio.to_thread(sandbox.exists)
-            and not await self.caches.remove(sandbox)
-        ):
-            raise Conflict("the previews' build cache cannot be deleted while images are being added")
+        if request.sandbox:
+            sandbox = self.sandboxes / request.sandbox
+            async with self.caches.lock(sandbox):
+                await unbroken(asyncio.to_thread(remove_tree, sandbox))
         return {}
 
     def _delete_volumes(self, request: ask.ForgetPreview) -> None:

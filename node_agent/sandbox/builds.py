@@ -1,4 +1,4 @@
-"""The node command for sandboxed builds. Each user or git repository has one sandbox, which keeps its build cache."""
+"""The node command for sandboxed builds. Each user, git repository or preview has a sandbox with its own cache."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ class SandboxedBuilds:
         return on(BuildInSandbox, self._build)
 
     async def _build(self, request: BuildInSandbox, exchange: Exchange) -> Built:
-        if not request.owner.isalnum() or not (request.owner + request.seed).isalnum():
+        if not request.owner.isalnum():
             raise Invalid(f"the build's owner {request.owner!r} is not a valid user id")
         await self._delete_old()
         directory = self._directory / request.owner
@@ -109,28 +109,15 @@ class SandboxedBuilds:
                     await exchange.save(directory / CONTEXT)
             return await self._budget.run(BUILD, build, exchange.progress, partial(_delete_cache, directory))
 
+        if self._caches.lock(directory).locked():
+            exchange.progress("Waiting for another build that uses the same build cache")
         async with self._caches.lock(directory):
             try:
                 await asyncio.to_thread(_open_sandbox, directory)
-                if request.seed:
-                    await self._seed(directory, self._directory / request.seed)
                 image = await self._supervise(receive_and_build(), directory)
             finally:
                 await asyncio.to_thread(remove_tree, directory / CONTEXT)
         return {"id": image, "digests": self._library.digests_of(image, request.tags)}
-
-    async def _seed(self, directory: Path, seed: Path) -> None:
-        """Give a sandbox without a cache a copy of another's. The build works without it, so a failure is ignored."""
-        async with self._caches.lock(seed):
-            sources = await asyncio.to_thread(_seed_files, directory, seed)
-            if not sources:
-                return
-            # While `work` exists, the sandbox counts as interrupted, and is deleted before its next use.
-            await in_thread((directory / "work").mkdir)
-            async with spawn("cp", "--archive", "--reflink=auto", "--", *sources, str(directory)) as process:
-                await process.communicate()
-        if process.returncode:
-            await _delete_cache(directory)
 
     async def _attempt(self, request: BuildInSandbox, directory: Path, exchange: Exchange) -> str:
         """Run the build, load its image into the node's store, and return the image's id."""
@@ -295,12 +282,6 @@ def _open_sandbox(directory: Path) -> None:
     (directory / "root").mkdir(parents=True, exist_ok=True)
 
 
-def _seed_files(directory: Path, seed: Path) -> list[str]:
-    if (directory / "store").exists() or (seed / "work").exists() or not (seed / "store").exists():
-        return []
-    return [str(path) for name in ("store", _COPIED, _BUILT) if (path := seed / name).exists()]
-
-
 def _remove_if_interrupted(directory: Path) -> None:
     """Delete a sandbox whose last build a crash interrupted, because its layers may be incomplete."""
     if (directory / "work").exists() or (directory / CONTEXT).exists():
@@ -325,6 +306,9 @@ def _clean(directory: Path) -> None:
 
 def clean_sandboxes(paths: Paths) -> None:
     """Delete the sandboxes of the builds that the previous agent did not finish. Blocking."""
+    # In 0.6.0, a stack's previews shared a copy of production's sandbox, which may hold production's secrets.
+    for directory in paths.state.glob("sandboxes/previews*"):
+        remove_tree(directory)
     for directory in paths.state.glob("sandboxes/*"):
         _remove_if_interrupted(directory)
 

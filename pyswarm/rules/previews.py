@@ -39,9 +39,9 @@ def image_prefix(stack: str) -> str:
     return f"{stack.lower()}_"
 
 
-def sandbox_of(stack: str, *, previews: bool = False) -> str:
-    """Return the name of the build sandbox for a stack's repository, or of the one that its previews share."""
-    return ("previews" if previews else "git") + hashlib.sha256(stack.encode()).hexdigest()[:24]
+def sandbox_of(stack: str, *, is_preview: bool = False) -> str:
+    """Return the name of the build sandbox for a stack's repository, or for a preview's stack."""
+    return ("branch" if is_preview else "git") + hashlib.sha256(stack.encode()).hexdigest()[:24]
 
 
 def restricted_service(spec: ServiceSpec, preview: Preview, is_own: Callable[[str], bool]) -> ServiceSpec:

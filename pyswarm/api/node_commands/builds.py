@@ -111,4 +111,4 @@ class BuildInSandbox(BuildImage):
     local_bases: bool = False
     """Whether the build may use the node's images as base images."""
     seed: str = ""
-    """The name of a sandbox whose cache this one starts with a copy of."""
+    """Ignored. A 0.6.0 leader names production's sandbox here, for a preview to copy."""

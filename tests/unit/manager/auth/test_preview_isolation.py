@@ -315,6 +315,7 @@ def test_hostile_builds_are_refused(manager, options):
         confine(manager, **options)
 
 
-def test_a_build_never_runs_in_productions_sandbox(manager):
+def test_a_build_gets_its_own_sandbox_and_nothing_of_the_node(manager):
     build = read(BuildInSandbox, confine(manager, tags=("shop--a_web",)).args)
-    assert build.owner != build.seed == sandbox_of("shop")
+    assert build.owner == sandbox_of("shop--a", is_preview=True)
+    assert not build.seed and not build.local_bases
