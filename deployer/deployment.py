@@ -165,9 +165,9 @@ class Deployment:
         """Set `stack` and `files` to the loaded stack's, with its defaults, binds, platforms and logins."""
         client, options, running = self.client, self.options, self.running
         stack = replace(loaded, specs=defaults.applied(loaded, running))
-        if stack.preview is not None:
-            stack = replace(stack, specs=await asyncio.to_thread(previews.convert, stack, stack.preview))
-            for notice in previews.notices(loaded.specs, stack.specs):
+        if preview := stack.preview:
+            stack = replace(stack, specs=await asyncio.to_thread(previews.convert, stack, preview))
+            for notice in previews.notices(loaded.specs, stack.specs, preview):
                 on_event(notice)
         specs, self.files = await project_files.convert(client, stack, running, options.binds, on_event)
         specs = previews.restricted(specs, stack.preview) if stack.preview else specs  # it has new volumes

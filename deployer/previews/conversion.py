@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from ipaddress import ip_address
@@ -14,9 +15,19 @@ from deployer.loading import Stack
 from pyswarm.images.references import tagged
 from pyswarm.objects import Preview
 from pyswarm.rules import previews as rules
+from pyswarm.rules.preview_fields import OPT_OUT_LABELS, keep_listed
 from pyswarm.rules.route_ports import first_http
-from pyswarm.specs import IMAGE_LABEL, Route, ServiceSpec, overlapping_updates, with_container
-from pyswarm.stack_names import member_key, member_name
+from pyswarm.specs import (
+    IMAGE_LABEL,
+    NetworkAttachmentSpec,
+    NetworkSpec,
+    Route,
+    ServiceSpec,
+    overlapping_updates,
+    with_container,
+)
+from pyswarm.stack_names import member_key, member_name, preview_stack_name, stack_labels
+from pyswarm.validation.label_registry import LABELS
 
 NAME_VARIABLE, URL_VARIABLE = "PYSWARM_PREVIEW", "PYSWARM_PREVIEW_URL"
 _MAX_LABEL = 63
@@ -25,8 +36,8 @@ _IMAGE_CONTEXT = "docker-image://"
 
 def convert(stack: Stack, preview: Preview) -> StackSpecs:
     """Return the stack's specs as the preview's. Reads the Dockerfiles."""
-    specs = _with_own_images(with_own_domains(stack, preview))
-    services = (_with_variables(spec, preview) for spec in specs.services)
+    specs = _add_own_names(_with_own_images(with_own_domains(stack, preview), preview), preview)
+    services = (_mark_service(spec, preview) for spec in specs.services)
     return restricted(replace(specs, services=tuple(services)), preview)
 
 
@@ -37,12 +48,24 @@ def restricted(specs: StackSpecs, preview: Preview) -> StackSpecs:
         services=tuple(
             rules.restricted_service(s, preview, own_networks.__contains__) for s in specs.services
         ),
-        networks=tuple(map(rules.restricted_network, specs.networks)),
+        networks=keep_listed(specs.networks),
+        secrets=keep_listed(specs.secrets),
+        configs=keep_listed(specs.configs),
         volumes=tuple(map(rules.restricted_volume, specs.volumes)),
     )
 
 
-def notices(written: StackSpecs, converted: StackSpecs) -> Iterator[Notice]:
+def notices(written: StackSpecs, converted: StackSpecs, preview: Preview) -> Iterator[Notice]:
+    usual = preview_stack_name(preview.of, rules.slug(preview.name, rules.NAME_LENGTH))
+    if preview.stack != usual:
+        yield Notice(f"the name {usual} was in use, so its variables do not apply to {preview.stack}")
+    labels = {key for spec in written.services for key in (*spec.labels, *spec.task.container.labels)}
+    if dropped := {key.partition(".")[0] for key in labels - LABELS.keys()}:
+        yield Notice(f"a preview leaves out the labels that begin with {', '.join(sorted(dropped))}", "note")
+    hosts = {r.host for s in written.services for r in s.domains if not rules.owns_host(preview, r.host)}
+    values = " ".join(entry for spec in converted.services for entry in spec.task.container.env)
+    for host in sorted(hosts.intersection(re.findall(r"[\w.@-]+", values))):
+        yield Notice(f"the preview's environment names production's host {host}: use ${{{URL_VARIABLE}}}")
     if jobs := [member_key(written.stack, spec.name) for spec in written.services if spec.cron]:
         yield Notice(f"a preview has no scheduled jobs, so it leaves out {', '.join(jobs)}", "note")
     if not any(spec.domains for spec in converted.services):
@@ -115,7 +138,8 @@ def _hosts(written: list[str], preview: Preview) -> dict[str, str]:
     return hosts
 
 
-def _with_variables(spec: ServiceSpec, preview: Preview) -> ServiceSpec:
+def _mark_service(spec: ServiceSpec, preview: Preview) -> ServiceSpec:
+    """Add the preview's variables, and the labels that keep tools away."""
     url = origin(preview, spec.domains[0].host if spec.domains else preview.host)
     env = spec.task.container.env
     given = {entry.partition("=")[0] for entry in env}
@@ -124,15 +148,40 @@ def _with_variables(spec: ServiceSpec, preview: Preview) -> ServiceSpec:
         for name, value in ((NAME_VARIABLE, preview.name), (URL_VARIABLE, url))
         if name not in given
     )
-    return with_container(spec, env=(*env, *added))
+    spec = replace(spec, labels={**spec.labels, **OPT_OUT_LABELS})
+    return with_container(spec, env=(*env, *added), labels={**spec.task.container.labels, **OPT_OUT_LABELS})
 
 
-def _with_own_images(specs: StackSpecs) -> StackSpecs:
-    """Rename the images that the project builds, wherever it uses them."""
+def _add_own_names(specs: StackSpecs, preview: Preview) -> StackSpecs:
+    """Make production's names for the services lead to the preview's. It can have no names on a network that it
+    shares, so the services there also join one of its own, whose names take precedence."""
+    own = {network.name for network in specs.networks}
+    extra = NetworkSpec(
+        name=member_name(specs.stack, "own-names"), labels=stack_labels(specs.stack), internal=True
+    )
+
+    def add_names(spec: ServiceSpec) -> ServiceSpec:
+        key, networks = member_key(specs.stack, spec.name), spec.task.networks
+        names = [member_name(preview.of, key), f"{preview.of}-{key}-1"]
+        if aliases := tuple(alias for n in networks if n.target not in own for alias in n.aliases):
+            networks = (*networks, NetworkAttachmentSpec(target=extra.name, aliases=aliases))
+            if (hostname := spec.task.container.hostname) and "{{" not in hostname:
+                names.append(hostname)
+        networks = tuple(replace(n, aliases=tuple(dict.fromkeys((*n.aliases, *names)))) for n in networks)
+        return replace(spec, task=replace(spec.task, networks=networks))
+
+    services = tuple(map(add_names, specs.services))
+    added = [extra] if any(n.target == extra.name for s in services for n in s.task.networks) else []
+    return replace(specs, services=services, networks=(*specs.networks, *added))
+
+
+def _with_own_images(specs: StackSpecs, preview: Preview) -> StackSpecs:
+    """Rename the images that the project builds, wherever it uses them, even by their names in production."""
     names = {
-        tagged(name): f"{rules.image_prefix(specs.stack)}{build.service.lower()}:latest"
+        _shorten_image(name): f"{rules.image_prefix(specs.stack)}{build.service.lower()}:latest"
         for build in in_order(specs.builds)
-        for name in (build.image, *build.tags)
+        for tag in (build.image, *build.tags)
+        for name in (tag, tag.replace(specs.stack.lower(), preview.of.lower()))
     }
 
     def renamed(spec: ServiceSpec) -> ServiceSpec:
@@ -140,16 +189,20 @@ def _with_own_images(specs: StackSpecs) -> StackSpecs:
         mounts = (
             replace(m, source=_renamed(m.source, names)) if m.type == "image" else m for m in container.mounts
         )
-        if container.image in names:
-            spec = replace(spec, labels={**spec.labels, IMAGE_LABEL: names[container.image]})
+        if image := names.get(_shorten_image(container.image)):
+            spec = replace(spec, labels={**spec.labels, IMAGE_LABEL: image})
         return with_container(spec, image=_renamed(container.image, names), mounts=tuple(mounts))
 
     builds = tuple(_renamed_build(build, names) for build in specs.builds)
     return replace(specs, services=tuple(map(renamed, specs.services)), builds=builds)
 
 
+def _shorten_image(image: str) -> str:
+    return re.sub(r"^(localhost/|(index\.)?docker\.io/)?(library/)?", "", tagged(image))
+
+
 def _renamed(image: str, names: Mapping[str, str]) -> str:
-    return names.get(tagged(image), image)
+    return names.get(_shorten_image(image), image)
 
 
 def _renamed_build(build: Build, names: Mapping[str, str]) -> Build:
@@ -158,7 +211,7 @@ def _renamed_build(build: Build, names: Mapping[str, str]) -> Build:
     contexts = {
         base: _IMAGE_CONTEXT + base
         for base in base_images(build) or ()
-        if names.get(tagged(base), image) != image
+        if names.get(_shorten_image(base), image) != image
     }
     contexts |= build.additional_contexts
     for key, location in contexts.items():

@@ -4,8 +4,9 @@ A preview has the rights of an operator of its own stack (`Access.authorize`), l
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import fields
+from typing import Any
 
 from manager.auth import privileges
 from manager.state import Changed, View, base_name
@@ -23,17 +24,20 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
+from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.rules import previews as rules
-from pyswarm.specs import VolumeSpec
+from pyswarm.rules.preview_fields import keep_listed
+from pyswarm.specs import ServiceSpec, VolumeSpec
 from pyswarm.stack_names import stack_of
 
 _RULES = {
-    "mode": "runs one replica of each service",
-    "endpoint": "publishes no ports",
+    **dict.fromkeys(("kind", "replicas", "max_concurrent"), "runs one replica of each service"),
+    **dict.fromkeys(("tls", "certificate", "key"), "takes its TLS settings from `x-pyswarm.previews`"),
+    **dict.fromkeys(("aliases", "hostname"), "has no names on networks that it shares"),
+    "ports": "publishes no ports",
     "cron": "has no schedules",
-    "domains": "takes its domains' TLS settings from `x-pyswarm.previews`",
-    "labels": "has neither container names nor backups",
-    "task": "has no reservations, no fixed addresses, and no names on networks that it shares",
+    "labels": "has no container names, no backups, and no labels for other tools",
+    "reservations": "has no reservations",
     "ipam": "has no fixed subnets",
 }
 """Why a field of a spec is refused. Any other field is named."""
@@ -58,8 +62,17 @@ def check(view: View, changed: Changed) -> None:
     if preview is None or (isinstance(before, type(after)) and before.spec == after.spec):
         return
     refuse_if_removed(preview)
-    if objection := _objection(view, preview, after):
-        raise PermissionDenied(f"{kind_of(after)} {after.spec.name}: a preview {objection}")
+    earlier = [before.spec] if isinstance(before, type(after)) else []
+    if isinstance(before, Service) and before.previous_spec:
+        earlier.append(before.previous_spec)
+    if origin := view.service_named(after.spec.labels.get(ONE_OFF_LABEL, "")):
+        earlier.append(origin.spec)
+    # What earlier settings or an earlier release accepted must not block a restart, a rollback or a one-off job.
+    own = (spec for spec in earlier if stack_of(spec) == preview.stack and type(spec) is type(after.spec))
+    accepted = [objection for spec in own for objection in _find_objections(view, preview, spec)]
+    for rule, value in _find_objections(view, preview, after.spec):
+        if (rule, value) not in accepted:
+            raise PermissionDenied(f"{kind_of(after)} {after.spec.name}: a preview {rule}")
 
 
 def refuse_if_removed(preview: Preview) -> None:
@@ -69,27 +82,27 @@ def refuse_if_removed(preview: Preview) -> None:
         )
 
 
-def _objection(view: View, preview: Preview, obj: Object) -> str:
+def _find_objections(view: View, preview: Preview, spec: Message) -> Iterator[tuple[str, object]]:
+    """Yield each rule that the spec breaks, with the value that breaks it."""
+
     def is_own(network_id: str) -> bool:
         network = view.get(Network, network_id)
         return network is not None and stack_of(network) == preview.stack
 
-    match obj:
-        case Service(spec=spec):
-            hosts = {route.host for route in spec.domains}
-            if foreign := sorted(host for host in hosts if not rules.owns_host(preview, host)):
-                return f"cannot have the domain {foreign[0]}: its own is {preview.host}"
-            if len(hosts.union(_hosts(view, preview))) > rules.MAX_HOSTS:
-                return f"has at most {rules.MAX_HOSTS} hosts"
-            restricted = rules.restricted_service(spec, preview, is_own)
-            return _node_access(privileges.of_task(spec.task)) or _difference(spec, restricted)
-        case Volume(spec=spec):
-            access = privileges.of_volume(spec, VolumeSpec())
-            return _difference(spec, rules.restricted_volume(spec)) or _node_access(access)
-        case Network(spec=spec):
-            return _difference(spec, rules.restricted_network(spec))
-        case _:
-            return ""
+    if isinstance(spec, ServiceSpec):
+        hosts = {route.host for route in spec.domains}
+        for host in sorted(host for host in hosts if not rules.owns_host(preview, host)):
+            yield f"cannot have the domain {host}: its own is {preview.host}", host
+        if len(hosts.union(_hosts(view, preview))) > rules.MAX_HOSTS:
+            yield f"has at most {rules.MAX_HOSTS} hosts", hosts
+        restricted, access = rules.restricted_service(spec, preview, is_own), privileges.of_task(spec.task)
+    elif isinstance(spec, VolumeSpec):
+        restricted, access = rules.restricted_volume(spec), privileges.of_driver(spec.driver)
+    else:
+        restricted, access = keep_listed(spec), None
+    if access:
+        yield f"gets no access to its node ({', '.join(access)}): remove that in compose.preview.yml", access
+    yield from _find_differences(spec, restricted, "spec")
 
 
 def _hosts(view: View, preview: Preview) -> Iterable[str]:
@@ -97,15 +110,18 @@ def _hosts(view: View, preview: Preview) -> Iterable[str]:
     return (route.host for service in own if not service.pending_delete for route in service.spec.domains)
 
 
-def _node_access(settings: list[str]) -> str:
-    remedy = "remove that in compose.preview.yml"
-    return f"gets no access to its node ({', '.join(settings)}): {remedy}" if settings else ""
-
-
-def _difference(spec: Message, restricted: Message) -> str:
-    names = (field.name for field in fields(spec))
-    differing = (name for name in names if getattr(spec, name) != getattr(restricted, name))
-    return next((_RULES.get(name, f"cannot set `{name}`") for name in differing), "")
+def _find_differences(value: Any, allowed: Any, name: str) -> Iterator[tuple[str, object]]:  # Any: any field
+    rule = _RULES.get(name, f"cannot set `{name}`")
+    if isinstance(allowed, Message) and name not in _RULES:
+        for key in (field.name for field in fields(allowed)):
+            yield from _find_differences(getattr(value, key), getattr(allowed, key), key)
+    elif isinstance(allowed, tuple) and len(value) == len(allowed):
+        for pair in zip(value, allowed, strict=True):
+            yield from _find_differences(*pair, name)
+    elif isinstance(allowed, Mapping):
+        yield from ((rule, entry) for entry in value.items() ^ allowed.items())
+    elif value != allowed:
+        yield rule, value
 
 
 def permission(obj: Object) -> str:

@@ -35,6 +35,11 @@ def check_share(view: View, grown: StoredBundle, uploader: Access, capacity: int
     if grown.uploader_id:
         holders[f"user {uploader.name}"] = [b for b in bundles if b.uploader_id == grown.uploader_id]
     free = capacity - _stored_bytes(bundles)
+    if preview := view.stack(grown.stack).preview:
+        # Together they hold no more than stays free, so that production always has room.
+        siblings = {sibling.stack for sibling in view.stack(preview.of).previews}
+        if _stored_bytes([bundle for bundle in bundles if bundle.stack in siblings]) > free:
+            raise OverShare(f"the previews of {preview.of} ship too many files: see `pyswarm preview rm`")
     for holder, held in holders.items():
         size, deployed = _stored_bytes(held), [bundle for bundle in held if bundle.id not in undeployed]
         if size - _stored_bytes(deployed) > capacity // 2 or len(held) - len(deployed) > MAX_UNDEPLOYED:

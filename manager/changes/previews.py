@@ -95,18 +95,23 @@ def _new(tx: Transaction, record: StackPreviews, name: str, settings: PreviewSet
             "or raise x-pyswarm.previews.limit"
         )
     short, taken = slug(name, NAME_LENGTH), _taken_names(tx.view, preview_stack_name(stack, ""))
-    labels = {each.label for other in tx.view.all(StackPreviews) for each in other.active}
     return Preview(
         stack=next(own for own in _numbered(preview_stack_name(stack, short)) if own not in taken),
         of=stack,
         name=name,
-        label=next(
-            label
-            for each in _numbered(short)
-            if (label := slug(f"{each}-{stack}", LABEL_LENGTH)) not in labels
-        ),
+        label=_choose_label(tx.view, short, stack),
         created_at=tx.now,
     )
+
+
+def _choose_label(view: View, name: str, stack: str) -> str:
+    """A preview owns all hosts that begin with its label, so no label may begin with another."""
+    taken = [f"{preview.label}-" for record in view.all(StackPreviews) for preview in record.active]
+    # If the name itself begins with a label, only a number in front sets it apart.
+    is_covered = f"{name}-".startswith(tuple(taken))
+    names = (f"{number}-{name}" for number in itertools.count(2)) if is_covered else _numbered(name)
+    starts = (slug(f"{text}-{stack}", LABEL_LENGTH) + "-" for text in names)
+    return next(s[:-1] for s in starts if not any(s.startswith(t) or t.startswith(s) for t in taken))
 
 
 def _numbered(name: str) -> Iterator[str]:

@@ -37,6 +37,7 @@ from pyswarm.objects import (
     Object,
     Secret,
     Service,
+    StackPreviews,
     StoredBundle,
     Volume,
 )
@@ -87,8 +88,12 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     for volume in request.volumes:
         attempt(lambda spec=volume: _deploy_volume(tx, factory, spec, warnings))
     names: dict[tuple[Kind, str], str] = {}
+    settings = [
+        s for r in tx.view.all(StackPreviews) for s in (r.settings, *(p.settings for p in r.previews))
+    ]
+    followed = {entry.basic_auth for entry in (request.previews, *settings) if entry}
     for secret in request.secrets:
-        attempt(lambda spec=secret: _deploy_file(tx, factory, Secret, spec, names))
+        attempt(lambda spec=secret: _deploy_file(tx, factory, Secret, spec, names, followed))
     for config in request.configs:
         attempt(lambda spec=config: _deploy_file(tx, factory, Config, spec, names))
     for service in request.services:
@@ -193,9 +198,11 @@ def _deploy_file(
     cls: type[Secret] | type[Config],
     spec: SecretSpec | ConfigSpec,
     names: dict[tuple[Kind, str], str],
+    followed: Collection[str] = (),
 ) -> DeployAction:
     """Deploy a stack's secret or config. An existing version with the same content is reused; new content becomes a
-    new object, because payloads are immutable."""
+    new object, because payloads are immutable. Previews read the newest version of the `followed` secrets, so no
+    older one is reused for those."""
     kind: Kind = "secret" if cls is Secret else "config"
     named = tx.view.by_name(cls, spec.name)
     own = [
@@ -205,7 +212,7 @@ def _deploy_file(
         if not _in_other_stack(version, spec)
         or (named is not None and version.spec.name.startswith(f"{spec.name}-"))
     ]
-    existing = filter(None, (*reversed(own), named))
+    existing = own[-1:] if own and spec.name in followed else filter(None, (*reversed(own), named))
     current = next((each for each in existing if factory.content(each) == spec.data), None)
     if current is not None:
         names[kind, spec.name] = current.spec.name

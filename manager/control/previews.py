@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from itertools import product
 
 from manager import query
 from manager.auth import previews as isolation
@@ -13,12 +15,15 @@ from manager.control.variables import check_stack_name
 from manager.control.writes import dry_run
 from manager.controller import Controller
 from manager.planner import Transaction
+from manager.releases.content import with_network_names
 from manager.routing.previews import passwords
 from manager.state import View
 from pyswarm.api import AllowInPreviewsRequest, DeployRequest, Empty, PreviewRequest, PreviewsResponse
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
-from pyswarm.objects import Preview, StackPreviews
-from pyswarm.stack_names import previewed_name
+from pyswarm.images.references import tagged
+from pyswarm.objects import Preview, Service, StackPreviews
+from pyswarm.specs import JOB_KINDS, ServiceSpec
+from pyswarm.stack_names import member_key, previewed_name
 from pyswarm.transport.rpc import Peer
 
 
@@ -93,9 +98,10 @@ def access_for(view: View, access: Access, request: DeployRequest) -> Access:
 
 
 def record_deploy(tx: Transaction, access: Access, request: DeployRequest) -> None:
-    """Postpone a deployed preview's expiry, and authorize the secret in the settings for previews."""
+    """Check a deployed preview's names, postpone its expiry, and authorize the secret in the settings for previews."""
     view = tx.view
     if preview := view.stack(request.stack).preview:
+        _check_names(view, preview, request.services)
         previews.put(tx, replace(preview, deployed_at=tx.now))
         secret = passwords(view, preview.settings)
         if secret and previews.record_of(view, preview.of).settings is None:
@@ -110,3 +116,22 @@ def record_deploy(tx: Transaction, access: Access, request: DeployRequest) -> No
     else:
         return
     access.authorize_secrets(view, [secret.spec.name] if secret else ())
+
+
+def _check_names(view: View, preview: Preview, specs: Sequence[ServiceSpec]) -> None:
+    """Raise Conflict if a name in a deploy of these services would lead to production's service or build."""
+    attachments = [network for spec in specs for network in spec.task.networks]
+    for service, spec in product(view.stack(preview.of).members(Service), specs):
+        original, key = with_network_names(view, service.spec), member_key(preview.of, service.spec.name)
+        container, built = spec.task.container, tagged(original.task.container.image)
+        images = (container.image, *(mount.source for mount in container.mounts if mount.type == "image"))
+        if original.task.built_image and built in map(tagged, images):
+            raise Conflict(f"service {spec.name} would use production's build {built}: give it a `build`")
+        joined = {network.target for network in spec.task.networks}
+        shared = joined.intersection(network.target for network in original.task.networks)
+        has_own = any(key in network.aliases and network.target in joined for network in attachments)
+        if shared and not has_own and original.mode.kind not in JOB_KINDS:
+            raise Conflict(
+                f"service {spec.name} would reach production's {key} on network {min(shared)}: "
+                f"give the preview its own {key} there, or replace the network in compose.preview.yml"
+            )

@@ -80,6 +80,7 @@ class ProxyTracker:
             self._stale_previews = True
         elif any(service is not None and service.routes for service in change.of(Service)):
             self._stale.add(change.obj.id)
+            self._stale_previews = True  # they may inherit its guards
             if any(service is not None and service.outgoing_routes for service in change.of(Service)):
                 self._stale.update(self._services)  # one of them may get the routes now
 

@@ -6,10 +6,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from manager.state import View
-from pyswarm.objects import PreviewSettings, Secret, Service
-from pyswarm.rules.exposure import Specs, add_guards
-from pyswarm.specs import Route
-from pyswarm.stack_names import stack_of
+from pyswarm.objects import Preview, PreviewSettings, Secret, Service
+from pyswarm.rules.exposure import Specs, add_guards, intersect_allowed, list_guards
+from pyswarm.specs import SIGN_IN_GUARD, Route
+from pyswarm.stack_names import member_key, member_name, stack_of
 
 _ROBOTS = "X-Robots-Tag"
 
@@ -27,7 +27,22 @@ def served_route(view: View, service: Service, route: Route) -> Route:
             for incoming in (r for r in successor.spec.domains if r.address == route.address):
                 route = add_guards(route, incoming)
     preview = view.stack(stack_of(service)).preview if service.preview_of else None
+    if preview and not preview.settings.is_private and not list_guards(route):
+        route = _inherit_guards(view, preview, service, route)
     return route if preview is None else apply_settings(view, preview.settings, route)
+
+
+def _inherit_guards(view: View, preview: Preview, service: Service, route: Route) -> Route:
+    """Keep a path private if it is on all of production's hosts: the branch may be older than their guards."""
+    original = view.service_named(member_name(preview.of, member_key(preview.stack, service.spec.name)))
+    services = [original] if original and original.spec.domains else view.stack(preview.of).members(Service)
+    routes = [r for s in services for r in s.spec.domains if not r.redirect]
+    models = [r for r in routes if r.path == route.path] or routes
+    if not models or not all(map(list_guards, models)):
+        return route
+    # The branch's code would see production's passwords, so a missing secret takes their place and admits nobody.
+    missing = models[0].basic_auth and SIGN_IN_GUARD
+    return add_guards(route, replace(models[0], basic_auth=missing, tls="auto", certificate="", key=""))
 
 
 def apply_settings(view: View, settings: PreviewSettings, route: Route) -> Route:
@@ -40,12 +55,12 @@ def apply_settings(view: View, settings: PreviewSettings, route: Route) -> Route
         response_headers={**headers, _ROBOTS: "noindex, nofollow"},
         # The name of a missing secret admits nobody.
         basic_auth=secret.spec.name if secret else settings.basic_auth or route.basic_auth,
-        allow=settings.allow or route.allow,
+        allow=intersect_allowed(settings.allow, route.allow),
     )
 
 
 def passwords(view: View, settings: PreviewSettings) -> Secret | None:
-    """Return the newest version of the settings' `basic_auth` secret."""
+    """Return the newest version of the settings' `basic_auth` secret, which is the last one deployed."""
     return max(
         view.versions(Secret, settings.basic_auth), key=lambda each: each.meta.created_at, default=None
     )

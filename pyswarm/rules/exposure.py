@@ -142,6 +142,11 @@ def add_guards(route: Route, model: Route) -> Route:
     return route
 
 
+def intersect_allowed(one: tuple[str, ...], other: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the `allow` list of the clients that both admit. An empty one admits all, and no client is 0.0.0.0."""
+    return (_merge_entries(one, other, one, _is_within) or ("0.0.0.0/32",)) if one and other else one or other
+
+
 def _routes(specs: Specs, name: str) -> tuple[Route, ...]:
     return specs[name].domains if name in specs else ()
 

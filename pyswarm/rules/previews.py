@@ -1,6 +1,6 @@
 """What a preview is called, and what it may run. Does no I/O.
 
-The deploy library applies the `restricted_*` functions to a project. The leader refuses what they would change."""
+The deploy library applies `keep_listed` and the `restricted_*` functions. The leader refuses what they would change."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ import re
 from collections.abc import Callable
 from dataclasses import replace
 
-from pyswarm.docker.labels import BACKUP_LABEL, CONTAINER_NAME_LABEL
+from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import Preview
+from pyswarm.rules.preview_fields import keep_listed
 from pyswarm.rules.route_ports import published_port
-from pyswarm.specs import JOB_KINDS, NetworkSpec, Route, ServiceMode, ServiceSpec, VolumeSpec, with_container
+from pyswarm.specs import JOB_KINDS, ServiceMode, ServiceSpec, VolumeSpec, with_container
 
 MAX_HOSTS = 20
 """The most hosts of one preview. Without a wildcard certificate, each takes from the CA's rate limits."""
@@ -46,26 +47,12 @@ def sandbox_of(stack: str, *, is_preview: bool = False) -> str:
 
 def restricted_service(spec: ServiceSpec, preview: Preview, is_own: Callable[[str], bool]) -> ServiceSpec:
     """Return the service as a preview runs it. `is_own` says whether an attachment's target is the preview's."""
-    task = spec.task
+    kept: ServiceSpec = keep_listed(spec)
     # On a network that it shares, a name would add the preview's address to the DNS answers for production.
-    networks = tuple(
-        replace(network, addresses=(), aliases=network.aliases if is_own(network.target) else ())
-        for network in task.networks
-    )
-    # A reservation could keep production's next task from being scheduled.
-    reservations = replace(task.resources.reservations, nano_cpus=0, memory=0)
-    restricted = replace(
-        spec,
-        labels={key: value for key, value in spec.labels.items() if key != CONTAINER_NAME_LABEL},
-        task=replace(task, networks=networks, resources=replace(task.resources, reservations=reservations)),
-        mode=_single(spec.mode),
-        endpoint=replace(spec.endpoint, ports=()),
-        domains=tuple(_restricted_route(route, spec, preview) for route in spec.domains),
-        cron=None,
-        autoscale=None,
-        auto_update=None,
-        canary=None,
-    )
+    networks = tuple(n if is_own(n.target) else replace(n, aliases=()) for n in kept.task.networks)
+    routes = (replace(r, port=r.port or published_port(spec), tls=preview.settings.tls) for r in kept.domains)
+    task = replace(kept.task, networks=networks)
+    restricted = replace(kept, task=task, mode=_single(kept.mode), domains=tuple(routes))
     is_apart = all(is_own(network.target) for network in networks)
     return restricted if is_apart else with_container(restricted, hostname="")
 
@@ -76,16 +63,5 @@ def _single(mode: ServiceMode) -> ServiceMode:
     return replace(mode, kind="replicated", replicas=min(mode.replicas, 1))
 
 
-def _restricted_route(route: Route, spec: ServiceSpec, preview: Preview) -> Route:
-    port = route.port or published_port(spec)
-    return replace(route, port=port, tls=preview.settings.tls, certificate="", key="", take_from="")
-
-
 def restricted_volume(spec: VolumeSpec) -> VolumeSpec:
-    labels = {**spec.labels, BACKUP_LABEL: "false"}
-    return replace(spec, labels=labels, backup=None, copies=0, every=0.0, before=(), after=(), failover=None)
-
-
-def restricted_network(spec: NetworkSpec) -> NetworkSpec:
-    """Return the network without fixed subnets, which production has or may need."""
-    return replace(spec, ipam=())
+    return keep_listed(replace(spec, labels={**spec.labels, BACKUP_LABEL: "false"}))

@@ -4,13 +4,31 @@ from __future__ import annotations
 
 import asyncio
 import json
+from dataclasses import replace
 
 import pytest
 
+from compose.builds import Build
+from compose.convert import StackSpecs
+from deployer.previews.conversion import _with_own_images
+from manager.auth.rbac import Access
+from manager.bundles.shares import OverShare, check_share
 from manager.notifications.watcher import _report_deploys
 from manager.routing.targets import proxy_service
-from pyswarm.objects import Certificate, CertificateSource, Channel, NodeState, Preview, StackPreviews
+from pyswarm.objects import (
+    Certificate,
+    CertificateSource,
+    Channel,
+    ChunkSummary,
+    NodeState,
+    Preview,
+    Secret,
+    StackPreviews,
+    StoredBundle,
+)
+from pyswarm.rules.previews import owns_host
 from pyswarm.sops import encrypted_names
+from pyswarm.specs import ServiceSpec, with_container
 from tests import sops_files
 from tests.unit.previews import PREVIEWS, cleaning, deploy_preview, running_with_domains, write_shop
 from tests.unit.stack_releases import CRASH, NODES, service, specs, write
@@ -193,3 +211,137 @@ def test_a_removed_preview_leaves_its_acme_certificate(manager, project):
     with cleaning(manager):
         manager("preview", "rm", "shop", "a")
     assert manager.objects(lambda view: view.get(Certificate, issued.id))
+
+
+def read_route(manager):
+    return manager.objects(lambda view: proxy_service(view, view.service_named("shop--a_web"), "").routes[0])
+
+
+def write_site(project, guards, **settings):
+    web = service(**{"x-pyswarm": {"domains": [{"host": "shop.test", **guards}]}})
+    write(
+        project, {"web": web}, name="shop", **{"x-pyswarm": {"previews": {"domain": "try.test", **settings}}}
+    )
+
+
+def test_labels_and_gpus_stay_behind(manager, project):
+    gpu = {"generic_resources": [{"discrete_resource_spec": {"kind": "gpu", "value": 1}}]}
+    deploy = {"labels": {"traefik.enable": "true"}, "resources": {"reservations": gpu}}
+    write(project, {"web": service(labels={"prometheus-job": "x"}, deploy=deploy)}, name="shop", **PREVIEWS)
+    said = deploy_preview(manager, "a", "-d").stderr
+    assert "prometheus-job, traefik" in said and "Traefik" not in said
+    spec = specs(manager)["shop--a_web"]
+    assert spec.labels["traefik.enable"] == spec.task.container.labels["traefik.enable"] == "false"
+    assert "prometheus" not in repr(spec) and not spec.task.resources.reservations.generic
+
+
+def test_a_preview_from_earlier_rules_and_settings_stays_operable(manager, project):
+    def add_label(tx):
+        web = tx.view.service_named("shop--a_web")
+        tx.put(replace(web, spec=with_container(web.spec, labels={"team": "a"})))
+
+    write_site(project, {})
+    deploy_preview(manager, "a")
+    manager._call(add_label)
+    write_site(project, {}, domain="new.test", tls="cluster")
+    manager("deploy")
+    manager("service", "update", "-d", "--force", "shop--a_web")
+    manager("service", "scale", "-d", "shop--a_web=0")
+    manager("service", "update", "-d", "--container-label-add", "team=b", "shop--a_web", code=1)
+
+
+def test_no_preview_owns_the_host_of_another(manager, project):
+    for stack, name in (("shop", "a"), ("shop-api", "a"), ("shop", "a-shop")):
+        write(project, {"web": service()}, name=stack, **PREVIEWS)
+        deploy_preview(manager, name, "-d")
+    made = previews(manager)
+    assert all(owns_host(one, other.host) == (one == other) for one in made for other in made)
+
+
+def test_a_deploy_names_lost_variables_and_productions_hosts(manager, project):
+    web = service(environment=["URL=https://shop.test/"], **{"x-pyswarm": {"domains": ["shop.test"]}})
+    write(project, {"web": web}, name="shop", **PREVIEWS)
+    manager("stack", "env", "set", "shop--a", "DEBUG=1")
+    said = deploy_preview(manager, "a", "-d").stderr
+    assert "do not apply to shop--a-2" in said and "production's host shop.test" in said
+
+
+@pytest.mark.parametrize(("own", "served"), [("192.0.2.8/32", "192.0.2.8/32"), ("10.0.0.0/8", "0.0.0.0/32")])
+def test_a_visitor_must_be_on_both_allow_lists(manager, project, own, served):
+    write_site(project, {"allow": [own]}, allow="192.0.2.0/24")
+    deploy_preview(manager, "a", "-d")
+    assert read_route(manager).allow == (served,)
+
+
+def test_an_old_branch_of_a_private_app_is_private(manager, project):
+    write_site(project, {})
+    deploy_preview(manager, "a", "-d")
+    write_site(project, {"allow": ["192.0.2.0/24"]})
+    manager("deploy", "-d")
+    assert read_route(manager).allow == ("192.0.2.0/24",)
+    (project / "users").write_text("ann:$6$salt$" + "a" * 86)
+    web = service(**{"x-pyswarm": {"domains": [{"host": "shop.test", "basic_auth": "users"}]}})
+    write(project, {"web": web}, name="shop", secrets={"users": {"file": "users"}}, **PREVIEWS)
+    manager("deploy", "-d")
+    name = read_route(manager).passwords
+    assert name and manager.objects(lambda view: view.by_name(Secret, name)) is None
+
+
+def test_a_removed_reviewer_loses_access(manager, project):
+    top = {"x-pyswarm": {"previews": {"domain": "try.test", "basic_auth": "users"}}}
+    web = service(ports=["80"], secrets=["users"])
+    write(project, {"web": web}, name="shop", secrets={"users": {"file": "users"}}, **top)
+    for users in ("ann:x", "ann:x\nbob:y", "ann:x"):
+        (project / "users").write_text(users)
+        manager("deploy")
+    deploy_preview(manager, "a", "-d")
+    name = read_route(manager).basic_auth
+    assert manager.objects(lambda view: manager.parts.factory.content(view.by_name(Secret, name))) == b"ann:x"
+
+
+@pytest.mark.parametrize("image", ["shop-web", "docker.io/library/shop-web:latest"])
+def test_productions_name_for_a_build_means_the_previews(image):
+    builds = tuple(
+        Build(
+            service=key,
+            image=f"shop--a-{key}",
+            context=".",
+            dockerfile_inline=text,
+            args={},
+            labels={},
+            additional_contexts={},
+            secrets={},
+        )
+        for key, text in (("web", "FROM scratch"), ("api", f"FROM scratch\nCOPY --from={image} / /"))
+    )
+    written = StackSpecs(
+        stack="shop--a", services=(with_container(ServiceSpec(), image=image),), builds=builds
+    )
+    converted = _with_own_images(written, Preview(stack="shop--a", of="shop"))
+    assert converted.services[0].task.container.image == "shop--a_web:latest"
+    assert converted.builds[1].additional_contexts == {image: "docker-image://shop--a_web:latest"}
+
+
+def test_an_image_that_only_production_builds_is_refused(manager, project):
+    def mark_built(tx):
+        web = tx.view.service_named("shop_web")
+        tx.put(replace(web, spec=replace(web.spec, task=replace(web.spec.task, built_image="sha256:1"))))
+
+    write_site(project, {})
+    manager("deploy")
+    manager._call(mark_built)
+    assert "would use production's build" in deploy_preview(manager, "a", "-d", code=1).stderr
+
+
+def test_previews_leave_room_for_productions_files(manager, project):
+    def upload(tx):
+        for stack in ("shop--a", "shop--b"):
+            bundle = StoredBundle(id=stack, stack=stack, chunks=(ChunkSummary(id="c", stored=4000),))
+            check_share(tx.view, bundle, Access("admin"), 10_000)
+            tx.put(bundle)
+
+    write_site(project, {})
+    for name in "ab":
+        deploy_preview(manager, name, "-d")
+    with pytest.raises(OverShare, match="the previews of shop"):
+        manager._call(upload)

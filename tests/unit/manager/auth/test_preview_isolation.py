@@ -203,6 +203,8 @@ def test_only_the_previews_key_decrypts(manager, project):
         (replace(WEB, mode=ServiceMode(replicas=2)), "one replica"),
         (replace(WEB, mode=ServiceMode(kind="global")), "one replica"),
         (replace(WEB, autoscale=Autoscale(metric="requests", target=1)), "autoscale"),
+        (with_container(WEB, labels={"traefik.enable": "true"}), "no labels for other tools"),
+        (with_container(WEB, mac_address="02:00:00:00:00:01"), "mac_address"),
         (replace(WEB, auto_update=60.0), "auto_update"),
         (
             replace(
@@ -289,6 +291,10 @@ def test_an_administrator_can_allow_an_external_object(manager, project):
     deploy_preview(manager, "a", "-d")
     task = specs(manager)["shop--a_web"].task
     assert (task.networks[0].aliases, task.container.hostname) == ((), "")
+    assert set(task.networks[1].aliases) >= {"web", "db", "shop_web", "shop-web-1"}
+    networks = {"default": {"external": True, "name": "shop_default"}}
+    write(project, {"worker": service()}, name="shop", networks=networks)
+    assert "would reach production's web" in deploy_preview(manager, "a", "-d", code=1).stderr
     manager("preview", "allow", "--revoke", "shop", "network", "shop_default")
     write(project, name="shop", **external("networks", "shop_default", networks=["x"], command="other"))
     deploy_preview(manager, "a", "-d", code=1)
