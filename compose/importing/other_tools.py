@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from compose.importing.document import Data, Document, as_list, pairs, read_variable_names
 from compose.importing.traefik.entry_points import ReadFile
+from compose.importing.traefik.project import MERGE_ADVICE, list_merged_files
 
 DOKPLOY_TABLE = re.compile(r"^\[\[?(variables|config)[].]", re.MULTILINE)
 _DOKPLOY_RANDOM = re.compile(r"\$\{(password|base64|hash|jwt|uuid|username|email|randomPort)[:}]")
@@ -23,6 +24,9 @@ def report_other_tools(document: Document, read_file: ReadFile) -> None:
     for variable in map(pairs, as_list(pairs(document.data.get("caproverOneClickApp")).get("variables"))):
         if "$$cap_gen_random" in str(variable.get("defaultValue")):
             document.not_converted(str(variable.get("id")), f"CapRover generates it: {_GENERATE}")
+    for path in list_merged_files(document, read_file):
+        if re.search("VIRTUAL_HOST|caddy|traefik", read_file(path) or ""):
+            document.not_converted(path, f"it may have routes too: {MERGE_ADVICE}")
     for name, service in document.services.items():
         for route in _describe_routes(document, service, read_file):
             document.not_converted(f"services.{name}", f"{route}: {_DOMAINS}")

@@ -11,7 +11,12 @@ from operator import or_
 
 from compose.importing.document import Data, Document, as_list, pairs
 from compose.importing.traefik.entry_points import ReadFile, entry_points, port_fields, static_settings
-from compose.importing.traefik.project import MERGE_ADVICE, check_other_files, resolve_variable
+from compose.importing.traefik.project import (
+    MERGE_ADVICE,
+    check_file_provider,
+    check_other_files,
+    resolve_variable,
+)
 from compose.importing.traefik.removal import remove_traefik, report_settings
 from compose.importing.traefik.routers import Candidate, Routers
 from compose.importing.traefik.selection import select
@@ -48,6 +53,7 @@ def convert_traefik(document: Document, read_file: ReadFile) -> None:
         check_other_files(document, proxies, read_file)
         proxy = next(iter(proxies), None)
         static = static_settings(document, document.services[proxy], read_file) if proxy else {}
+        check_file_provider(document, document.services.get(proxy or "", {}), static, read_file)
         candidates = _read_candidates(document, proxy, static, labels, read_file(".env") or "")
     except Unconvertible as error:
         document.not_converted("services", f"no Traefik router is published: {error}")

@@ -56,7 +56,7 @@ def static_settings(document: Document, traefik: Data, read_file: ReadFile) -> S
     words = re.split(r"\s--", re.sub("[\"']", "", command))[1:]
     flags = read_labels([re.sub(r"^([\w.-]+)\s+", r"\1=", word) for word in words])
     for target in (flags["configfile"],) if "configfile" in flags else _STATIC_FILES:
-        for text in _mounted(document, traefik, target, read_file):
+        for text in read_mounted(document, traefik, target, read_file):
             return _parse_file(text, target)
     variables = {key.replace("_", "."): value for key, value in flatten(pairs(traefik.get("environment")))}
     settings = flags or sections(variables).get("traefik", {})
@@ -67,7 +67,7 @@ def static_settings(document: Document, traefik: Data, read_file: ReadFile) -> S
     return {key: value or "true" for key, value in settings.items()}
 
 
-def _mounted(document: Document, traefik: Data, target: str, read_file: ReadFile) -> list[str]:
+def read_mounted(document: Document, traefik: Data, target: str, read_file: ReadFile) -> list[str]:
     """Return the text of the config or bind mount at `target`, if there is one."""
     for kind in ("configs", "volumes"):
         for mount in as_list(traefik.get(kind)):

@@ -25,7 +25,7 @@ _REPLACED_KEYS = re.compile(
     r"|depends_on|healthcheck|logging|security_opt|cap_add|cap_drop|read_only|user"
 )
 _ADVICE = {
-    "providers.file": "check its routers and TLS options for restrictions before you deploy",
+    "providers.file": "give its certificates to the domains, as `certificate` and `key`",
     ".dnschallenge": "connect your DNS provider, and run `pyswarm domain acme --dns-always`",
     ".acme.": "set the CA and the account with `pyswarm domain acme`",
     ".forwardedheaders": "run `pyswarm swarm update --trusted-proxy CIDR`",

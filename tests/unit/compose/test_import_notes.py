@@ -89,3 +89,28 @@ def test_dokploys_template_itself_is_refused_with_its_routes():
 @pytest.mark.parametrize("text", ["[config", "a=" + "[" * 9999, "a." * 999 + "a=1"], ids=range(3))
 def test_an_unreadable_template_is_named(text):
     assert "not converted: template.toml: cannot be read" in notes(service(), {"template.toml": text})
+
+
+def test_a_merged_file_with_routes_is_named():
+    files = {"f.override.yml": service("environment: [VIRTUAL_HOST=a.test]")}
+    assert "f.override.yml: it may have routes" in notes(service(), files)
+
+
+@pytest.mark.parametrize(
+    ("flag", "dynamic", "is_published"),
+    [
+        ("filename=/conf/a.yml", "tls: {certificates: []}", True),
+        ("filename=/conf/a.yml", "tls: {options: {default: {clientAuth: {}}}}", False),
+        ("filename=/conf/a.yml", "http: {routers: {}}", False),
+        ("filename=/conf/a.yml", None, False),
+        ("directory=/conf", "tls: {certificates: []}", False),
+    ],
+)
+def test_a_file_provider_that_may_restrict_a_route_blocks_it(flag, dynamic, is_published):
+    text = f"""services:
+  traefik: {{image: traefik, command: --providers.docker --providers.file.{flag},
+    ports: ["80:80"], volumes: ["./conf:/conf"]}}
+  web: {{image: a, labels: ["traefik.http.routers.web.rule=Host(`a.test`)"]}}
+"""
+    imported = import_file(Source("f.yml", text), read_file={"./conf/a.yml": dynamic}.get)
+    assert ("domains" in imported.text) == is_published
