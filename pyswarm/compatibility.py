@@ -181,3 +181,4 @@ class Feature:
     DATA_CHECKS = Refused(
         "0.7.0", "a restore or a new password does not name what data depends on", UnknownRequest
     )
+    SUPPLIED_BASES = _by_version("0.7.0", "a preview's build gets none of the node's images as a base")

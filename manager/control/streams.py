@@ -123,12 +123,12 @@ class AgentStreams:
             )
         if first.verb == PruneImages.verb:
             first = await self.controller.read(partial(reading.keeping_images, command=first))
+        node_id = (await self.permissions.find("node", first.node, peer)).id if first.node else self.node_id
+        first = replace(first, node=node_id)
         if first.verb == BuildImage.verb:
             first = await self.controller.read(
                 partial(git_builds.confined, factory=self.factory, command=first)
             )
-        node_id = (await self.permissions.find("node", first.node, peer)).id if first.node else self.node_id
-        first = replace(first, node=node_id)
         demand = Demand(id="", command=first)
         await self._record(demand, node_id, peer)
         async with (

@@ -152,6 +152,10 @@ class SandboxedBuilds:
         needed = bases.local(
             self._library.store, await asyncio.to_thread(bases.referenced_images, request, work / CONTEXT)
         )
+        if not request.local_bases:
+            needed = {
+                name: id for name, id in needed.items() if not self._library.ownership.is_from_deploy(id)
+            }
         if missing := [name for name, id in needed.items() if known.get(name) != id]:
             await self._archives.save(missing, work / BASES)
             await in_thread(os.chown, work / BASES, jail.FIRST_ID, jail.FIRST_ID)
@@ -205,7 +209,8 @@ class SandboxedBuilds:
         if request.context == "-":
             await asyncio.to_thread(os.link, directory / CONTEXT, directory / "work" / CONTEXT)
             await in_thread(os.chown, directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
-        copied = await self._copy_bases(request, directory) if request.local_bases else {}
+        has_bases = request.local_bases or request.supplied_bases
+        copied = await self._copy_bases(request, directory) if has_bases else {}
         request = with_host_gateway(request, self._network.host_address())
         inner_ids = await in_thread(bases.copied, directory / _BUILT)
         pins = {name: inner_ids.get(id, id) for name, id in request.pinned_images.items()}

@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import tarfile
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -56,9 +57,9 @@ async def _provide_base(lab: Lab, images: Images, archive: Path) -> None:
         shutil.move(lab.directory / "base.tar", archive)
 
 
-async def _build_sandboxed(lab: Lab, images: Images, request: BuildImage) -> None:
+async def _build_sandboxed(lab: Lab, images: Images, request: BuildImage, bases="local_bases") -> None:
     """Build as a deploy from git does."""
-    arguments = {**json.loads(request.arguments()), "context": "-", "owner": "ci", "local_bases": True}
+    arguments = {**json.loads(request.arguments()), "context": "-", "owner": "ci", bases: True}
     with context_archive.pack(Path(request.context), "", None, ()) as context:
         output, build = await build_in_sandbox(
             lab,
@@ -81,6 +82,17 @@ async def test_a_sandboxs_image_equals_buildkits(
     title: str, lab: Lab, images: Images, base_archive: Path
 ) -> None:
     await _compare_with_buildkit(title, lab, images, base_archive, _build_sandboxed)
+
+
+async def test_a_preview_builds_on_a_loaded_image_but_not_on_a_deploys(lab, images, base_archive):
+    await _provide_base(lab, images, base_archive)
+    request, *_ = builds(CASES["heredocs"], lab.directory / "case")
+    request = replace(request, network="none")
+    await _build_sandboxed(lab, images, request, "supplied_bases")
+    shutil.rmtree(lab.paths.state / "sandboxes")
+    await images.store.library.ownership.record_copy(images.store.library.get("base").id)
+    with pytest.raises(Invalid, match="base"):
+        await _build_sandboxed(lab, images, request, "supplied_bases")
 
 
 async def _compare_with_buildkit(title: str, lab: Lab, images: Images, base_archive: Path, build) -> None:

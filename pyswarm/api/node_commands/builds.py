@@ -112,3 +112,5 @@ class BuildInSandbox(BuildImage):
     """Whether the build may use the node's images as base images."""
     seed: str = ""
     """Ignored. A 0.6.0 leader names production's sandbox here, for a preview to copy."""
+    supplied_bases: bool = False
+    """Like `local_bases`, but only for the images that no deploy has built."""

@@ -301,7 +301,8 @@ def test_an_administrator_can_allow_an_external_object(manager, project):
 
 
 def confine(manager, **options):
-    command = BuildImage(context="-", stack="shop--a", **options).command("")
+    node, *_ = manager.objects(lambda view: list(view.nodes()))
+    command = BuildImage(context="-", stack="shop--a", **options).command(node.id)
     return manager.objects(lambda view: confined(view, manager.parts.factory, command))
 
 
@@ -321,7 +322,7 @@ def test_hostile_builds_are_refused(manager, options):
         confine(manager, **options)
 
 
-def test_a_build_gets_its_own_sandbox_and_nothing_of_the_node(manager):
+def test_a_build_gets_its_own_sandbox_and_nothing_of_other_deploys(manager):
     build = read(BuildInSandbox, confine(manager, tags=("shop--a_web",)).args)
     assert build.owner == sandbox_of("shop--a", is_preview=True)
-    assert not build.seed and not build.local_bases
+    assert not build.seed and not build.local_bases and build.supplied_bases
