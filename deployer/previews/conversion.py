@@ -64,7 +64,7 @@ def notices(written: StackSpecs, converted: StackSpecs, preview: Preview) -> Ite
         yield Notice(f"a preview leaves out the labels that begin with {', '.join(sorted(dropped))}", "note")
     hosts = {r.host for s in written.services for r in s.domains if not rules.owns_host(preview, r.host)}
     values = " ".join(entry for spec in converted.services for entry in spec.task.container.env)
-    for host in sorted(hosts.intersection(re.findall(r"[\w.@-]+", values))):
+    for host in sorted(hosts.intersection(re.findall(r"(?://[^\s/]*@)?([\w.@-]+)", values))):
         yield Notice(f"the preview's environment names production's host {host}: use ${{{URL_VARIABLE}}}")
     if jobs := [member_key(written.stack, spec.name) for spec in written.services if spec.cron]:
         yield Notice(f"a preview has no scheduled jobs, so it leaves out {', '.join(jobs)}", "note")

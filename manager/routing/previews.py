@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from manager.state import View
 from pyswarm.objects import Preview, PreviewSettings, Secret, Service
-from pyswarm.rules.exposure import Specs, add_guards, intersect_allowed, list_guards
-from pyswarm.specs import SIGN_IN_GUARD, Route
+from pyswarm.rules.exposure import Specs, add_guards, find_openings, intersect_allowed, list_guards
+from pyswarm.specs import SIGN_IN_GUARD, Route, ServiceSpec
 from pyswarm.stack_names import member_key, member_name, stack_of
 
 _ROBOTS = "X-Robots-Tag"
@@ -33,16 +33,27 @@ def served_route(view: View, service: Service, route: Route) -> Route:
 
 
 def _inherit_guards(view: View, preview: Preview, service: Service, route: Route) -> Route:
-    """Keep a path private if it is on all of production's hosts: the branch may be older than their guards."""
-    original = view.service_named(member_name(preview.of, member_key(preview.stack, service.spec.name)))
-    services = [original] if original and original.spec.domains else view.stack(preview.of).members(Service)
-    routes = [r for s in services for r in s.spec.domains if not r.redirect]
-    models = [r for r in routes if r.path == route.path] or routes
-    if not models or not all(map(list_guards, models)):
-        return route
-    # The branch's code would see production's passwords, so a missing secret takes their place and admits nobody.
-    missing = models[0].basic_auth and SIGN_IN_GUARD
-    return add_guards(route, replace(models[0], basic_auth=missing, tls="auto", certificate="", key=""))
+    """Guard a route that would open what production keeps private: the branch may be older than that guard."""
+    name, originals = (
+        service.spec.name,
+        {
+            member_name(preview.stack, member_key(preview.of, original.spec.name)): original.spec.domains
+            for original in view.stack(preview.of).members(Service)
+            if original.spec.domains
+        },
+    )
+    # A service that production lacks may be one of production's under a new name.
+    candidates = [name] if name in originals else [own for own in originals if not view.service_named(own)]
+    production = ServiceSpec(domains=tuple(r for own in candidates or originals for r in originals[own]))
+    at_host = {neighbor.spec.name: neighbor.spec for neighbor in view.services_at_host(route.host)}
+    for opening in find_openings({name: production}, at_host):
+        if opening.new.address == route.address:
+            # The branch's code would see production's passwords, so a missing secret takes their place.
+            missing = opening.old.basic_auth and SIGN_IN_GUARD
+            route = add_guards(
+                route, replace(opening.old, basic_auth=missing, tls="auto", certificate="", key="")
+            )
+    return route
 
 
 def apply_settings(view: View, settings: PreviewSettings, route: Route) -> Route:

@@ -14,6 +14,7 @@ from deployer.previews.conversion import _with_own_images
 from manager.auth.rbac import Access
 from manager.bundles.shares import OverShare, check_share
 from manager.notifications.watcher import _report_deploys
+from manager.routing import certificate_sources
 from manager.routing.targets import proxy_service
 from pyswarm.objects import (
     Certificate,
@@ -259,7 +260,7 @@ def test_no_preview_owns_the_host_of_another(manager, project):
 
 
 def test_a_deploy_names_lost_variables_and_productions_hosts(manager, project):
-    web = service(environment=["URL=https://shop.test/"], **{"x-pyswarm": {"domains": ["shop.test"]}})
+    web = service(environment=["URL=https://u:p@shop.test/"], **{"x-pyswarm": {"domains": ["shop.test"]}})
     write(project, {"web": web}, name="shop", **PREVIEWS)
     manager("stack", "env", "set", "shop--a", "DEBUG=1")
     said = deploy_preview(manager, "a", "-d").stderr
@@ -285,6 +286,36 @@ def test_an_old_branch_of_a_private_app_is_private(manager, project):
     manager("deploy", "-d")
     name = read_route(manager).passwords
     assert name and manager.objects(lambda view: view.by_name(Secret, name)) is None
+
+
+@pytest.mark.parametrize(
+    ("production", "branch", "closed"),
+    [
+        ({"web": "/ /admin!"}, {"web": "/"}, ["/"]),
+        ({"web": "/ /admin!"}, {"web": "/ /admin! /admin/users"}, ["/admin", "/admin/users"]),
+        ({"web": "/! /hook"}, {"web": "/! /hook /api"}, ["/", "/api"]),
+        ({"web": "/", "admin": "/admin!"}, {"web": "/", "office": "/office"}, ["/office"]),
+        ({"web": "/", "admin": "/admin!"}, {"web": "/", "admin": "/admin!", "api": "/api"}, ["/admin"]),
+    ],
+)
+def test_a_branch_opens_no_path_that_production_guards(manager, project, production, branch, closed):
+    def domain(path):
+        return {"host": "shop.test", "path": path.rstrip("!"), "allow": ["192.0.2.1"] * path.count("!")}
+
+    for paths, options in ((production, ()), (branch, ("--preview", "a"))):
+        routes = {
+            name: [{k: v for k, v in domain(path).items() if v} for path in own.split()]
+            for name, own in paths.items()
+        }
+        write(
+            project,
+            {name: service(**{"x-pyswarm": {"domains": routes[name]}}) for name in routes},
+            name="shop",
+            **PREVIEWS,
+        )
+        manager("deploy", "-d", *options)
+    served = manager.objects(lambda view: list(certificate_sources.routes(view)))
+    assert sorted(route.path for owner, route in served if owner.preview_of and route.allow) == closed
 
 
 def test_a_removed_reviewer_loses_access(manager, project):
