@@ -273,15 +273,13 @@ def _previous_pin(spec: ServiceSpec, service: Service | None) -> str:
 def marked_as_built(spec: ServiceSpec, built: Collection[str]) -> ServiceSpec:
     """Return the spec with `built_image` set, if its image is among those that this deploy has `built`.
 
-    `built_image` records that no registry has the image. So it is not set for a name with a registry or namespace, such
-    as `acme/web`, because that image may have been pushed, unless the service never pulls.
+    The bare name records that no registry has the image. A name with a registry or namespace, such as `acme/web`, may
+    have been pushed. It is recorded as `NAME@`, which leaves the pull policy alone, unless the service never pulls.
     """
     image = spec.task.container.image.partition("@")[0]
-    return (
-        replace(spec, task=replace(spec.task, built_image=image))
-        if image in built and ("/" not in image or spec.task.container.pull_policy == "never")
-        else spec
-    )
+    is_local = "/" not in image or spec.task.container.pull_policy == "never"
+    task = replace(spec.task, built_image=image if is_local else f"{image}@")
+    return replace(spec, task=task) if image in built else spec
 
 
 def _with_pin(spec: ServiceSpec, image: str) -> ServiceSpec:

@@ -408,7 +408,8 @@ class TaskSpec(Message):
     """Base64 JSON as in X-Registry-Auth; forwarded to agents, never shown."""
     built_image: str = ""
     """Marks an image that was built in the cluster during a deploy, and therefore cannot be pulled from a registry. The
-    value is the image's name without its digest, or "" for any other image. Set by the managers."""
+    value is the image's name without its digest, or "" for any other image. Set by the managers. `NAME@` marks a build
+    that may also be in a registry."""
 
     @property
     def pull_policy(self) -> str:

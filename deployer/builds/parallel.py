@@ -19,7 +19,7 @@ MAX_PARALLEL = 4
 
 async def run_builds(builds: Sequence[Build], run: Callable[[Build], Awaitable[object]]) -> None:
     """Call `run` once for each image. The first failure cancels the other builds."""
-    ordered = in_order(builds)
+    ordered = _put_bases_first(in_order(builds))
     finished = [asyncio.Event() for _ in ordered]
     slots = asyncio.Semaphore(MAX_PARALLEL)
 
@@ -34,6 +34,20 @@ async def run_builds(builds: Sequence[Build], run: Callable[[Build], Awaitable[o
         *(run_after_predecessors(*each) for each in enumerate(predecessors(ordered)))
     ) as running:
         await asyncio.gather(*running)
+
+
+def _put_bases_first(builds: Sequence[Build]) -> list[Build]:
+    """Move each build behind those whose images it uses. A cycle is broken at its first build."""
+    waiting, ordered = [(build, _used_images(build) or ()) for build in builds], list[Build]()
+    given = {build.image: _names((build.image, *build.tags)) for build in builds}
+
+    def is_blocked(position: int) -> bool:
+        build, used = waiting[position]
+        return any(given[other.image].intersection(used) for other, _ in waiting if other is not build)
+
+    while waiting:
+        ordered.append(waiting.pop(min(range(len(waiting)), key=is_blocked))[0])
+    return ordered
 
 
 def predecessors(builds: Sequence[Build]) -> Sequence[Collection[int]]:
@@ -57,7 +71,7 @@ def _used_images(build: Build) -> frozenset[str] | None:
 
 
 def base_images(build: Build) -> Sequence[str] | None:
-    """Return the images and stages that the Dockerfile names; None if it cannot be read."""
+    """Return the images that the Dockerfile names; None if it cannot be read."""
     try:
         return bases(
             build.dockerfile_inline or dockerfile_text(Path(build.context), build.dockerfile), build.args

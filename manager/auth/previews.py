@@ -10,7 +10,9 @@ from typing import Any
 
 from manager.auth import privileges
 from manager.state import Changed, View, base_name
-from pyswarm.errors import Conflict, PermissionDenied
+from pyswarm.backups.image_rules import images_of
+from pyswarm.errors import Conflict, Invalid, PermissionDenied
+from pyswarm.images.references import familiar, parse
 from pyswarm.message import Message
 from pyswarm.objects import (
     Config,
@@ -95,6 +97,8 @@ def _find_objections(view: View, preview: Preview, spec: Message) -> Iterator[tu
             yield f"cannot have the domain {host}: its own is {preview.host}", host
         if len(hosts.union(_hosts(view, preview))) > rules.MAX_HOSTS:
             yield f"has at most {rules.MAX_HOSTS} hosts", hosts
+        for image in _find_production_builds(view, preview, spec):
+            yield f"would use production's build {image}: give it a `build`", image
         restricted, access = rules.restricted_service(spec, preview, is_own), privileges.of_task(spec.task)
     elif isinstance(spec, VolumeSpec):
         restricted, access = rules.restricted_volume(spec), privileges.of_driver(spec.driver)
@@ -103,6 +107,25 @@ def _find_objections(view: View, preview: Preview, spec: Message) -> Iterator[tu
     if access:
         yield f"gets no access to its node ({', '.join(access)}): remove that in compose.preview.yml", access
     yield from _find_differences(spec, restricted, "spec")
+
+
+def _find_production_builds(view: View, preview: Preview, spec: ServiceSpec) -> Iterator[str]:
+    services = view.stack(preview.of).members(Service)
+    tasks = (version.task for s in services for version in (s.spec, s.previous_spec) if version)
+    built = {key for task in tasks if task.built_image for key in _identify_image(task.container.image)}
+    for image in sorted(images_of(spec)):
+        # The preview's own build can have the same digest as production's.
+        is_own = familiar(image).startswith(rules.image_prefix(preview.stack))
+        if not is_own and built & _identify_image(image):
+            yield image
+
+
+def _identify_image(image: str) -> set[str]:
+    try:
+        reference = parse(image)
+    except Invalid:
+        return {image}
+    return {reference.made_name, reference.digest or image}
 
 
 def _hosts(view: View, preview: Preview) -> Iterable[str]:

@@ -20,7 +20,6 @@ from manager.routing.previews import passwords
 from manager.state import View
 from pyswarm.api import AllowInPreviewsRequest, DeployRequest, Empty, PreviewRequest, PreviewsResponse
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
-from pyswarm.images.references import tagged
 from pyswarm.objects import Preview, Service, StackPreviews
 from pyswarm.specs import JOB_KINDS, ServiceSpec
 from pyswarm.stack_names import member_key, previewed_name
@@ -119,14 +118,10 @@ def record_deploy(tx: Transaction, access: Access, request: DeployRequest) -> No
 
 
 def _check_names(view: View, preview: Preview, specs: Sequence[ServiceSpec]) -> None:
-    """Raise Conflict if a name in a deploy of these services would lead to production's service or build."""
+    """Raise Conflict if a name in a deploy of these services would lead to production's service."""
     attachments = [network for spec in specs for network in spec.task.networks]
     for service, spec in product(view.stack(preview.of).members(Service), specs):
         original, key = with_network_names(view, service.spec), member_key(preview.of, service.spec.name)
-        container, built = spec.task.container, tagged(original.task.container.image)
-        images = (container.image, *(mount.source for mount in container.mounts if mount.type == "image"))
-        if original.task.built_image and built in map(tagged, images):
-            raise Conflict(f"service {spec.name} would use production's build {built}: give it a `build`")
         joined = {network.target for network in spec.task.networks}
         shared = joined.intersection(network.target for network in original.task.networks)
         has_own = any(key in network.aliases and network.target in joined for network in attachments)

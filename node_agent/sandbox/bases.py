@@ -22,7 +22,7 @@ _MAX_DOCKERFILE_SIZE = 1024 * 1024
 
 
 def referenced_images(request: BuildImage, context: Path) -> list[str]:
-    """Return the names of the images and stages that a build reads. `context` is the tar archive of the build
+    """Return the names of the images that a build reads. `context` is the tar archive of the build
     context. Blocking.
     """
     named = [location.removeprefix("docker-image://") for location in request.additional_contexts.values()]

@@ -153,9 +153,13 @@ class SandboxedBuilds:
             self._library.store, await asyncio.to_thread(bases.referenced_images, request, work / CONTEXT)
         )
         if not request.local_bases:
-            needed = {
-                name: id for name, id in needed.items() if not self._library.ownership.is_from_deploy(id)
+            withheld = {
+                name for name, id in needed.items() if self._library.ownership.was_built_by_deploy(id)
             }
+            replaced = bases.local(self._library.store, request.additional_contexts)
+            if refused := withheld.difference(known, replaced):  # `known` has the sandbox's own builds
+                raise Invalid(f"a preview cannot build on {min(refused)}, which another deploy built")
+            needed = {name: id for name, id in needed.items() if name not in withheld}
         if missing := [name for name, id in needed.items() if known.get(name) != id]:
             await self._archives.save(missing, work / BASES)
             await in_thread(os.chown, work / BASES, jail.FIRST_ID, jail.FIRST_ID)

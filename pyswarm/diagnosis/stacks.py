@@ -226,7 +226,9 @@ def _as_preview(summary: StackSummary, preview: Preview, cluster: Snapshot) -> S
     if preview.state != "active":
         return replace(summary, level="converging", state=State.REMOVING, problems=())
     if source and source.requested:
-        return replace(summary, level="converging", state=State.DEPLOYING)
+        return replace(
+            summary, level="converging", state=State.DEPLOYING if source.preparing else State.WAITING
+        )
     return (
         replace(summary, state=State.DEPLOY_FAILED) if source and source.failure else _unless_empty(summary)
     )

@@ -45,10 +45,15 @@ def sources(instruction: Instruction) -> Sequence[str]:
 
 
 def bases(dockerfile: str, arguments: Mapping[str, str]) -> Sequence[str]:
-    """Return the images and stages that a Dockerfile reads from, with build arguments and their defaults expanded."""
+    """Return the images that a Dockerfile reads from, with build arguments and their defaults expanded."""
     parsed, budget = list(instructions(dockerfile)), Budget()
     values = global_arguments(parsed, arguments, budget)
-    return [expand(name, values, each.escape, budget) for each in parsed for name in sources(each)]
+    images, stages = list[str](), set[str]()
+    for step in parsed:
+        names = (expand(name, values, step.escape, budget) for name in sources(step))
+        images += (name for name in names if name not in stages)
+        stages.update(step.words[2:] if step.keyword == "FROM" else ())
+    return images
 
 
 def mount_fields(text: str) -> dict[str, str]:

@@ -27,6 +27,8 @@ BUILD_GRACE, COPY_GRACE = 6 * 3600.0, 60.0
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Record:
     by_user: bool = False
+    adopted: bool = False
+    """A deploy built the image before it became a user's."""
     held_until: float = 0.0
     cache_for: str = ""
     """The repository whose newest build this is. The next build starts from its steps."""
@@ -93,7 +95,9 @@ class Ownership:
 
     async def give_to_user(self, references: Iterable[str]) -> None:
         images = filter(None, map(self._store.find, references))
-        await self._update({image.id: _Record(by_user=True) for image in images})
+        await self._update(
+            {image.id: _Record(by_user=True, adopted=self.was_built_by_deploy(image.id)) for image in images}
+        )
 
     async def end_grace(self, ids: Iterable[str]) -> None:
         """Note that the leader knows these images, so that it decides from now on how long they stay."""
@@ -115,6 +119,9 @@ class Ownership:
 
     def is_from_deploy(self, image_id: str) -> bool:
         return image_id in self._records and not self._records[image_id].by_user
+
+    def was_built_by_deploy(self, image_id: str) -> bool:
+        return self.is_from_deploy(image_id) or self._records.get(image_id, _Record()).adopted
 
     def in_grace(self, image_id: str) -> bool:
         return image_id in self._records and self._records[image_id].held_until > self._clock.now()

@@ -275,6 +275,16 @@ def test_builds_wait_only_for_the_images_that_they_use() -> None:
     assert predecessors(builds) == [[], [], [0], [1], [0, 1, 2, 3]]
 
 
+async def test_a_base_is_built_first_wherever_it_is_listed() -> None:
+    started = list[str]()
+
+    async def run(build: Build) -> None:
+        started.append(build.image)
+
+    await run_builds([_build("kid", "FROM localhost/web"), _build("web", "FROM debian")], run)
+    assert started == ["web", "kid"]
+
+
 async def test_independent_builds_run_concurrently_and_a_failure_cancels_them() -> None:
     started, both = list[str](), asyncio.Barrier(2)
 

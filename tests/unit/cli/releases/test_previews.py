@@ -13,6 +13,7 @@ from compose.convert import StackSpecs
 from deployer.previews.conversion import _with_own_images
 from manager.auth.rbac import Access
 from manager.bundles.shares import OverShare, check_share
+from manager.image_lookup import marked_as_built
 from manager.notifications.watcher import _report_deploys
 from manager.routing import certificate_sources
 from manager.routing.targets import proxy_service
@@ -362,6 +363,28 @@ def test_an_image_that_only_production_builds_is_refused(manager, project):
     manager("deploy")
     manager._call(mark_built)
     assert "would use production's build" in deploy_preview(manager, "a", "-d", code=1).stderr
+
+
+def test_an_update_to_productions_build_is_refused_in_another_spelling(manager, project):
+    def mark_built(tx):
+        web = tx.view.service_named("shop_web")
+        tx.put(replace(web, spec=marked_as_built(with_container(web.spec, image="acme/web"), ["acme/web"])))
+
+    write_site(project, {})
+    manager("deploy")
+    deploy_preview(manager, "a", "-d")
+    manager._call(mark_built)
+    result = manager(
+        "service",
+        "update",
+        "-d",
+        "--no-resolve-image",
+        "--image",
+        "localhost/acme/web",
+        "shop--a_web",
+        code=1,
+    )
+    assert "would use production's build" in result.stderr
 
 
 def test_previews_leave_room_for_productions_files(manager, project):
