@@ -37,16 +37,19 @@ async def run_builds(builds: Sequence[Build], run: Callable[[Build], Awaitable[o
 
 
 def _put_bases_first(builds: Sequence[Build]) -> list[Build]:
-    """Move each build behind those whose images it uses. A cycle is broken at its first build."""
-    waiting, ordered = [(build, _used_images(build) or ()) for build in builds], list[Build]()
-    given = {build.image: _names((build.image, *build.tags)) for build in builds}
+    """Move each build behind those whose images it uses."""
+    makers = {name: build for build in builds for name in _names((build.image, *build.tags))}
+    seen, ordered = set[int](), list[Build]()
 
-    def is_blocked(position: int) -> bool:
-        build, used = waiting[position]
-        return any(given[other.image].intersection(used) for other, _ in waiting if other is not build)
+    def visit(build: Build) -> None:
+        if id(build) not in seen:
+            seen.add(id(build))
+            for name in sorted(makers.keys() & (_used_images(build) or ())):
+                visit(makers[name])
+            ordered.append(build)
 
-    while waiting:
-        ordered.append(waiting.pop(min(range(len(waiting)), key=is_blocked))[0])
+    for build in builds:
+        visit(build)
     return ordered
 
 
