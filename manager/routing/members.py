@@ -197,6 +197,7 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
         vip6=vip6,
         names=tuple(names),
         stack=stack_of(service),
+        preview_of=service.preview_of,
         resolves_to_self=single,
         replica_addresses=stable,
         replica_hostname=hostname if stable else "",

@@ -85,6 +85,8 @@ class ServiceEntry(Message):
     else the VIP. The names resolve to these addresses, and other tasks see the replica's connections come from them."""
     replica_hostname: str = ""
     """The `hostname` of that replica, which resolves like the service's names."""
+    preview_of: str = ""
+    """For a preview's service, the stack whose names it must not resolve."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

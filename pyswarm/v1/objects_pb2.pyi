@@ -1755,7 +1755,7 @@ class Member(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., address: _Optional[str] = ..., mac_address: _Optional[str] = ..., healthy: _Optional[bool] = ..., names: _Optional[_Iterable[str]] = ..., address6: _Optional[str] = ..., starting: _Optional[bool] = ..., lost: _Optional[bool] = ..., stack: _Optional[str] = ..., fallback: _Optional[bool] = ...) -> None: ...
 
 class ServiceEntry(_message.Message):
-    __slots__ = ("service_id", "name", "mode", "vip", "names", "vip6", "stack", "resolves_to_self", "replica_addresses", "replica_hostname")
+    __slots__ = ("service_id", "name", "mode", "vip", "names", "vip6", "stack", "resolves_to_self", "replica_addresses", "replica_hostname", "preview_of")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
@@ -1766,6 +1766,7 @@ class ServiceEntry(_message.Message):
     RESOLVES_TO_SELF_FIELD_NUMBER: _ClassVar[int]
     REPLICA_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     REPLICA_HOSTNAME_FIELD_NUMBER: _ClassVar[int]
+    PREVIEW_OF_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     name: str
     mode: str
@@ -1776,7 +1777,8 @@ class ServiceEntry(_message.Message):
     resolves_to_self: bool
     replica_addresses: _containers.RepeatedScalarFieldContainer[str]
     replica_hostname: str
-    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., mode: _Optional[str] = ..., vip: _Optional[str] = ..., names: _Optional[_Iterable[str]] = ..., vip6: _Optional[str] = ..., stack: _Optional[str] = ..., resolves_to_self: _Optional[bool] = ..., replica_addresses: _Optional[_Iterable[str]] = ..., replica_hostname: _Optional[str] = ...) -> None: ...
+    preview_of: str
+    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., mode: _Optional[str] = ..., vip: _Optional[str] = ..., names: _Optional[_Iterable[str]] = ..., vip6: _Optional[str] = ..., stack: _Optional[str] = ..., resolves_to_self: _Optional[bool] = ..., replica_addresses: _Optional[_Iterable[str]] = ..., replica_hostname: _Optional[str] = ..., preview_of: _Optional[str] = ...) -> None: ...
 
 class TunnelEnd(_message.Message):
     __slots__ = ("node_addr", "key")

@@ -56,9 +56,28 @@ class Zone:
     """By task id."""
     first: tuple[str, ...] = ()
     """The addresses that stay at the front of a rotated answer, because a server binds to the first address."""
+    previews: Mapping[str, Zone] = field(default_factory=dict[str, "Zone"])
+    """For each preview that shares the network with its production stack, the zone without production's names."""
 
 
 def zone(table: NetworkTable) -> Zone:
+    """Build a network's DNS zone, and those that its previews see."""
+    shared = {entry.preview_of for entry in table.services} & {entry.stack for entry in table.services}
+    apart = {stack: _build_zone(_remove_stack(table, stack)) for stack in shared - {""}}
+    previews = {entry.stack: apart[entry.preview_of] for entry in table.services if entry.preview_of in apart}
+    return replace(_build_zone(table), previews=previews)
+
+
+def _remove_stack(table: NetworkTable, stack: str) -> NetworkTable:
+    removed = {entry.service_id for entry in table.services if entry.stack == stack}
+    return replace(
+        table,
+        services=tuple(entry for entry in table.services if entry.service_id not in removed),
+        members=tuple(member for member in table.members if member.service_id not in removed),
+    )
+
+
+def _build_zone(table: NetworkTable) -> Zone:
     """Build a network's DNS zone, with records for service names, `tasks.SERVICE`, task names and hostnames.
 
     A service name resolves to the service's virtual IP or, in the `dnsrr` endpoint mode, to all its healthy tasks. An
@@ -142,6 +161,7 @@ def _own_names(table: NetworkTable) -> dict[str, OwnNames]:
 
 def seen_by(zone: Zone, task_id: str, stack: str) -> Zone:
     """Return the zone as one task sees it: its own addresses may stand for its service's names (see `OwnNames`)."""
+    zone = zone.previews.get(stack, zone)
     own = zone.own_names.get(task_id)
     if own is None:
         return zone
