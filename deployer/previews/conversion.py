@@ -18,6 +18,7 @@ from pyswarm.rules import previews as rules
 from pyswarm.rules.preview_fields import OPT_OUT_LABELS, keep_listed
 from pyswarm.rules.route_ports import first_http
 from pyswarm.specs import (
+    EVERYONE,
     IMAGE_LABEL,
     NetworkAttachmentSpec,
     NetworkSpec,
@@ -113,7 +114,7 @@ def with_own_domains(stack: Stack, preview: Preview) -> StackSpecs:
 def _own_route(route: Route, host: str, preview: Preview) -> Route:
     """The leader adds the previews' `sign_in` too, but one that was rolled back to an older release would not."""
     if preview.settings.sign_in:
-        route = replace(route, basic_auth="", open_paths=()).with_sign_in(preview.settings.sign_in)
+        route = replace(route, basic_auth="", open_paths=()).with_sign_in(route.sign_in or (EVERYONE,))
     return replace(route, host=host)
 
 

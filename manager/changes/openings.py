@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.planner import Transaction
-from manager.routing.previews import apply_settings
+from manager.routing.previews import guard_preview
 from pyswarm.api import DeployResponse
 from pyswarm.objects import Object, PreviewSettings, Reason, Service, StackPreviews
 from pyswarm.risks.private_domains import describe_openings
@@ -53,12 +53,13 @@ def add_staged(tx: Transaction, response: DeployResponse) -> DeployResponse:
 def _read_specs(tx: Transaction, objects: Iterable[Object | None]) -> Specs:
     """Return the specs of the services, with the guards that they have as previews."""
     objects = list(objects)
-    settings = {
-        p.stack: p.settings for obj in objects if isinstance(obj, StackPreviews) for p in obj.previews
+    previews = {p.stack: p for obj in objects if isinstance(obj, StackPreviews) for p in obj.previews}
+    written = {
+        obj.spec.name: obj.spec for obj in objects if isinstance(obj, Service) and not obj.pending_delete
     }
-    specs: dict[str, ServiceSpec] = {}
-    for spec in (obj.spec for obj in objects if isinstance(obj, Service) and not obj.pending_delete):
-        own = settings.get(stack_of(spec))
-        routes = (apply_settings(tx.view, own, route) if own else route for route in spec.domains)
-        specs[spec.name] = replace(spec, domains=tuple(routes))
+    specs = dict(written)
+    for name, spec in written.items():
+        if preview := previews.get(stack_of(spec)):
+            routes = (guard_preview(tx.view, preview, written, name, route) for route in spec.domains)
+            specs[name] = replace(spec, domains=tuple(routes))
     return specs

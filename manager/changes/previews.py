@@ -32,6 +32,13 @@ def record_of(view: View, stack: str) -> StackPreviews:
     return view.get(StackPreviews, stack) or StackPreviews(id=stack)
 
 
+def own_settings(view: View, stack: str) -> PreviewSettings | None:
+    """Return the settings that the stack's own deploys set. A preview sets its own only if production has none."""
+    if preview := view.stack(stack).preview:
+        return None if record_of(view, preview.of).settings else preview.settings
+    return record_of(view, stack).settings
+
+
 def save(tx: Transaction, record: StackPreviews) -> None:
     """Store the record, or delete it if it is empty."""
     if record == StackPreviews(id=record.id, meta=record.meta):

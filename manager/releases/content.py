@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from manager.changes.factory import ObjectFactory
-from manager.changes.previews import record_of
+from manager.changes.previews import own_settings
 from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, RevisionContent, SourceFile, StackSources
 from pyswarm.errors import Invalid
@@ -58,7 +58,7 @@ def snapshot(view: View, stack: str) -> RevisionContent:
         volumes=tuple(sorted(volumes, key=lambda v: v.name)),
         secrets=_without_data(view, Secret, secrets),
         configs=_without_data(view, Config, (each.source_id for c in containers for each in c.configs)),
-        previews=record_of(view, stack).settings or PreviewSettings(),
+        previews=own_settings(view, stack) or PreviewSettings(),
     )
 
 

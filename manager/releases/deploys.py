@@ -152,7 +152,7 @@ def _stage_previews(tx: Transaction, request: DeployRequest, response: DeployRes
 
     Like a service, the settings outlast a deploy without them unless it prunes."""
     settings = request.previews or (PreviewSettings() if request.prune else None)
-    stack_settings.apply_previews(tx, request.stack, settings)
+    stack_settings.apply_previews(tx, request.stack, None if request.preview else settings)
     return openings.add_staged(tx, response)
 
 

@@ -22,8 +22,11 @@ from pyswarm.specs import VolumeSpec
 
 def apply_previews(tx: Transaction, stack: str, settings: PreviewSettings | None) -> None:
     """Store `RevisionContent.previews`."""
-    if settings is not None and not tx.view.stack(stack).preview:
+    preview = tx.view.stack(stack).preview
+    if settings is not None and preview is None:
         previews.configure(tx, stack, None if settings == PreviewSettings() else settings)
+    elif settings and settings.domain and preview and previews.own_settings(tx.view, stack):
+        previews.put(tx, replace(preview, settings=settings))
 
 
 def restored_previews(

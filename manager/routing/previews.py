@@ -7,7 +7,14 @@ from dataclasses import replace
 
 from manager.state import View
 from pyswarm.objects import Preview, PreviewSettings, Secret, Service
-from pyswarm.rules.exposure import Specs, add_guards, find_openings, intersect_allowed, list_guards
+from pyswarm.rules.exposure import (
+    Specs,
+    add_guards,
+    find_openings,
+    intersect_allowed,
+    list_guards,
+    narrow_sign_in,
+)
 from pyswarm.specs import SIGN_IN_GUARD, Route, ServiceSpec
 from pyswarm.stack_names import member_key, member_name, stack_of
 
@@ -27,26 +34,33 @@ def served_route(view: View, service: Service, route: Route) -> Route:
             for incoming in (r for r in successor.spec.domains if r.address == route.address):
                 route = add_guards(route, incoming)
     preview = view.stack(stack_of(service)).preview if service.preview_of else None
-    if preview and not preview.settings.is_private and not list_guards(route):
-        route = _inherit_guards(view, preview, service, route)
-    return route if preview is None else apply_settings(view, preview.settings, route)
+    if preview is None:
+        return route
+    related = (*view.stack(preview.of).members(Service), *view.stack(preview.stack).members(Service))
+    return guard_preview(view, preview, {s.spec.name: s.spec for s in related}, service.spec.name, route)
 
 
-def _inherit_guards(view: View, preview: Preview, service: Service, route: Route) -> Route:
+def guard_preview(view: View, preview: Preview, specs: Specs, name: str, route: Route) -> Route:
+    """Return a route of the preview's service `name` with all its guards. `specs` include production's."""
+    if not preview.settings.is_private and not list_guards(route):
+        route = _inherit_guards(preview, specs, name, route)
+    return apply_settings(view, preview.settings, route)
+
+
+def _inherit_guards(preview: Preview, specs: Specs, name: str, route: Route) -> Route:
     """Guard a route that would open what production keeps private: the branch may be older than that guard."""
-    name, originals = (
-        service.spec.name,
-        {
-            member_name(preview.stack, member_key(preview.of, original.spec.name)): original.spec.domains
-            for original in view.stack(preview.of).members(Service)
-            if original.spec.domains
-        },
-    )
+    routed = {key: spec for key, spec in specs.items() if spec.domains and stack_of(spec) == preview.stack}
+    originals = {
+        member_name(preview.stack, member_key(preview.of, key)): spec.domains
+        for key, spec in specs.items()
+        if spec.domains and stack_of(spec) == preview.of
+    }
     # A service that production lacks may be one of production's under a new name.
-    candidates = [name] if name in originals else [own for own in originals if not view.service_named(own)]
-    production = ServiceSpec(domains=tuple(r for own in candidates or originals for r in originals[own]))
-    at_host = {neighbor.spec.name: neighbor.spec for neighbor in view.services_at_host(route.host)}
-    for opening in find_openings({name: production}, at_host):
+    candidates = [name] if name in originals else [own for own in originals if own not in routed]
+    production = ServiceSpec(
+        domains=tuple(r for own in sorted(candidates or originals) for r in originals[own])
+    )
+    for opening in find_openings({name: production}, routed):
         if opening.new.address == route.address:
             # The branch's code would see production's passwords, so a missing secret takes their place.
             missing = opening.old.basic_auth and SIGN_IN_GUARD
@@ -60,7 +74,7 @@ def apply_settings(view: View, settings: PreviewSettings, route: Route) -> Route
     secret = passwords(view, settings)
     headers = {name: value for name, value in route.response_headers.items() if name.title() != _ROBOTS}
     if settings.sign_in:
-        route = replace(route, open_paths=()).with_sign_in(settings.sign_in)
+        route = replace(route, open_paths=()).with_sign_in(narrow_sign_in(settings.sign_in, route.sign_in))
     return replace(
         route,
         response_headers={**headers, _ROBOTS: "noindex, nofollow"},

@@ -147,6 +147,11 @@ def intersect_allowed(one: tuple[str, ...], other: tuple[str, ...]) -> tuple[str
     return (_merge_entries(one, other, one, _is_within) or ("0.0.0.0/32",)) if one and other else one or other
 
 
+def narrow_sign_in(outer: tuple[str, ...], inner: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the entries that both `sign_in` lists admit, or `outer` if there are none."""
+    return _merge_entries(outer, inner, outer, _is_admitted) or outer
+
+
 def _routes(specs: Specs, name: str) -> tuple[Route, ...]:
     return specs[name].domains if name in specs else ()
 

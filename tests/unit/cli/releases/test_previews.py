@@ -16,6 +16,7 @@ from manager.bundles.shares import OverShare, check_share
 from manager.image_lookup import marked_as_built
 from manager.notifications.watcher import _report_deploys
 from manager.routing import certificate_sources
+from manager.routing.previews import apply_settings
 from manager.routing.targets import proxy_service
 from pyswarm.objects import (
     Certificate,
@@ -24,13 +25,14 @@ from pyswarm.objects import (
     ChunkSummary,
     NodeState,
     Preview,
+    PreviewSettings,
     Secret,
     StackPreviews,
     StoredBundle,
 )
 from pyswarm.rules.previews import owns_host
 from pyswarm.sops import encrypted_names
-from pyswarm.specs import ServiceSpec, with_container
+from pyswarm.specs import Route, ServiceSpec, with_container
 from tests import sops_files
 from tests.unit.previews import PREVIEWS, cleaning, deploy_preview, running_with_domains, write_shop
 from tests.unit.stack_releases import CRASH, NODES, service, specs, write
@@ -317,6 +319,38 @@ def test_a_branch_opens_no_path_that_production_guards(manager, project, product
         manager("deploy", "-d", *options)
     served = manager.objects(lambda view: list(certificate_sources.routes(view)))
     assert sorted(route.path for owner, route in served if owner.preview_of and route.allow) == closed
+
+
+def test_removing_the_guard_that_a_preview_inherits_says_so(manager, project):
+    write_site(project, {})
+    deploy_preview(manager, "a", "-d")
+    write_site(project, {"allow": ["192.0.2.0/24"]})
+    manager("deploy", "-d")
+    write(project, {"web": service()}, name="shop", **PREVIEWS)
+    assert "makes a-shop.try.test public" in manager("deploy", "-d").stderr
+
+
+@pytest.mark.parametrize(
+    ("outer", "own", "admitted"),
+    [("*", "ann", "ann"), ("ann bob", "*", "ann bob"), ("ann bob", "bob eve", "bob"), ("ann", "eve", "ann")],
+)
+def test_a_domains_sign_in_only_narrows_that_of_the_previews(manager, outer, own, admitted):
+    settings, route = (
+        PreviewSettings(sign_in=tuple(outer.split())),
+        Route(host="a.test").with_sign_in(own.split()),
+    )
+    assert manager.objects(lambda view: apply_settings(view, settings, route)).sign_in == tuple(
+        admitted.split()
+    )
+
+
+def test_a_rollback_restores_a_previews_own_settings(manager, project):
+    for version, guards in enumerate(({"allow": ["192.0.2.0/24"]}, {})):
+        top = {"x-pyswarm": {"previews": {"domain": "try.test", **guards}}}
+        write(project, {"web": service(ports=["80"], environment=[f"V={version}"])}, name="blog", **top)
+        deploy_preview(manager, "a")
+    manager("stack", "rollback", "blog--a")
+    assert manager.objects(lambda view: view.stack("blog--a").preview.settings.allow) == ("192.0.2.0/24",)
 
 
 def test_a_removed_reviewer_loses_access(manager, project):
