@@ -111,8 +111,14 @@ def _find_objections(view: View, preview: Preview, spec: Message) -> Iterator[tu
 
 def _find_production_builds(view: View, preview: Preview, spec: ServiceSpec) -> Iterator[str]:
     services = view.stack(preview.of).members(Service)
-    tasks = (version.task for s in services for version in (s.spec, s.previous_spec) if version)
-    built = {key for task in tasks if task.built_image for key in _identify_image(task.container.image)}
+    tasks = [version.task for s in services for version in (s.spec, s.previous_spec) if version]
+    images = {task.container.image for task in tasks if task.built_image}
+    repositories = tuple(image.partition("@")[0].rsplit(":", 1)[0] + ":" for image in images)
+    earlier = {
+        i for revision in view.revisions(preview.of) for i in revision.images if i.startswith(repositories)
+    }
+    images |= earlier - {task.container.image for task in tasks}
+    built = {key for image in images for key in _identify_image(image)}
     for image in sorted(images_of(spec)):
         # The preview's own build can have the same digest as production's.
         is_own = familiar(image).startswith(rules.image_prefix(preview.stack))

@@ -58,7 +58,9 @@ class DeployService:
         await self.supervisor.advance(request.stack)
 
         def deploy(tx: Transaction) -> DeployResponse:
-            if request.dry_run and request.preview:  # first, because the caller's roles extend to it
+            preview = tx.view.stack(request.stack).preview
+            # This comes first, because the caller's roles extend to the preview.
+            if request.preview and (request.dry_run or (preview and preview.state == "active")):
                 preview_deploys.open_preview(tx, self.permissions.access(tx.view, peer), request.preview)
             response = self.permissions.authorized(peer, lambda tx: self._deploy(tx, request, peer))(tx)
             if response.kept_protection:

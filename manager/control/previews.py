@@ -40,7 +40,10 @@ class PreviewService:
 
     async def open(self, request: PreviewRequest, peer: Peer) -> Preview:
         def write(tx: Transaction) -> Preview:
-            return open_preview(tx, self.permissions.access(tx.view, peer), request)
+            # A preview keeps its settings until the deploy is submitted, because its build may fail.
+            existing = not request.dry_run and previews.record_of(tx.view, request.stack).named(request.name)
+            wanted = replace(request, settings=existing.settings) if existing else request
+            return open_preview(tx, self.permissions.access(tx.view, peer), wanted)
 
         return await self.controller.submit(lambda tx: dry_run(write, tx) if request.dry_run else write(tx))
 
@@ -118,7 +121,7 @@ def record_deploy(tx: Transaction, access: Access, request: DeployRequest) -> No
 
 
 def _check_names(view: View, preview: Preview, specs: Sequence[ServiceSpec]) -> None:
-    """Raise Conflict if a name in a deploy of these services would lead to production's service."""
+    """Raise Conflict if these services may rely on one of production's, whose name only an older node resolves."""
     attachments = [network for spec in specs for network in spec.task.networks]
     for service, spec in product(view.stack(preview.of).members(Service), specs):
         original, key = with_network_names(view, service.spec), member_key(preview.of, service.spec.name)
@@ -127,6 +130,6 @@ def _check_names(view: View, preview: Preview, specs: Sequence[ServiceSpec]) -> 
         has_own = any(key in network.aliases and network.target in joined for network in attachments)
         if shared and not has_own and original.mode.kind not in JOB_KINDS:
             raise Conflict(
-                f"service {spec.name} would reach production's {key} on network {min(shared)}: "
+                f"service {spec.name} cannot use production's {key} on network {min(shared)}: "
                 f"give the preview its own {key} there, or replace the network in compose.preview.yml"
             )

@@ -64,9 +64,9 @@ def _inherit_guards(preview: Preview, specs: Specs, name: str, route: Route) -> 
         if opening.new.address == route.address:
             # The branch's code would see production's passwords, so a missing secret takes their place.
             missing = opening.old.basic_auth and SIGN_IN_GUARD
-            route = add_guards(
-                route, replace(opening.old, basic_auth=missing, tls="auto", certificate="", key="")
-            )
+            allow = intersect_allowed(route.allow, opening.old.allow)
+            model = replace(opening.old, allow=allow, basic_auth=missing, tls="auto", certificate="", key="")
+            route = add_guards(route, model.with_sign_in(narrow_sign_in(model.sign_in, route.sign_in)))
     return route
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -18,6 +19,7 @@ from manager.notifications.watcher import _report_deploys
 from manager.routing import certificate_sources
 from manager.routing.previews import apply_settings
 from manager.routing.targets import proxy_service
+from pyswarm.errors import Conflict
 from pyswarm.objects import (
     Certificate,
     CertificateSource,
@@ -351,6 +353,47 @@ def test_a_rollback_restores_a_previews_own_settings(manager, project):
         deploy_preview(manager, "a")
     manager("stack", "rollback", "blog--a")
     assert manager.objects(lambda view: view.stack("blog--a").preview.settings.allow) == ("192.0.2.0/24",)
+
+
+def test_a_route_that_inherits_two_lists_admits_what_both_do(manager, project):
+    write_site(project, {})
+    deploy_preview(manager, "a", "-d")
+    lists = {"/": ["192.0.2.1", "192.0.2.2"], "/admin": ["192.0.2.2", "192.0.2.3"]}
+    domains = [{"host": "shop.test", "path": path, "allow": allow} for path, allow in lists.items()]
+    write(project, {"web": service(**{"x-pyswarm": {"domains": domains}})}, name="shop", **PREVIEWS)
+    manager("deploy", "-d")
+    assert [entry.removesuffix("/32") for entry in read_route(manager).allow] == ["192.0.2.2"]
+
+
+def test_a_preview_keeps_its_own_settings_until_a_deploy_is_submitted(manager, project, monkeypatch):
+    def deploy(guards, code=0):
+        top = {"x-pyswarm": {"previews": {"domain": "try.test", **guards}}}
+        write(project, {"web": service(ports=["80"])}, name="blog", **top)
+        deploy_preview(manager, "a", "-d", code=code)
+        return manager.objects(lambda view: view.stack("blog--a").preview.settings.allow)
+
+    assert deploy({"allow": ["192.0.2.0/24"]})
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            "deployer.deployment.Deployment.build", AsyncMock(side_effect=Conflict("the build failed"))
+        )
+        assert deploy({}, code=1)
+    assert not deploy({})
+
+
+def test_an_earlier_build_of_production_is_refused(manager, project):
+    def mark_built(tx):
+        web = tx.view.service_named("shop_web")
+        tx.put(replace(web, spec=marked_as_built(web.spec, ["app:3"])))
+
+    for tag in "123":
+        write(project, {"web": service(image=f"app:{tag}")}, name="shop", **PREVIEWS)
+        manager("deploy", "--resolve-image", "never")
+    manager._call(mark_built)
+    write(project, {"web": service(image="app:1")}, name="shop", **PREVIEWS)
+    assert (
+        "production's build" in deploy_preview(manager, "a", "-d", "--resolve-image", "never", code=1).stderr
+    )
 
 
 def test_a_removed_reviewer_loses_access(manager, project):

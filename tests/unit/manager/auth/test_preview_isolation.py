@@ -294,7 +294,7 @@ def test_an_administrator_can_allow_an_external_object(manager, project):
     assert set(task.networks[1].aliases) >= {"web", "db", "shop_web", "shop-web-1"}
     networks = {"default": {"external": True, "name": "shop_default"}}
     write(project, {"worker": service()}, name="shop", networks=networks)
-    assert "would reach production's web" in deploy_preview(manager, "a", "-d", code=1).stderr
+    assert "cannot use production's web" in deploy_preview(manager, "a", "-d", code=1).stderr
     manager("preview", "allow", "--revoke", "shop", "network", "shop_default")
     write(project, name="shop", **external("networks", "shop_default", networks=["x"], command="other"))
     deploy_preview(manager, "a", "-d", code=1)
