@@ -170,7 +170,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
                 context.proxies[name].leader_is_self(servicer)
             log.info("this manager is now the leader")
             await leadership.lost()
-            raise Deposed("the leadership lease expired")
+            raise Deposed("the leadership lease expired, or another manager evicted this one")
     except* Unavailable as group:  # Deposed, or a write to the store timed out
         log.warning("this manager is no longer the leader: %s", group.exceptions[0])
     except* Resign:

@@ -14,6 +14,7 @@ import subprocess
 import sys
 from collections.abc import Iterable
 from dataclasses import replace
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import Any
@@ -298,9 +299,10 @@ class Manager:
     # ------------------------------------------------------------------------------ leading
 
     async def _campaign_forever(self) -> None:
+        watch = partial(until_gone, call_members=self._store.client.ping_members)
         while True:
             await self._check_schema()
-            async with self._store.campaign(self._address, LEASE, until_gone) as leadership:
+            async with self._store.campaign(self._address, LEASE, watch) as leadership:
                 self._resigned = await run_isolated(lead(self._context(), leadership))
 
     async def _check_schema(self) -> None:

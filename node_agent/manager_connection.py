@@ -30,8 +30,8 @@ class ManagerConnection:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._current: tuple[Stub, str] | None = None
-        """The stub and the session id, while a session is open."""
+        self._current: tuple[Stub, Stub, str] | None = None
+        """The stubs for control and for bulk data, and the session id, while a session is open."""
         self._reconnect = asyncio.Event()
         self.reconnect_reason = ""
         """The reason for a requested reconnect, or "". A requested session starts without backoff."""
@@ -46,9 +46,9 @@ class ManagerConnection:
     # ------------------------------------------------------------------------------ for the session
 
     @contextmanager
-    def opened(self, stub: Stub, session_id: str) -> Generator[None]:
+    def opened(self, stub: Stub, bulk: Stub, session_id: str) -> Generator[None]:
         """Send all calls through this session for the duration of the block."""
-        self._current = (stub, session_id)
+        self._current = (stub, bulk, session_id)
         try:
             yield
         finally:
@@ -64,11 +64,11 @@ class ManagerConnection:
         self.reconnect_reason = ""
         self._reconnect.clear()
 
-    async def periodic_heartbeat(self) -> float:
+    async def periodic_heartbeat(self, timeout: float) -> float:
         """Send a heartbeat, measure `clock_offset`, and return the seconds until the next heartbeat is due."""
         stub, session = self._session()
         sent = self._clock.now()
-        response = await stub.unary(methods.HEARTBEAT, HeartbeatRequest(session_id=session))
+        response = await stub.unary(methods.HEARTBEAT, HeartbeatRequest(session_id=session), timeout=timeout)
         if response.now:  # the manager read its clock between the request and the response
             self.clock_offset = min(max(response.now, sent), self._clock.now()) - response.now
         return response.period
@@ -102,7 +102,7 @@ class ManagerConnection:
 
     async def fetch_bundle(self, bundle: str, chunks: Sequence[str]) -> FetchBundleResponse:
         """Fetch a bundle's manifest, or some of its chunks."""
-        stub, _ = self._session()
+        stub, _ = self._session(bulk=True)
         request = FetchBundleRequest(bundle=bundle, chunks=tuple(chunks))
         return await stub.unary(methods.FETCH_BUNDLE, request, timeout=120)
 
@@ -110,7 +110,7 @@ class ManagerConnection:
         self, reference: str, have: Sequence[str] = (), token: str = ""
     ) -> AsyncGenerator[tuple[str, bytes]]:
         """Stream an image from another node, as (file name, chunk) pairs. Raises NotFound if no node has it."""
-        stub, session = self._session()
+        stub, session = self._session(bulk=True)
         request = FetchImageRequest(session_id=session, reference=reference, have=tuple(have), token=token)
         pieces = stub.stream(methods.FETCH_IMAGE, request)
         async with aclosing(pieces):
@@ -120,14 +120,15 @@ class ManagerConnection:
     async def docker_socket(self, pieces: AsyncIterator[bytes], task_id: str) -> AsyncGenerator[bytes]:
         """Relay one connection to the managers' Engine API socket. Raises PermissionDenied if this node may not use
         it."""
-        stub, _ = self._session()
+        stub, _ = self._session(bulk=True)
         requests = (SocketPiece(data=data, task_id=task_id) async for data in pieces)
         answers = stub.duplex(methods.DOCKER_SOCKET, requests)
         async with aclosing(answers):
             async for piece in answers:
                 yield piece.data
 
-    def _session(self) -> tuple[Stub, str]:
+    def _session(self, *, bulk: bool = False) -> tuple[Stub, str]:
         if self._current is None:
             raise Unavailable("this node is not connected to a manager")
-        return self._current
+        control_stub, bulk_stub, session_id = self._current
+        return bulk_stub if bulk else control_stub, session_id

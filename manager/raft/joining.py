@@ -17,7 +17,7 @@ from typing import Any, Protocol
 from manager.raft.addresses import RULE
 from manager.raft.etcd_config import EtcdConfig
 from manager.raft.etcd_process import EtcdProcess, find_etcd
-from manager.raft.liveness import ProbeResult, probe
+from manager.raft.liveness import MAX_PROBE_TIMEOUT, ProbeResult, probe
 from manager.raft.versions import version_text
 from manager.store.etcd_client import EtcdClient
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse, methods
@@ -105,7 +105,9 @@ async def _check_members(config: EtcdConfig, answer: JoinRaftResponse) -> None:
     leader, whose failure could then cost the quorum."""
     for member in answer.members:
         address = member.peer_url.removeprefix("https://")
-        if member.name != config.name and await asyncio.to_thread(probe, address) is ProbeResult.SILENT:
+        if member.name == config.name:
+            continue
+        if await asyncio.to_thread(probe, address, MAX_PROBE_TIMEOUT) is ProbeResult.SILENT:
             raise Conflict(f"{RULE}, and manager {member.name} does not answer at {address}: open that port")
 
 

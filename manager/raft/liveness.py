@@ -7,7 +7,7 @@ Waiting for that lease to expire takes seconds, and longer in a large cluster. I
 own meanwhile, the lease's countdown even starts again. So the manager that is next in line for leadership probes the
 port of the managers' leader:
 - A refused connection means that the leader's process is gone.
-- Two consecutive timeouts mean that its machine is gone.
+- After a timeout, its machine is gone if it sends nothing more: not to further probes, nor on any open connection.
 - The kernel accepts connections for a busy or stopped process, so such a leader stays until its lease expires.
 - An address that has never responded is not treated as gone, because a firewall may block it.
 
@@ -21,18 +21,20 @@ import asyncio
 import enum
 import errno
 import socket
-from collections.abc import Collection
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import ExitStack
 
 from pyswarm import hostport
+from pyswarm.concurrency import run_concurrently
 from pyswarm.host.nodeconfig import Ports
+from pyswarm.host.tcp_connections import list_connections
 
 PERIOD = 0.5
 """Seconds between two probes."""
-PROBE_TIMEOUT = 0.5
-"""The timeout of a probe in seconds."""
-MAX_TIMEOUTS = 2
-"""Consecutive timeouts after which the machine counts as gone."""
+PROBE_TIMEOUT, MAX_PROBE_TIMEOUT = 0.5, 5.0
+"""The bounds of a probe's timeout in seconds. Between them, it is four round trips."""
+ATTEMPTS = 3
+"""Connection attempts within one timeout. The kernel would resend a lost one only after a second."""
 
 
 class ProbeResult(enum.Enum):
@@ -41,25 +43,30 @@ class ProbeResult(enum.Enum):
     SILENT = "silent"
 
 
-async def until_gone(address: str) -> None:
-    """Return once an address (host:port) that has responded during this call stops responding."""
-    known, timeouts = False, 0
+async def until_gone(address: str, call_members: Callable[[], Awaitable[object]]) -> None:
+    """Return once an address (host:port) that has responded during this call stops responding. `call_members` sends
+    the Raft members a request, because two Raft followers may otherwise exchange nothing for seconds."""
+    host, port = hostport.split(address)
+    known = False
     while True:
         sign = await asyncio.to_thread(probe, address)
         known |= sign is ProbeResult.ANSWERED
-        timeouts = timeouts + 1 if sign is ProbeResult.SILENT else 0
-        if known and (sign is ProbeResult.REFUSED or timeouts >= MAX_TIMEOUTS):
+        if known and sign is ProbeResult.REFUSED:
             return
-        await asyncio.sleep(0.0 if timeouts else PERIOD)
+        if known and sign is ProbeResult.SILENT:
+            async with run_concurrently(call_members()):
+                if not await responding_hosts({host}, port):
+                    return
+        await asyncio.sleep(PERIOD)
 
 
-def probe(address: str) -> ProbeResult:
+def probe(address: str, timeout: float = PROBE_TIMEOUT) -> ProbeResult:
     """Try a TCP connection to `address` (host:port), and return whether it was accepted, refused or not answered.
 
     This call blocks. If the calling thread stalls meanwhile, that delay is not mistaken for a timeout.
     """
     try:
-        with socket.create_connection(hostport.split(address), PROBE_TIMEOUT):
+        with socket.create_connection(hostport.split(address), timeout):
             return ProbeResult.ANSWERED
     except ConnectionRefusedError:
         return ProbeResult.REFUSED
@@ -68,24 +75,34 @@ def probe(address: str) -> ProbeResult:
 
 
 async def responding_hosts(hosts: Collection[str], port: int = 0) -> set[str]:
-    """Return the IP addresses in `hosts` that respond to a TCP connection attempt. A refusal counts as a response.
-    The default `port` is that of the managers' API.
+    """Return the IP addresses in `hosts` that respond to a TCP connection attempt. A refusal counts as a response,
+    and so does a packet that arrives meanwhile on any open connection. The default `port` is that of the managers' API.
 
     The call always waits for the full probe timeout, and only then checks the sockets. That way, a stall of this
     process is not mistaken for a host that does not respond.
     """
+    timeout = await measure_timeout(hosts)
     answered: set[str] = set()
     with ExitStack() as stack:
-        probes: dict[str, socket.socket] = {}
-        for host in hosts:
-            family = socket.AF_INET6 if ":" in host else socket.AF_INET
-            probes[host] = stack.enter_context(
-                socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
-            )
-            if probes[host].connect_ex((host, port or Ports().api)) == errno.ECONNREFUSED:
-                answered.add(host)
-        await asyncio.sleep(PROBE_TIMEOUT)
-        return answered | {host for host, probe in probes.items() if _has_answered(probe)}
+        probes: list[tuple[str, socket.socket]] = []
+        for _ in range(ATTEMPTS):
+            for host in set(hosts) - answered:
+                family = socket.AF_INET6 if ":" in host else socket.AF_INET
+                caller = stack.enter_context(socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
+                probes.append((host, caller))
+                if caller.connect_ex((host, port or Ports().api)) == errno.ECONNREFUSED:
+                    answered.add(host)
+            await asyncio.sleep(timeout / ATTEMPTS)
+            answered |= {host for host, caller in probes if _has_answered(caller)}
+    connections = await asyncio.to_thread(list_connections, hosts)
+    return answered | {connection.host for connection in connections if connection.since_received < timeout}
+
+
+async def measure_timeout(hosts: Collection[str]) -> float:
+    """Return the seconds to wait for these machines, given the round trips of the open connections with them."""
+    connections = await asyncio.to_thread(list_connections, hosts)
+    slowest = max((connection.round_trip + connection.deviation for connection in connections), default=0.0)
+    return min(max(PROBE_TIMEOUT, 4 * slowest), MAX_PROBE_TIMEOUT)
 
 
 def _has_answered(probe: socket.socket) -> bool:

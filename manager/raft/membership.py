@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
 from manager.raft.compaction import Compactor
+from manager.raft.liveness import measure_timeout
 from manager.store.etcd_client import (
     ALARM,
     COMPACT,
@@ -102,6 +103,8 @@ class Membership:
     async def status(self, timeout: float = 1.0) -> list[MemberState]:
         """Return all members with their health, querying each directly and concurrently."""
         members = await self.members()
+        hosts = {hostport.host_of(member.endpoint) for member in members if member.endpoint}
+        timeout = max(timeout, 2 * await measure_timeout(hosts))
         return list(await asyncio.gather(*(self._query_member(member, timeout) for member in members)))
 
     async def _query_member(self, member: MemberState, timeout: float) -> MemberState:

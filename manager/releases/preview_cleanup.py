@@ -20,7 +20,7 @@ from manager.state import Changed, View
 from pyswarm.api.node_commands import ForgetPreview
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
-from pyswarm.errors import Conflict, NotFound, PyswarmError
+from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Preview, Service, StackOrder, StackPreviews, StackVariables, Volume
 from pyswarm.rules.previews import sandbox_of
 from pyswarm.rules.revisions import in_progress
@@ -65,7 +65,7 @@ class PreviewCleanup:
             now, current = self.clock.now(), await self.controller.read(_in_states("active", "removing"))
             delays = [each.expires_at - now if each.state == "active" else 0.0 for each in current]
             for preview in (each for each, delay in zip(current, delays, strict=True) if delay <= 0):
-                with suppress(Conflict):
+                with suppress(Conflict, Unavailable):  # the next pass retries
                     await self.controller.submit(partial(_advance, preview.stack))
             await within(min(max(min(delays), PERIOD), MAX_SLEEP) if delays else None, due.wait())
 
@@ -80,7 +80,7 @@ class PreviewCleanup:
                 done = {node for node, answer in answers.items() if not isinstance(answer, PyswarmError)}
                 for node in answers.keys() - done:
                     log.info("node %s still has data of preview %s: %s", node, preview.stack, answers[node])
-                with suppress(Conflict):
+                with suppress(Conflict, Unavailable):  # the next pass retries
                     await self.controller.submit(partial(_note_forgotten, preview.stack, done))
                 if done:
                     self.on_images_released()

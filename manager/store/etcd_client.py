@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Generic, Protocol, Self, TypeVar, cast
 
 import grpc
@@ -83,9 +84,8 @@ _REFUSED = ("etcdserver: no leader", "etcdserver: rpc not supported for learner"
 _OPTIONS = (
     ("grpc.ssl_target_name_override", ETCD_NAME),
     ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.min_reconnect_backoff_ms", 500),
     ("grpc.max_reconnect_backoff_ms", 1000),
-    ("grpc.keepalive_timeout_ms", 2000),
+    ("grpc.keepalive_timeout_ms", 5000),
     ("grpc.http2.max_pings_without_data", 0),
     ("grpc.max_receive_message_length", -1),
     ("grpc.max_send_message_length", -1),
@@ -147,14 +147,15 @@ class _Response(Protocol):
     header: pb.ResponseHeader
 
 
-def _options(address: str) -> Sequence[tuple[str, Any]]:
+def _options(address: str, connect_timeout: float = 4.0) -> Sequence[tuple[str, Any]]:
     """Return the gRPC channel options for an etcd member's address.
 
     Keepalive pings are sent less often on loopback. There, the connection closes anyway when etcd exits, and each ping
     needlessly wakes both etcd and the manager.
     """
     keepalive_ms = 12_000 if address.startswith("127.") else 5_000
-    return (*_OPTIONS, ("grpc.keepalive_time_ms", keepalive_ms))
+    connect = ("grpc.min_reconnect_backoff_ms", int(connect_timeout * 1000))
+    return (*_OPTIONS, connect, ("grpc.keepalive_time_ms", keepalive_ms))
 
 
 class _Endpoint:
@@ -404,6 +405,9 @@ class EtcdClient:
             return await self.call_member(address, STATUS, pb.StatusRequest(), timeout)
         return None
 
+    async def ping_members(self) -> None:
+        await asyncio.gather(*map(self.status, self._addresses))
+
     async def has_leader(self, address: str) -> bool:
         """Return whether the member knows a leader."""
         status = await self.status(address)
@@ -416,16 +420,18 @@ class EtcdClient:
         `requested_at` is the monotonic time at which the lease was requested. `lost` is called if the lease no longer
         exists or could not be renewed in time.
         """
-        return Renewals(lease, ttl, requested_at, self._connected, LEASE_KEEP_ALIVE.path, lost)
+        return Renewals(
+            lease, ttl, requested_at, partial(self._connected, ttl / 6), LEASE_KEEP_ALIVE.path, lost
+        )
 
-    def _connected(self, attempt: int) -> grpc.Channel:
+    def _connected(self, timeout: float, attempt: int) -> grpc.Channel:
         """Open a synchronous gRPC channel to one etcd endpoint. Successive values of `attempt` cycle through the
         currently configured endpoints."""
         address = self._addresses[attempt % len(self._addresses)]
         if self._tls is None:
-            return grpc.insecure_channel(address, options=_options(address))
+            return grpc.insecure_channel(address, options=_options(address, timeout))
         credentials = grpc.ssl_channel_credentials(self._tls.ca, self._tls.key, self._tls.cert)
-        return grpc.secure_channel(address, credentials, options=_options(address))
+        return grpc.secure_channel(address, credentials, options=_options(address, timeout))
 
     async def watch(
         self, key: bytes, range_end: bytes, start: int

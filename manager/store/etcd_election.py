@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import math
 from collections.abc import AsyncGenerator, Callable, Coroutine, Sequence
 from contextlib import aclosing, asynccontextmanager
@@ -22,14 +23,20 @@ from manager.store.layout import (
     Keys,
     prefix_end,
 )
+from pyswarm import hostport
 from pyswarm.concurrency import Background, SingleFlight, run_concurrently, unbroken, until_first, within
 from pyswarm.errors import NotFound, Unavailable
+from pyswarm.host.tcp_connections import list_connections
+
+log = logging.getLogger(__name__)
 
 _OBJECTS_PER_LEASE_SECOND, _MAX_SIZE_LEASE = 1000, 10.0
 """The leadership lease grows by one second for every `_OBJECTS_PER_LEASE_SECOND` objects in the store, up to
 `_MAX_SIZE_LEASE` seconds."""
 _SIZE_CHECK = 60.0
-"""Seconds between checks of whether the store's size needs a longer lease."""
+"""The most seconds between checks of whether the lease must be longer."""
+_DISTANT_ROUND_TRIP, _DISTANT_LEASE = 0.01, 15.0
+"""Beyond this round trip to a member, the lease outlasts several retransmissions through a full queue."""
 _EVICT_TIMEOUT = 0.4
 """The timeout in seconds for one attempt to revoke another candidate's lease."""
 _RETRY = 0.2
@@ -81,16 +88,24 @@ class Election:
         found = await self._client.call(RANGE, request, repeatable=True)
         return min(_MAX_SIZE_LEASE, 1.0 + found.count / _OBJECTS_PER_LEASE_SECOND)
 
+    async def _lease_for_distance(self) -> float:
+        hosts = {hostport.split(endpoint)[0] for endpoint in self._client.endpoints} - {"127.0.0.1"}
+        fastest: dict[str, float] = {}  # delayed acknowledgements inflate a host's other round trips
+        for connection in await asyncio.to_thread(list_connections, hosts):
+            if connection.since_sent < 3.0:  # an idle connection's measurement is out of date
+                fastest[connection.host] = min(connection.round_trip, fastest.get(connection.host, math.inf))
+        return _DISTANT_LEASE if max(fastest.values(), default=0.0) > _DISTANT_ROUND_TRIP else 0.0
+
     async def _keep_lease_sized(self, fence: Fence, lease: _Lease, min_ttl: float) -> None:
         """Keep adjusting the TTL of the leader's etcd lease, until cancelled.
 
         The TTL is at least `min_ttl`, which `request_ttl` can change later, and grows with the number of stored
-        objects. To change the TTL, the leader's election key is moved to a new lease.
+        objects and the members' distance. To change the TTL, the leader's election key is moved to a new lease.
         """
         while True:
-            min_ttl = await lease.next_request(min_ttl, _SIZE_CHECK)
+            min_ttl = await lease.next_request(min_ttl, min(_SIZE_CHECK, 2 * lease.ttl))
             try:
-                wanted = max(min_ttl, await self._lease_for_size())
+                wanted = max(min_ttl, await self._lease_for_size(), await self._lease_for_distance())
                 if abs(wanted - lease.ttl) >= 1.0:
                     other = await self._grant(wanted)
                     lease.others.append(other)  # renew both leases until the key's holder is known
@@ -194,6 +209,7 @@ class Election:
             await until_first(deleted, gone)
             if not deleted.done():
                 gone.result()
+                log.warning("evicting manager %s: its process or machine is gone", predecessor.value.decode())
                 async with run_concurrently(self._evict(predecessor.lease)):
                     await deleted
             deleted.result()

@@ -110,7 +110,7 @@ class Renewals:
         """Renew the lease, retrying while there is time. Returns False if the lease is lost."""
         while not self._closed.is_set() and time.monotonic() - self._seen < HUNG_AFTER:
             requested_at = time.monotonic()
-            granted = self._send_renewal(self._ttl / 2)
+            granted = self._send_renewal(min(self._ttl / 2, 4.0))  # a long lease allows more attempts
             if granted is not None:
                 self._expires_at = requested_at + granted
                 return granted > 0

@@ -1,8 +1,8 @@
 """Keeps the agent registered with a manager: finds the leader, opens a session, and runs the session's streams.
 
-A session is one TaskGroup on one connection. If any part fails, the whole session ends, and a new one starts with any
-reachable manager after a backoff of 100 ms to 8 s. Containers are not affected: the worker keeps its assignments and
-pending reports while the managers are unreachable."""
+A session is one TaskGroup. If any part fails, the whole session ends, and a new one starts with any reachable manager
+after a backoff of 100 ms to 8 s. Containers are not affected: the worker keeps its assignments and pending reports
+while the managers are unreachable. Bulk data has a second connection, so that no heartbeat waits behind it."""
 
 from __future__ import annotations
 
@@ -34,7 +34,9 @@ MIN_STABLE_SESSION = 1.0
 """Seconds that a session must last to count as stable. When a stable session ends, the agent immediately searches
 for the leader again. When a shorter one ends, the agent backs off first.
 """
-RPC_TIMEOUT = 5.0
+RPC_TIMEOUT = 15.0
+HEARTBEAT_TIMEOUT = 5.0
+"""Seconds after which a heartbeat ends the session. Eight round trips are added, for retransmissions."""
 SHUTDOWN_ACK_TIMEOUT = 3.0
 """Seconds that a node which is shutting down waits for a manager's acknowledgement."""
 MANAGER_TIMEOUT = 10.0
@@ -206,9 +208,12 @@ class Session:
     async def _connect(self, manager: str) -> None:
         registration = await self._registration.prepare(manager)
         request = replace(registration.request, going_down=self._shutting_down)
-        grpc_channel = channel(hostport.grpc_target(registration.endpoints), tls=registration.tls)
+        target = hostport.grpc_target(registration.endpoints)
+        control, bulk = channel(target, tls=registration.tls), channel(target, tls=registration.tls)
+        is_local = manager == request.api_addr
         try:
-            stub = Stub(grpc_channel, RPC_TIMEOUT)
+            stub = Stub(control, RPC_TIMEOUT)
+            bulk_stub = stub if is_local else Stub(bulk, RPC_TIMEOUT)  # it connects on first use
             stream = stub.stream(methods.SESSION, request)
             async with aclosing(stream) as messages:
                 first = await _first_message(manager, messages)
@@ -219,14 +224,21 @@ class Session:
                 self._listener.registered(manager)
                 if request.going_down:
                     self._shutdown_acknowledged.set()
-                with self._connection.opened(stub, first.session_id):
-                    await self._serve(stub, first, messages, is_local=manager == request.api_addr)
+                with self._connection.opened(stub, bulk_stub, first.session_id):
+                    await self._serve(stub, bulk_stub, first, messages, is_local=is_local)
         finally:
             self._listener.disconnected()
-            await grpc_channel.close(None)
+            await control.close(None)
+            await bulk.close(None)
 
     async def _serve(
-        self, stub: Stub, first: SessionMessage, messages: AsyncIterator[SessionMessage], *, is_local: bool
+        self,
+        stub: Stub,
+        bulk: Stub,
+        first: SessionMessage,
+        messages: AsyncIterator[SessionMessage],
+        *,
+        is_local: bool,
     ) -> None:
         self._tasks.resend_statuses()
         async with asyncio.TaskGroup() as group:
@@ -236,7 +248,7 @@ class Session:
             group.create_task(self._tasks.apply_assignments(stub, first.session_id))
             for stream in (self._tasks.status_reports, *self._reports):
                 group.create_task(send_reports(stub, stream(first)))
-            group.create_task(self._requests.serve(stub, first.session_id))
+            group.create_task(self._requests.serve(stub, bulk, first.session_id))
 
     async def _watch_session(self, messages: AsyncIterator[SessionMessage]) -> None:
         async for message in messages:
@@ -257,10 +269,13 @@ class Session:
         that an idle machine wakes up less often. Otherwise they get jitter, so that the nodes do not all send at
         the same time.
         """
+        round_trip = 0.0
         while True:
             period = self._period
             await asyncio.sleep(in_step(period) if is_local else period * self._random.uniform(0.9, 1.0))
-            self._period = await self._connection.periodic_heartbeat()
+            sent, timeout = self._clock.monotonic(), min(HEARTBEAT_TIMEOUT + 8 * round_trip, RPC_TIMEOUT)
+            self._period = await self._connection.periodic_heartbeat(timeout)
+            round_trip = self._clock.monotonic() - sent
             self._listener.manager_responded()
 
 

@@ -33,11 +33,11 @@ class RequestServer:
         """Cancel the requests of all sessions, and wait until they have ended."""
         await self._requests.end()
 
-    async def serve(self, stub: Stub, session_id: str) -> None:
+    async def serve(self, stub: Stub, bulk: Stub, session_id: str) -> None:
         demands = stub.stream(methods.LISTEN, ListenRequest(session_id=session_id))
         try:
             async for demand in demands:
-                self._requests.start(self._serve_request(stub, demand), f"request {demand.id}")
+                self._requests.start(self._serve_request(bulk, demand), f"request {demand.id}")
             raise Unavailable("the manager closed the request stream")
         finally:
             self._requests.cancel()  # The next session must not wait for a request that waits for the disk.

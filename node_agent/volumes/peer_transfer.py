@@ -37,10 +37,9 @@ from pyswarm.transport import pki
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
-CONNECT_TIMEOUT = 1.0
-"""Seconds allowed for connecting to another node. After a failure, that node is not tried again for `RETRY_AFTER`
-seconds, so an unreachable node rarely causes this delay.
-"""
+CONNECT_TIMEOUT = 4.5
+"""Seconds allowed for connecting to another node: TCP resends a lost attempt after 1 and 3 seconds. After a failure,
+that node is not tried again for `RETRY_AFTER` seconds, so an unreachable node rarely causes this delay."""
 RETRY_AFTER = 600.0
 EXPECT_TIMEOUT = 3.0
 """Seconds for which an incoming connection waits if this node has not yet been told to expect its transfer. The
@@ -165,7 +164,7 @@ class PeerTransfers:
     def _read_greeting(self, caller: socket.socket) -> tuple[ssl.SSLSocket, ExpectedTransfer]:
         """Accept TLS and read the header line. The sender's identity comes from its certificate, not from the
         header."""
-        caller.settimeout(CONNECT_TIMEOUT * 5)
+        caller.settimeout(CONNECT_TIMEOUT * 2)
         context = self._context(ssl.PROTOCOL_TLS_SERVER)
         connection = context.wrap_socket(caller, server_side=True, suppress_ragged_eofs=False)
         try:
@@ -217,7 +216,7 @@ class PeerTransfers:
     def _connect(self, to: Target, name: str, number: str) -> ssl.SSLSocket:
         context = self._context(ssl.PROTOCOL_TLS_CLIENT)
         with _call(*hostport.split(to.at)) as caller:
-            caller.settimeout(CONNECT_TIMEOUT * 5)
+            caller.settimeout(CONNECT_TIMEOUT * 2)
             connection = context.wrap_socket(caller, server_hostname=to.node)
         try:
             connection.sendall(json.dumps({"name": name, "number": number}).encode() + b"\n")
@@ -304,7 +303,7 @@ def _run_transfer(work: Callable[[], None]) -> None:
 
 def _call(address: str, port: int) -> socket.socket:
     """Connect, retrying briefly when refused: the other node may be about to start listening."""
-    end = time.monotonic() + CONNECT_TIMEOUT
+    end = time.monotonic() + CONNECT_TIMEOUT / 4
     while True:
         try:
             return socket.create_connection((address, port), CONNECT_TIMEOUT)

@@ -219,7 +219,7 @@ async def agent(
 
     monkeypatch.setattr(lifecycle, "channel", local)
     monkeypatch.setattr(lifecycle, "BACKOFF_MIN", 0.01)
-    for name in ("RPC_TIMEOUT", "SHUTDOWN_ACK_TIMEOUT", "MANAGER_TIMEOUT"):
+    for name in ("RPC_TIMEOUT", "HEARTBEAT_TIMEOUT", "SHUTDOWN_ACK_TIMEOUT", "MANAGER_TIMEOUT"):
         monkeypatch.setattr(lifecycle, name, NEVER)
     worker, outbox, registered = Worker(), Outbox(), list[str]()
 
@@ -557,3 +557,15 @@ async def test_a_status_that_is_not_urgent_is_sent_with_the_next_urgent_one(
     assert len(await outbox.batch()) == 2, (
         "a start is urgent even before the task is healthy: dependents may wait for it"
     )
+
+
+async def test_bulk_data_has_its_own_connection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def count_sockets() -> int:
+        return Path("/proc/net/unix").read_text().count(f"{tmp_path}/manager")
+
+    async with agent(Manager(), tmp_path, monkeypatch) as rig:
+        await rig.worker.applied.get()
+        before = count_sockets()
+        rig.manager.demands.put_nowait(Demand(id="copy"))
+        await rig.manager.answers.get()
+        assert count_sockets() == before + 1

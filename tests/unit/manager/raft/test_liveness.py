@@ -9,11 +9,16 @@ import pytest
 
 from manager.raft import liveness
 from manager.raft.liveness import ProbeResult, probe, responding_hosts, until_gone
+from pyswarm.host.tcp_connections import Connection, list_connections
 
 
 @pytest.fixture(autouse=True)
 def soon(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(liveness, "PERIOD", 0.01)
+
+
+async def call_nobody() -> None:
+    pass
 
 
 def listening() -> tuple[socket.socket, str]:
@@ -33,7 +38,7 @@ async def test_a_paused_manager_is_alive_and_a_refused_connection_means_dead() -
     server, address = listening()  # nothing calls accept, but the kernel still completes the connection
     with server:
         assert probe(address) is ProbeResult.ANSWERED
-        watch = asyncio.create_task(until_gone(address))
+        watch = asyncio.create_task(until_gone(address, call_nobody))
         assert not await settled(watch, 0.2)
     assert probe(address) is ProbeResult.REFUSED
     assert await settled(watch, 5)
@@ -43,7 +48,7 @@ async def test_a_paused_manager_is_alive_and_a_refused_connection_means_dead() -
 async def test_an_address_that_has_never_answered_is_not_considered_dead() -> None:
     server, address = listening()
     server.close()
-    watch = asyncio.create_task(until_gone(address))
+    watch = asyncio.create_task(until_gone(address, call_nobody))
     try:
         assert not await settled(watch, 0.2)
     finally:
@@ -51,28 +56,40 @@ async def test_an_address_that_has_never_answered_is_not_considered_dead() -> No
         await asyncio.gather(watch, return_exceptions=True)
 
 
-@pytest.mark.virtual_time
-async def test_only_repeated_timeouts_mean_dead(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The probe results are scripted. The end-to-end tests cover a network that really drops packets."""
-    signs = iter(
-        [
-            ProbeResult.ANSWERED,
-            ProbeResult.SILENT,
-            ProbeResult.ANSWERED,
-            ProbeResult.SILENT,
-            ProbeResult.SILENT,
-        ]
-    )
-    seen: list[ProbeResult] = []
+async def test_a_leader_that_drops_new_connections_stays_while_its_member_answers() -> None:
+    host, calls = "127.0.87.1", 0
+    with (
+        socket.create_server((host, 0), backlog=0) as api,  # full after one probe, so it drops the others
+        socket.create_server((host, 0)) as member,
+        socket.create_connection(member.getsockname()) as caller,
+    ):
 
-    def told(address: str) -> ProbeResult:
-        seen.append(next(signs))
-        return seen[-1]
+        async def call_members() -> None:
+            nonlocal calls
+            calls += 1
+            while calls == 1:
+                caller.send(b"?")
+                await asyncio.sleep(0.01)
 
-    monkeypatch.setattr(liveness, "probe", told)
-    async with asyncio.timeout(5):
-        await until_gone("10.0.0.1:2378")
-    assert len(seen) == 5, "one lost packet does not mean that the manager is dead"
+        await until_gone(f"{host}:{api.getsockname()[1]}", call_members)
+    assert calls >= 2
+
+
+def test_the_kernel_reports_the_round_trip_of_an_open_connection() -> None:
+    with socket.create_server(("127.0.87.2", 0)) as server, socket.create_connection(server.getsockname()):
+        (connection,) = list_connections({"127.0.87.2"})
+    assert connection.round_trip > 0
+    assert connection.deviation == pytest.approx(
+        connection.round_trip / 2, abs=2e-6
+    )  # RFC 6298's first sample
+
+
+@pytest.mark.parametrize(("round_trip", "timeout"), [(0.001, 0.5), (0.15, 0.6), (1.0, 4.0), (9.0, 5.0)])
+async def test_the_timeout_follows_the_round_trip(
+    round_trip: float, timeout: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(liveness, "list_connections", lambda hosts: [Connection("far", 0, 0, round_trip, 0)])
+    assert await liveness.measure_timeout({"far"}) == timeout
 
 
 async def test_a_machine_with_a_closed_port_still_counts_as_answering() -> None:
