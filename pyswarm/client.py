@@ -769,7 +769,7 @@ class Client:
 
     async def set_up_dns(self, request: SetUpDnsRequest) -> DnsResponse:
         """Check and connect a DNS provider, or disconnect it."""
-        return await self._stub.unary(methods.SET_UP_DNS, request, timeout=900)
+        return await self._stub.unary(methods.SET_UP_DNS, request, timeout=1800)
 
     async def take_over_dns_name(self, host: str) -> None:
         """Let the cluster replace a host's existing A and AAAA records."""

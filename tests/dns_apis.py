@@ -13,7 +13,7 @@ import ssl
 import threading
 import time
 from abc import abstractmethod
-from collections.abc import Generator, Mapping
+from collections.abc import Callable, Generator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -35,6 +35,14 @@ class Page(NamedTuple):
     """Sent in a Link header."""
 
 
+class Limit(NamedTuple):
+    """A sliding window for the requests with a method, or for all."""
+
+    most: int
+    seconds: int
+    method: str | None = None
+
+
 class Rejected(Exception):
     """Has an HTTP status, the API's error code, and a message."""
 
@@ -53,6 +61,11 @@ class Api(DnsServer):
     closed: threading.Event = field(default_factory=threading.Event)
     ids: itertools.count = field(default_factory=lambda: itertools.count(1))
     lock: threading.Lock = field(default_factory=threading.Lock)
+    clock: Callable[[], float] | None = None
+    """With a clock, the API enforces its quotas."""
+    requests: list[str] = field(default_factory=list)
+    """The method of each request, including refused ones."""
+    windows: dict[Limit, list[float]] = field(default_factory=dict)
 
     @abstractmethod
     def reply(self, method: str, target: str, headers: Mapping[str, str], data: bytes) -> Reply: ...
@@ -60,10 +73,28 @@ class Api(DnsServer):
 
 class JsonApi(Api):
     scheme: ClassVar[str] = "Bearer"
+    limits: ClassVar[tuple[Limit, ...]] = ()
+
+    def throttle(self, seconds: int) -> Reply:
+        return 429, {"Retry-After": str(seconds)}, b""
+
+    def _count(self, method: str, now: float) -> int:
+        """Count a request in each window that has room, and return the seconds until all have."""
+        wait = 0
+        for limit in (limit for limit in self.limits if limit.method in (None, method)):
+            times = self.windows.setdefault(limit, [])
+            if len(times) >= limit.most and (left := times[-limit.most] + limit.seconds - now) > 0:
+                wait = max(wait, math.ceil(left))
+            else:
+                times.append(now)
+        return wait
 
     def reply(self, method: str, target: str, headers: Mapping[str, str], data: bytes) -> Reply:
         url, token = urlsplit(target), headers.get("Authorization", "").removeprefix(f"{self.scheme} ")
         query, body = dict(parse_qsl(url.query, keep_blank_values=True)), json.loads(data) if data else None
+        self.requests.append(method)
+        if self.clock and (wait := self._count(method, self.clock())):
+            return self.throttle(wait)
         if self.fault == "busy":
             self.fault = ""
             return 429, {"Retry-After": "1"}, b""
@@ -369,6 +400,10 @@ class Porkbun(_RowApi):
 
     host, min_ttl, apex = "api.porkbun.com", 600, ""
     options = "auth_key=pyswarm-key\nauth_secret={token}\n"
+    limits = (Limit(1, 1),)
+
+    def throttle(self, seconds: int) -> Reply:
+        return 503, {}, b"Service Temporarily Unavailable"
 
     def error(self, code: object, message: str) -> dict:
         return {"status": "ERROR", "message": message}
@@ -401,6 +436,11 @@ class Desec(_RowApi):
     """Follows deSEC's API reference. The zone has a minimum TTL of its own."""
 
     host, min_ttl, page_size, apex, scheme = "desec.io", 900, 500, "", "Token"
+    limits = (
+        *(Limit(*rate, "GET") for rate in ((10, 1), (50, 60))),
+        *(Limit(*rate, "PUT") for rate in ((2, 1), (15, 60), (100, 3600), (300, 86_400))),
+        Limit(2000, 86_400),
+    )
 
     def error(self, code: object, message: str) -> dict:
         return {"detail": message}
@@ -428,6 +468,8 @@ class Desec(_RowApi):
                     raise Rejected(400, None, "Pagination required.")
                 return Page(items, f"https://{self.host}{path}?cursor={page + 1}" if page < pages else None)
             case "PUT", [self.zone, "rrsets", ""]:
+                for rrset in body:  # one invalid set refuses all
+                    self._row(rrset["subname"], rrset["type"], "", rrset["ttl"])
                 for rrset in body:
                     self._replace(rrset["subname"], rrset["type"], rrset["records"], rrset["ttl"])
                 return [rrset for rrset in body if rrset["records"]]

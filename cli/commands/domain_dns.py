@@ -166,15 +166,18 @@ async def _settled(client: Client) -> DnsResponse:
 
 
 async def _take_over(client: Client, host: str) -> None:
-    conflicts = {name.id: name.reason for name in (await client.dns()).names}
-    conflict = conflicts.get(host if host in conflicts else wildcard_for(host))
+    conflicts = {name.id: name.reason for name in (await client.dns()).names if not name.unused_since}
+    name = host if host in conflicts else wildcard_for(host)
+    conflict = conflicts.get(name)
     await client.take_over_dns_name(host)
+    if name != host:
+        warn(f"Taking over {name}, because {host} shares its records with all previews there")
     found = await wait_until_settled(client, lambda each: each.host == host, pending=described.is_publishing)
     for domain in found[:1]:
         if any(why.code in described.NAME_PROBLEMS for why in domain.reasons):
             explain(domain)
             click.get_current_context().exit(1)
-        click.echo(f"{host} points at {', '.join(domain.dns_addresses)}")
+        click.echo(f"{name} points at {', '.join(domain.dns_addresses)}")
         if conflict is not None and conflict.code == Code.DNS_FOREIGN_RECORDS:
             warn(f"It had these records: {conflict.argument('records')}")
 

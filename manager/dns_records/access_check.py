@@ -10,6 +10,7 @@ from contextlib import suppress
 from manager.dns_records import provider
 from manager.dns_records.neighbours import RecordsLost, list_again
 from manager.dns_records.provider import Account, Connect, Provider, ProviderError
+from manager.dns_records.quotas import DEFAULT_QUOTA, QUOTAS
 from manager.dns_records.zone import CHECK_PREFIX, Change, Record, Zone
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid
@@ -18,6 +19,7 @@ from pyswarm.status.wording import advice
 
 _LISTING_PAUSES = (1.0, 2.0, 4.0)
 """Seconds to wait for a provider whose listing lags behind its changes."""
+_READS_PER_ZONE = 12
 
 
 async def check(account: Account, connect: Connect = provider.connect) -> None:
@@ -28,9 +30,12 @@ async def check(account: Account, connect: Connect = provider.connect) -> None:
     if refusal := harm(settings, addresses=not settings.certificates_only):
         raise Invalid(f"{refusal}. {advice(refusal)}")
     written: list[Record] = []
+    reads = QUOTAS.get(settings.provider, DEFAULT_QUOTA).reads_per_minute
     try:
         async with connect(account) as session:
-            for zone in settings.zones:
+            for checked, zone in enumerate(settings.zones):
+                if checked and reads is not None and checked % (reads // _READS_PER_ZONE) == 0:
+                    await asyncio.sleep(60)
                 await _try_zone(
                     session, zone, addresses=not settings.certificates_only, on_write=written.append
                 )
@@ -55,7 +60,7 @@ async def _try_zone(
     before = await session.list(zone)
     for record in records:
         on_write(record)
-        await session.apply(zone, Change("create", record))
+        await session.apply(zone, Change("create", record, batched=True))
     await _expect(session, before, name, records, "it does not list the records that it has accepted")
     while records:
         await session.apply(zone, Change("delete", records.pop()))

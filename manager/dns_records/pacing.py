@@ -6,14 +6,16 @@ import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from manager.dns_records.quotas import DEFAULT_QUOTA, Quota
 from pyswarm.objects import DnsName
 from pyswarm.status.codes import Code
 
-CHECK_PERIOD = 600.0
-"""Seconds between checks of names that need no change."""
+CHECK_PERIOD, LONG_TTL = 600.0, 3600.0
+"""Seconds between checks of names that need no change. A name that resolvers keep for longer is checked once per TTL,
+up to LONG_TTL."""
 LATE_CHECK = 60.0
 """Seconds after an election or a failed call at which the names are checked again, in case a call has arrived late."""
-FIRST_RETRY, MAX_RETRY = 5.0, 120.0
+FIRST_RETRY, MAX_RETRY, MAX_RETRY_WITH_QUOTA = 5.0, 120.0, 900.0
 """Seconds before a name is tried again after the provider has failed. The delay doubles."""
 BURST, INTERVAL = 20, 10.0
 """A zone gets this many visits at once, and then one in each INTERVAL."""
@@ -42,7 +44,14 @@ class _Visit:
 class Pacing:
     """One zone's visits during a leader's term. All times are monotonic."""
 
-    def __init__(self, now: float, names: Iterable[DnsName]) -> None:
+    def __init__(
+        self, now: float, names: Iterable[DnsName], quota: Quota = DEFAULT_QUOTA, zones: int = 1
+    ) -> None:
+        self._period, self._max_retry = CHECK_PERIOD, MAX_RETRY
+        if quota.requests_per_day is not None:
+            # A check takes two requests, and half of the quota is left for changes.
+            checks_per_day = quota.requests_per_day / 4 / zones
+            self._period, self._max_retry = max(CHECK_PERIOD, 86_400 / checks_per_day), MAX_RETRY_WITH_QUOTA
         self._late_check = now + LATE_CHECK
         self._doubts = {removal: self._late_check for name in names for removal in _removals(name)}
         self._paid_until = now
@@ -73,14 +82,13 @@ class Pacing:
     def finished(self, name: DnsName, now: float) -> None:
         earlier, problem = self._visits.get(name.id), name.reason.code if name.reason is not None else ""
         repeats = earlier.repeats + 1 if earlier is not None and earlier.problem == problem else 0
-        delay = FIRST_RETRY * 2 ** min(repeats, 10) if problem else CHECK_PERIOD
+        period = max(self._period, min(name.ttl, LONG_TTL))
+        delay = FIRST_RETRY * 2 ** min(repeats, 12) if problem else period
         if problem == Code.DNS_PROVIDER_FAILED:
-            self._late_check, again_at = now + LATE_CHECK, now + min(delay, MAX_RETRY)
+            self._late_check, again_at = now + LATE_CHECK, now + min(delay, self._max_retry)
             self._doubts |= dict.fromkeys(_removals(name), self._late_check)
         else:
-            again_at = min(
-                now + min(delay, CHECK_PERIOD), self._late_check if now < self._late_check else math.inf
-            )
+            again_at = min(now + min(delay, period), self._late_check if now < self._late_check else math.inf)
         self._visits[name.id] = _Visit(intent(name), problem, repeats, again_at)
 
     def _due_at(self, name: DnsName) -> float:

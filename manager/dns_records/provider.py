@@ -13,6 +13,7 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontext
 from dataclasses import asdict, dataclass, field
 from typing import Any, Protocol
 
+from manager.dns_records.quotas import DEFAULT_QUOTA, QUOTAS
 from manager.dns_records.zone import Change, Record, Zone
 from manager.state import View
 from pyswarm.clock import SystemClock
@@ -29,10 +30,10 @@ from pyswarm.validation.dns import provider_options
 LIST_TIMEOUT, CALL_TIMEOUT = 60.0, 30.0
 WRITE_DEADLINE = 5.0
 """Seconds within which the process must begin a change. Later, as after a pause, this manager may no longer lead."""
-PARALLELISM = {"cloudflare": 10, "hetzner": 10}
-"""The number of record sets that change at once. Other providers get one, because they may rewrite or lock the zone."""
 _MAX_ANSWER = 32 << 20
 """The size limit of a zone's listing in bytes, which is about 200,000 records."""
+_opens_at: dict[int, float] = {}
+"""When each account's `Retry-After` ends, by the hash of its credentials. It outlasts sessions and terms."""
 
 
 class ProviderError(PyswarmError):
@@ -95,17 +96,19 @@ async def connect(account: Account) -> AsyncGenerator[Provider]:
             )
         except (Invalid, OSError) as error:
             raise ProviderError(str(error)) from None
-        session = _Session(process)
+        session = _Session(process, account)
         await stack.enter_async_context(run_concurrently(session.read_answers()))
-        await session.open(settings, options)
+        await session.open(options)
         yield session
 
 
 class _Session:
-    def __init__(self, process: Process) -> None:
+    def __init__(self, process: Process, account: Account) -> None:
         self._process = process
         self._adapted = False
-        self._parallelism = 1
+        self._settings, self._key = account.settings, hash((account.settings.provider, account.secret))
+        self._quota = QUOTAS.get(account.settings.provider, DEFAULT_QUOTA)
+        self._delegations: dict[str, list[str]] = {}
         self._ids = itertools.count()
         self._waiting: dict[int, asyncio.Queue[Mapping[str, Any] | None]] = {}
 
@@ -115,35 +118,41 @@ class _Session:
         with suppress(ValueError):
             async for line in self._process.stdout:
                 answer = json.loads(line)
+                _opens_at[self._key] = max(_opens_at.get(self._key, 0.0), answer["opens_at"])
                 self._waiting.pop(answer["id"]).put_nowait(answer)
         self._process.stdin.close()
         for call in self._waiting.values():
             call.put_nowait(None)
 
-    async def open(self, settings: DnsSettings, options: Mapping[str, str]) -> None:
-        self._parallelism = PARALLELISM.get(settings.provider, 1)
+    async def open(self, options: Mapping[str, str]) -> None:
         self._adapted = await self._call(
-            "open", provider=settings.provider, options=options, ttl=settings.ttl
+            "open", provider=self._settings.provider, options=options, ttl=self._settings.ttl
         )
 
     async def list(self, zone: str) -> Zone:
         records = await self._call("list", LIST_TIMEOUT, zone=zone)
+        # A private zone is not meant to be the one that the public sees.
+        if self._adapted and not self._settings.private_addresses and zone not in self._delegations:
+            self._delegations[zone] = await self._call("find_other_servers", zone=zone)
         return Zone(
             zone,
             (Record(**record) for record in records),
             adapted=self._adapted,
-            parallelism=self._parallelism,
+            parallelism=self._quota.parallelism,
+            batched=self._quota.batched,
+            delegated_to=self._delegations.get(zone, ()),
         )
 
     async def apply(self, zone: str, change: Change) -> None:
         deadline = SystemClock().now() + WRITE_DEADLINE
         await self._call(
             "apply",
-            threaded=self._parallelism > 1,
+            threaded=self._quota.parallelism > 1,
             zone=zone,
             action=change.action,
             record=asdict(change.record),
             deadline=deadline,
+            batched=change.batched,
         )
 
     async def served(self, zone: str, name: str, type: str) -> Mapping[str, frozenset[str]]:
@@ -162,6 +171,7 @@ class _Session:
             raise NoAnswer("an earlier call got no answer")
         id = next(self._ids)
         call = self._waiting[id] = asyncio.Queue(1)
+        arguments["opens_at"] = _opens_at.get(self._key, 0.0)
         process.stdin.write(json.dumps({"id": id, "method": method, **arguments}).encode() + b"\n")
         try:
             async with asyncio.timeout(seconds):

@@ -163,6 +163,9 @@ def _maintain(name: DnsName, zone: Zone, writer: Writer, present: Sequence[Recor
         return Step(name, [[Change("delete", record) for record in last]])
     if obstacle := _obstacle(name.id, zone):
         return Step(replace(name, reason=obstacle))
+    if zone.delegated_to:  # the records are still kept, because the zone may be about to move here
+        servers = _listed(Record(zone.name, "NS", server) for server in zone.delegated_to)
+        name = replace(name, reason=reason(Code.DNS_DELEGATED, zone=zone.name, records=servers))
     shared_types = {record.type for record in strays}
     other_ttl = {
         record.type: record

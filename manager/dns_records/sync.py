@@ -31,7 +31,8 @@ class Outcome:
 
 @dataclass(eq=False)
 class Sync:
-    """One visit to a zone. Each change is tried once, and counts only when a later listing shows it."""
+    """One visit to a zone. Each change is tried once, or again after a failed batch, and counts only when a later
+    listing shows it."""
 
     provider: Provider
     zone: str
@@ -44,6 +45,7 @@ class Sync:
     _errors: dict[str, ProviderError] = field(init=False, default_factory=dict[str, ProviderError])
     _outdated: set[str] = field(init=False, default_factory=set[str])
     _failed_in_a_row: int = field(init=False, default=0)
+    _batching: bool = field(init=False, default=True)
 
     async def run(self, names: Sequence[DnsName]) -> list[Outcome]:
         """Raises RecordsLost, and changes nothing more, if a group of changes has cost someone else's record."""
@@ -56,11 +58,16 @@ class Sync:
             try:
                 listing = await (
                     list_again(self.provider, listing, strays)
-                    if listing is not None and self._tried
+                    if listing is not None and (self._tried or not self._batching)
                     else self.provider.list(self.zone)
                 )
             except ProviderError as error:
                 self.session_ended = isinstance(error, NoAnswer)
+                if listing is not None and listing.batched and self._batching and not self.session_ended:
+                    # One name's refused change fails the whole batch, and must not stop the others' failover.
+                    self._batching = False
+                    self._tried.clear()
+                    continue
                 return [self._failed(name, self._errors.get(name.id, error)) for name in names]
             steps = [next_step(name, listing, self.writer) for name in names]
             names = [step.name for step in steps]
@@ -118,7 +125,7 @@ class Sync:
         self._tried.add(change)
         log.info("DNS zone %s: %s %s %s", self.zone, change.action, change.record.name, change.record)
         try:
-            await self.provider.apply(self.zone, change)
+            await self.provider.apply(self.zone, replace(change, batched=self._batching))
             self._failed_in_a_row = 0
         except ProviderError as error:
             self._errors.setdefault(name.id, error)

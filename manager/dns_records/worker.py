@@ -14,6 +14,7 @@ from manager.dns_records import provider, status
 from manager.dns_records.neighbours import RecordsLost
 from manager.dns_records.pacing import Pacing
 from manager.dns_records.provider import Account, Connect, ProviderError
+from manager.dns_records.quotas import DEFAULT_QUOTA, QUOTAS
 from manager.dns_records.steps import Writer
 from manager.dns_records.sync import Outcome, Sync
 from manager.planner import Transaction
@@ -91,7 +92,8 @@ class DnsWorker:
         now = self.clock.monotonic()
         if work.account != self._account:
             self._account = work.account
-            self._pacing = {zone: Pacing(now, names) for zone, names in work.zones.items()}
+            quota, count = QUOTAS.get(work.account.settings.provider, DEFAULT_QUOTA), len(work.zones)
+            self._pacing = {zone: Pacing(now, names, quota, count) for zone, names in work.zones.items()}
         due_at = {zone: self._pacing[zone].due_at(names) for zone, names in work.zones.items()}
         due = {
             zone: self._pacing[zone].begin(work.zones[zone], now)

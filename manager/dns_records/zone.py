@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import Literal
@@ -44,15 +44,29 @@ class Change:
     action: Literal["create", "delete", "set_ttl"]
     """`set_ttl` gives all records of this name and type the configured TTL, or their `min_ttl` if that is higher."""
     record: Record
+    batched: bool = field(default=False, compare=False)
+    """Whether it may wait for the next listing, which then raises its error."""
 
 
 class Zone:
-    def __init__(self, name: str, records: Iterable[Record], *, adapted: bool, parallelism: int = 1) -> None:
+    def __init__(
+        self,
+        name: str,
+        records: Iterable[Record],
+        *,
+        adapted: bool,
+        parallelism: int = 1,
+        batched: bool = False,
+        delegated_to: Sequence[str] = (),
+    ) -> None:
         """`adapted` says whether pyswarm has an adapter for the provider. Only then can it change TTLs, and keep the
-        provider's own settings on a record. `parallelism` is the number of record sets that may change at once."""
+        provider's own settings on a record. `parallelism` and `batched` are its `Quota`'s. `delegated_to` are the name
+        servers that answer instead of the provider's."""
         self.name = name
         self.adapted = adapted
         self.parallelism = parallelism
+        self.batched = batched
+        self.delegated_to = delegated_to
         self._records: dict[str, list[Record]] = defaultdict(list)
         self._users: dict[str, list[Record]] = defaultdict(list)
         self.records = [record for record in records if record.type not in _SIGNING]

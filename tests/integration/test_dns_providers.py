@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import re
 import sqlite3
+import time
 from collections.abc import Generator
 from contextlib import closing, nullcontext
 from dataclasses import replace
@@ -28,7 +29,7 @@ from pyswarm.rules.dns_providers import TESTED
 from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
 from pyswarm.transport import node_proxy
-from tests.dns_apis import Api, Cloudflare, Desec, DigitalOcean, Gandi, Hetzner, Porkbun, stand_in
+from tests.dns_apis import Api, Cloudflare, Desec, DigitalOcean, Gandi, Hetzner, Limit, Porkbun, stand_in
 from tests.dns_route53 import Route53
 from tests.dns_servers import ZONE, DnsServer, Row, knot, powerdns
 from tests.no_route_out import only_loopback
@@ -367,3 +368,56 @@ async def test_a_hanging_change_delays_no_other_and_ends_with_the_process(server
             session._process.kill()
             with pytest.raises(NoAnswer, match="has failed"):
                 await hanging
+
+
+@at("desec")
+async def test_many_names_are_published_and_fail_over_within_the_quota(server: Api) -> None:
+    server.clock = time.monotonic
+    names = [name(f"app{number}.{ZONE}") for number in range(15)]
+    async with connect(account(server)) as session:
+        for wanted in ((SIX, ONE, TWO), (ONE,)):
+            names = await visit(session, *(replace(name, wanted=wanted) for name in names))
+            assert {(name.reason, name.published) for name in names} == {(None, wanted)}
+
+
+@at("desec")
+async def test_a_refused_change_fails_only_its_own_name(server: Api) -> None:
+    async with connect(account(server)) as session:
+        refused, shop = await visit(session, name(f"a+b.{ZONE}", ONE), name(SHOP, ONE))
+    assert "invalid name" in refused.reason.text
+    assert (shop.reason, shop.published) == (None, (ONE,))
+
+
+@at("porkbun")
+async def test_porkbuns_limit_per_second_is_waited_for(server: Api) -> None:
+    server.clock = time.monotonic
+    async with connect(account(server)) as session:
+        await session.list(ZONE)
+        await session.apply(ZONE, Change("create", Record(SHOP, "A", ONE)))
+    assert addresses(server, SHOP) == {(ONE, server.min_ttl)}
+
+
+@at("desec", "godaddy")
+async def test_no_session_sends_a_request_before_retry_after(server: Api, monkeypatch) -> None:
+    monkeypatch.setattr(provider, "_opens_at", {})
+    limit = Limit(1, 3600)
+    server.clock, server.limits, server.windows = lambda: 0.0, (limit,), {limit: [0.0]}
+    secret = ""
+    if server.provider == "godaddy":
+        secret = "auth_key=abcdef\nauth_secret=ghijkl"
+    limited = account(server, secret, certificates_only=True)
+    for _ in range(2):
+        assert "no requests until" in await refusal(limited)
+    assert server.requests == ["GET"]
+
+
+@at("desec")
+async def test_a_batch_past_its_deadline_is_not_sent(server: Api, monkeypatch) -> None:
+    async with connect(account(server)) as session:
+        await session.list(ZONE)
+        await session.apply(ZONE, Change("create", Record(SHOP, "A", ONE), batched=True))
+        monkeypatch.setattr(provider, "WRITE_DEADLINE", -1.0)
+        with pytest.raises(ProviderError, match="was not sent"):
+            await session.apply(ZONE, Change("create", Record(SHOP, "A", TWO), batched=True))
+        await session.list(ZONE)
+    assert "PUT" not in server.requests

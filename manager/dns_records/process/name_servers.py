@@ -44,12 +44,23 @@ def _ask_all(zone: str, listed: Sequence[Record], name: str, type: str) -> Mappi
 
 def _servers(zone: str, listed: Sequence[Record]) -> list[str]:
     names = [record.content for record in listed if (record.name, record.type) == (zone, "NS")]
-    if not names:  # some providers do not list their own
-        with suppress(dns.exception.DNSException):
-            names = [
-                record.to_text() for record in dns.resolver.resolve(f"{zone}.", "NS", lifetime=2 * _TIMEOUT)
-            ]
-    return sorted({name.lower().removesuffix(".") for name in names})
+    return sorted(_normalize(names) or _resolve_servers(zone, 2 * _TIMEOUT))  # some providers list none
+
+
+def find_other_servers(zone: str, own: Sequence[str]) -> list[str]:
+    """Return the name servers that the zone is delegated to, if none of them is the provider's own."""
+    public = _resolve_servers(zone, 1.0) if own else set[str]()  # briefly, because a failover may be waiting
+    return [] if public & _normalize(own) else sorted(public)
+
+
+def _resolve_servers(zone: str, seconds: float) -> set[str]:
+    with suppress(dns.exception.DNSException):
+        return _normalize([ns.to_text() for ns in dns.resolver.resolve(f"{zone}.", "NS", lifetime=seconds)])
+    return set()
+
+
+def _normalize(names: Sequence[str]) -> set[str]:
+    return {name.lower().removesuffix(".") for name in names}
 
 
 def _addresses(server: str, listed: Sequence[Record]) -> list[str]:

@@ -79,6 +79,18 @@ def test_connecting_shows_the_result_for_the_existing_domains(swarm, project):
     assert "DNS" not in swarm("domain", "ls").output
 
 
+def test_taking_over_a_previews_host_names_the_wildcard(swarm, project):
+    swarm.provider.records.add(replace(FOREIGN, name="*.try.example.com"))
+    write(project, {"web": site("a.try.example.com")})
+    swarm("stack", "deploy", "shop")
+    [service] = swarm.objects(lambda view: list(view.services_with_domains()))
+    swarm.note(service, preview_of="production")
+    swarm(*CONNECT, input=TOKEN)
+    taken = swarm("domain", "dns", "--take-over", "a.try.example.com")
+    assert "Taking over *.try.example.com" in taken.stderr
+    assert taken.stdout.startswith("*.try.example.com points at")
+
+
 def test_taking_over_an_alias_fails_with_its_cause(swarm, project):
     swarm(*CONNECT, input=TOKEN)
     swarm.provider.records.add(Record("shop.example.com", "CNAME", "elsewhere.example.net"))

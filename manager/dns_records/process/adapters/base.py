@@ -9,7 +9,7 @@ from ipaddress import ip_address
 from typing import Any
 
 from manager.dns_records.process.errors import Refused
-from manager.dns_records.zone import ADDRESS_TYPES, Record
+from manager.dns_records.zone import ADDRESS_TYPES, Change, Record
 
 Listed = Mapping[str, Any]
 """A record as the provider lists it: `type`, `name`, `content` and `ttl`, and whatever an adapter adds."""
@@ -26,7 +26,7 @@ def quoted(record: Record) -> str:
 
 
 class Adapter(ABC):
-    """A session for one zone. A change alters no attribute, so changes of different names may run in threads."""
+    """A session for one zone. Unless it queues them, changes of different names may run in threads."""
 
     min_ttl = 0
 
@@ -35,6 +35,7 @@ class Adapter(ABC):
         self.provider, self.options, self.zone, self._wanted_ttl = provider, options, zone, ttl
         self.listed: dict[Record, Listed] = {}
         """The last listing, with each record as the provider writes it."""
+        self.queued: list[Change] = []
 
     @property
     def ttl(self) -> int:
@@ -47,7 +48,15 @@ class Adapter(ABC):
     @abstractmethod
     def log_in(self) -> None: ...
 
+    def flush(self) -> None:  # noqa: B027 (it is optional)
+        """Send the queued changes. Only an adapter whose `Quota` is `batched` has any."""
+
+    def list_name_servers(self) -> list[str]:
+        """Return the name servers to compare with the zone's delegation."""
+        return [listed["content"] for listed in self._siblings(self.zone, "NS")]
+
     def read(self) -> list[Record]:
+        self.flush()
         self.listed = {self._record(listed): listed for listed in self._list()}
         return list(self.listed)
 

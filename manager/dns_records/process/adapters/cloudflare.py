@@ -39,6 +39,13 @@ class Cloudflare(Adapter):
             raise Refused(f"the {'zone_id leads to' if id else 'token has'} no zone {self.zone}")
         self._path = f"/zones/{zones[0]['id']}/dns_records"
         self.min_ttl = 30 if zones[0].get("plan", {}).get("legacy_id") == "enterprise" else 60
+        # Cloudflare checks the delegation of an active zone itself.
+        self._servers: list[str] = (
+            [] if zones[0].get("status") == "active" else zones[0].get("name_servers", [])
+        )
+
+    def list_name_servers(self) -> list[str]:
+        return self._servers
 
     def _list(self) -> Iterator[Listed]:
         page = pages = 1

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from manager.dns_records.process.adapters.base import Listed, RecordSetAdapter, require
+from manager.dns_records.process.adapters.base import Adapter, Listed, quoted, require
 from manager.dns_records.process.adapters.json_api import JsonApi, if_not_found
-from manager.dns_records.zone import Record
+from manager.dns_records.zone import Change, Record
 
 _URL = "https://desec.io/api/v1"
 
 
-class Desec(RecordSetAdapter):
+class Desec(Adapter):
     min_ttl = 3600
 
     @staticmethod
@@ -26,18 +26,39 @@ class Desec(RecordSetAdapter):
         with if_not_found(refusal=f"the token has no zone {self.zone}"):
             self.min_ttl = self._api.call("GET").get("minimum_ttl", self.min_ttl)
 
-    def _list(self, **filters: str) -> Iterator[Listed]:
-        for rrset in self._api.items("rrsets/", cursor="", **filters):
+    def _list(self) -> Iterator[Listed]:
+        for rrset in self._api.items("rrsets/", cursor=""):
             yield from ({**rrset, "content": content} for content in rrset["records"])
 
-    def _list_set(self, record: Record) -> Iterator[Listed]:
-        return self._list(subname=self._relative(record.name, apex=""), type=record.type)
+    def create(self, record: Record) -> None:
+        self.queued.append(Change("create", record))
 
-    def _replace(self, record: Record, members: Sequence[Listed], ttl: int) -> None:
-        rrset = {
-            "subname": self._relative(record.name, apex=""),
-            "type": record.type,
-            "ttl": max(ttl, self.min_ttl),
-            "records": [member["content"] for member in members],
-        }
-        self._api.call("PUT", "rrsets/", [rrset])  # leaves the sets that it does not name
+    def delete(self, record: Record) -> None:
+        self.queued.append(Change("delete", record))
+
+    def set_ttl(self, record: Record) -> None:
+        self.queued.append(Change("set_ttl", record))
+
+    def flush(self) -> None:
+        record_sets: dict[tuple[str, str], list[Change]] = {}
+        for change in self.queued:
+            record_sets.setdefault((change.record.name, change.record.type), []).append(change)
+        self.queued.clear()
+        if record_sets:
+            self.read()  # whole sets are replaced, so they must have what others have added since the listing
+            rrsets = [self._build_set(*key, changes) for key, changes in record_sets.items()]
+            self._api.call("PUT", "rrsets/", rrsets)  # leaves the sets that it does not name
+
+    def _build_set(self, name: str, type: str, changes: Sequence[Change]) -> Listed:
+        old = self._siblings(name, type)
+        contents = {self._record(listed): listed["content"] for listed in old}
+        ttl = max(old[0]["ttl"], self.min_ttl) if old else self.ttl
+        for change in changes:
+            if change.action == "create":
+                contents.setdefault(change.record, quoted(change.record))
+            elif change.action == "delete":
+                contents.pop(change.record, None)
+            else:
+                ttl = self.ttl
+        subname = self._relative(name, apex="")
+        return {"subname": subname, "type": type, "ttl": ttl, "records": [*contents.values()]}

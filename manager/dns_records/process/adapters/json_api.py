@@ -11,10 +11,9 @@ from typing import Any
 import requests
 
 from manager.dns_records.process.errors import Refused
+from manager.dns_records.process.retry_after import MAX_WAIT, parse_pause
 
 _TIMEOUT = 60
-_MAX_WAIT = 5
-"""Seconds that a request waits in all for a rate limit. A change must not arrive long after it was decided."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +21,8 @@ class JsonApi:
     url: str
     headers: Mapping[str, str] = field(default_factory=dict[str, str], repr=False)
     session_type: type[requests.Session] = requests.Session
+    busy_status: int | None = None
+    """The status with which the API enforces a limit per second, without `Retry-After`."""
 
     def call(
         self, method: str, path: str = "", body: object = None, **query: str | int
@@ -45,9 +46,9 @@ class JsonApi:
                 response = session.request(
                     method, url, params=query, json=body, headers={**self.headers}, timeout=_TIMEOUT
                 )
-            retry_after = response.headers.get("Retry-After", "")
-            pause = int(retry_after) if response.status_code == 429 and retry_after.isdecimal() else 0
-            if not 0 < pause <= _MAX_WAIT - waited:
+            default = "1" if response.status_code == self.busy_status else "0"
+            pause = parse_pause(response.headers.get("Retry-After", default))
+            if response.status_code not in (429, self.busy_status) or not 0 < pause <= MAX_WAIT - waited:
                 response.raise_for_status()
                 return response
             time.sleep(pause)

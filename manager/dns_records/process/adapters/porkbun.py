@@ -12,7 +12,7 @@ from manager.dns_records.zone import Record
 
 class Porkbun(Adapter):
     min_ttl = 600
-    _API = JsonApi("https://api.porkbun.com/api/json/v3")
+    _API = JsonApi("https://api.porkbun.com/api/json/v3", busy_status=503)
 
     @staticmethod
     def check(options: Mapping[str, str]) -> None:
