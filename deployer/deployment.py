@@ -23,13 +23,14 @@ from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, i
 from deployer.fetching import complete_stack
 from deployer.loading import Stack
 from deployer.previews import conversion as previews
-from deployer.rollout import Rollout
+from deployer.rollout import Rollout, continues
 from pyswarm.api import DeployRequest, DeployResponse, PreviewRequest, Release
-from pyswarm.errors import Conflict, Invalid, PyswarmError, Unreachable
+from pyswarm.errors import Conflict, Disconnected, Invalid, PyswarmError
 from pyswarm.generated_values import refuse_placeholders
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import DeployStart, Reason
 from pyswarm.remote import releases
+from pyswarm.remote.resuming import outlast_outages
 from pyswarm.remote.volume_warnings import (
     anonymous_volume_warnings,
     other_warnings,
@@ -88,13 +89,14 @@ async def deploy(
     client: Client, stack: Stack, options: Options | None = None, on_event: Listener = ignore
 ) -> DeployResponse:
     """Deploy a stack and wait until it runs. Raises NotConverged if the rollout fails."""
+    prepare = partial(Deployment.prepare, client, stack, options, on_event)
     async with abandoned_on_error(client, stack.name):
         with if_interrupted(on_event, "Nothing was deployed."):
-            deployment = await Deployment.prepare(client, stack, options, on_event)
-            await deployment.check()
-            await deployment.open_preview()
-            await deployment.generate()
-            await deployment.build()
+            deployment = await outlast_outages(
+                client, prepare, lambda text: on_event(Notice(text)), connected=False
+            )
+            for step in (deployment.check, deployment.open_preview, deployment.generate, deployment.build):
+                await outlast_outages(client, step, deployment.warn)
         with if_interrupted(
             on_event, f"The deploy may have begun: see `pyswarm stack history {stack.name}`."
         ):
@@ -109,7 +111,7 @@ async def abandoned_on_error(client: Client, stack: str) -> AsyncGenerator[None]
     """Tell the managers if the deploy fails here, so that `deploy || rollback` does not undo the previous release."""
     try:
         yield
-    except Unreachable:
+    except Disconnected:
         raise
     except PyswarmError:
         with suppress(PyswarmError):
@@ -281,10 +283,13 @@ class Deployment:
     async def submit(self) -> DeployResponse:
         """Send the stack and its files to the managers, which record it as a revision in one transaction."""
         await self.generate()
-        await bundles.upload(self.client, self.stack.name, self.files.bundles)
+        upload = partial(bundles.upload, self.client, self.stack.name, self.files.bundles, self.on_event)
+        await outlast_outages(self.client, upload, self.warn)
         async with copied(self.client, self.stack.specs, self.files.copies, self.on_event):
-            response = await self._submit_in_turn()
-        replaced = await replaced_bind_warnings(self.client, self.stack.specs.services)
+            response = await self._submit_once()
+        replaced = await outlast_outages(
+            self.client, partial(replaced_bind_warnings, self.client, self.stack.specs.services), self.warn
+        )
         response = replace(response, warnings=(*response.warnings, *replaced))
         self.on_event(Accepted(self.stack.name, response.actions))
         news = without_announced(response, self.risks)
@@ -292,6 +297,21 @@ class Deployment:
             self.on_event(Notice(text, unresolved_image=unresolved_image(text, response.image_warnings)))
         await self._rollout.announce(self.stack.name, response)
         return response
+
+    def warn(self, text: str) -> None:
+        self.on_event(Notice(text))
+
+    async def _submit_once(self) -> DeployResponse:
+        try:
+            return await self._submit_in_turn()
+        except Disconnected as error:
+            history = await outlast_outages(
+                self.client, partial(self.client.revisions, self.stack.name), self.warn
+            )
+            # If only the answer was lost, a second request could run the migrations again.
+            if any(revision.start == self.start for revision in history):
+                raise Disconnected(f"{error}. {continues(self.stack.name)}") from None
+            return await self._submit_in_turn()
 
     async def _submit_in_turn(self) -> DeployResponse:
         """Submit the request. If a release that started earlier is in its way, wait for that release."""
@@ -313,14 +333,14 @@ class Deployment:
 
     async def wait(self, response: DeployResponse) -> None:
         """Wait for the `pre_deploy` commands and the rollout. Raises NotConverged if either fails."""
-        async with reporting_left_data(
-            self.client, lambda text: self.on_event(Notice(text)), response.left_data, stack=self.stack.name
-        ):
+        async with reporting_left_data(self.client, self.warn, response.left_data, stack=self.stack.name):
             await self._rollout.wait(self.request, response)
             changed = [
                 a.name for a in response.actions if a.kind == "service" and a.action in ("create", "update")
             ]
-            for text in await anonymous_volume_warnings(self.client, changed):
+            for text in await outlast_outages(
+                self.client, partial(anonymous_volume_warnings, self.client, changed), self.warn
+            ):
                 if text not in response.warnings:
                     self.on_event(Notice(text))
 

@@ -47,6 +47,14 @@ class BuildOutput:
 
 
 @dataclass(frozen=True, slots=True)
+class Uploading:
+    """How far the upload of an image's build context has come, or without an image, that of the shipped files."""
+
+    amount: str
+    image: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class BuildFinished:
     image: str
 
@@ -112,6 +120,7 @@ Event = (
     | BindDecided
     | BuildStarted
     | BuildOutput
+    | Uploading
     | BuildFinished
     | Accepted
     | PreDeployStarted

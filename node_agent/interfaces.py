@@ -338,6 +338,10 @@ class RuntimePort(Protocol):
 class ImagePort(Protocol):
     """Manages images by reference, using buildah and this agent's own image store."""
 
+    def count_arriving_bytes(self) -> int:
+        """Return the bytes so far of all images that other nodes are sending. They may share layers."""
+        ...
+
     async def ensure(self, reference: str, policy: str, auth: str) -> ImageConfig:
         """Make the image available locally, pulling it if the policy requires. `auth` is the task's registry_auth.
 

@@ -108,7 +108,14 @@ class Unavailable(PyswarmError):
     """A component is unreachable or has no leader right now. The same request may succeed later."""
 
 
-class Unreachable(Unavailable):
+class Disconnected(Unavailable):
+    """This process has no connection to the server. A request that was under way may have taken effect."""
+
+    def __init__(self, text: str = "the connection to the manager was lost") -> None:
+        super().__init__(text)
+
+
+class Unreachable(Disconnected):
     """This process could not connect to the server."""
 
 
@@ -243,5 +250,5 @@ def of_status(
             "`pyswarm upgrade` first"
         )
     if code in (UNAVAILABLE, CANCELLED):
-        return Unavailable(text)
+        return Disconnected()
     return PermissionDenied(text) if code == UNAUTHENTICATED else PyswarmError(text)

@@ -221,6 +221,9 @@ class FakeImages:
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
 
+    def count_arriving_bytes(self) -> int:
+        return 0
+
     async def ensure(self, reference: str, policy: str, auth: str) -> ImageConfig:
         self._machine.journal.append(f"ensure {reference} {policy}")
         await asyncio.sleep(0)

@@ -15,6 +15,7 @@ from cli.app import connected, current_app, format_option, no_trunc_option, quie
 from cli.commands.image import ONE_PLATFORM, all_nodes_option, node_option, targets
 from cli.completers import complete_images
 from cli.lazy import GoCommand, ignored_option, unsupported_option
+from cli.output.status_line import show_transfer
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from deployer.builds import context_archive
@@ -88,9 +89,9 @@ async def save(client: Client, names: tuple[str, ...], output: str | None, node:
     if output is None and sys.stdout.isatty():
         raise Invalid("cannot write an archive to a terminal: use --output or redirect")
     target = await node_client.chosen(client, node)
-    with _output(output) as file:
+    with _output(output) as file, show_transfer("Saving:") as meter:
         async with aclosing(node_client.pieces(client, SaveImages(references=names), node=target)) as pieces:
-            async for piece in pieces:
+            async for piece in meter.count(pieces):
                 file.write(piece)
 
 
@@ -131,9 +132,9 @@ async def load(client: Client, input: str | None, node: str, all_nodes: bool) ->
     if input is None and len(where) > 1:
         raise Invalid("standard input can be read only once: --all-nodes needs --input")
     for node_id, name in where:
-        with _input(input) as file:
+        with _input(input) as file, show_transfer("Loading:") as meter:
             response = await node_client.ask(
-                client, LoadImages(), node=node_id, data=context_archive.read_chunks(file)
+                client, LoadImages(), node=node_id, data=meter.count(context_archive.read_chunks(file))
             )
         _print_loaded(response["loaded"], name)
 
@@ -164,7 +165,10 @@ async def import_image(
         changes=change,
     )
     target = await node_client.chosen(client, node)
-    with nullcontext() if remote else _input(None if source == "-" else source) as file:
-        data = context_archive.read_chunks(file) if file is not None else None
+    with (
+        nullcontext() if remote else _input(None if source == "-" else source) as file,
+        show_transfer("Importing:") as meter,
+    ):
+        data = meter.count(context_archive.read_chunks(file)) if file is not None else None
         image_id = await node_client.ask(client, request, node=target, data=data)
     click.echo(f"sha256:{image_id['id']}")

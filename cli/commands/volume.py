@@ -43,6 +43,7 @@ from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.operations.backups.on_request import back_up_volume
+from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.volume_restore import ListedBackup, list_backups, restore_volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
@@ -51,6 +52,7 @@ from pyswarm.risks import left_data
 from pyswarm.risks.data_loss import second_writer_warning, stopped_run_warnings
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
+from pyswarm.transport.meter import TransferMeter
 from pyswarm.volume_owners import answers_to, display_name
 
 if TYPE_CHECKING:
@@ -334,15 +336,12 @@ async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> N
         before = await client.volumes()
         status = StatusLine(sys.stderr, current_app().clock)
         steps = COPY_STEPS if found.move and found.move.source else MOVE_STEPS
-        try:
-            async with run_concurrently(status.tick()):
-                await arrived(
-                    client,
-                    found,
-                    lambda phase: status.show(f"{display_name(found)}: {steps.get(phase, phase)}"),
-                )
-        finally:
-            status.clear()
+        meter = TransferMeter(status.show_amount)
+        measuring = follow_group(client, [found], lambda transfer: meter.update(transfer.done))
+        async with status.ticking(), run_concurrently(measuring):
+            await arrived(
+                client, found, lambda phase: status.show(f"{display_name(found)}: {steps.get(phase, phase)}")
+            )
         for replaced in await replaced_data(client, found, before):
             warn(str(replaced))
     click.echo(found.spec.name)

@@ -23,6 +23,7 @@ from cli.app import connected
 from cli.extraction import extract
 from cli.lazy import GoCommand
 from cli.output.pipes import write_all
+from cli.output.status_line import show_transfer
 from cli.project import TASK, NameArgument, name_argument
 from engine_api.containers.logs_stats import find
 from engine_api.containers.view import Container
@@ -165,8 +166,9 @@ class Copier:
 
     async def _read(self, request: ReadFiles, archive: IO[bytes]) -> None:
         async with aclosing(node_client.pieces(self.client, request, node=self.container.node)) as chunks:
-            async for chunk in chunks:
-                await write_all(archive, chunk)
+            with show_transfer("Copying:") as meter:
+                async for chunk in meter.count(chunks):
+                    await write_all(archive, chunk)
 
     async def _write(self, archive: IO[bytes], directory: str) -> None:
         async def chunks() -> AsyncIterator[bytes]:
@@ -174,7 +176,8 @@ class Copier:
                 yield chunk
 
         request = WriteFiles(**self.container.reference(), path=directory, keep=self.keep_owners)
-        await node_client.ask(self.client, request, node=self.container.node, data=chunks())
+        with show_transfer("Copying:") as meter:
+            await node_client.ask(self.client, request, node=self.container.node, data=meter.count(chunks()))
 
 
 def pack(path: str, name: str, file: IO[bytes]) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
@@ -14,6 +14,7 @@ import click
 from cli.app import current_app, warn
 from cli.interrupts import omit_interrupt_note
 from cli.output import activity, progress
+from cli.output.status_line import StatusLine
 from cli.output.wrap import paragraph
 from deployer import events
 from pyswarm.concurrency import run_concurrently
@@ -63,10 +64,15 @@ class _Display:
         self._clock = current_app().clock
         self._verbose = current_app().log_level in ("debug", "info")
         self._builds: dict[str, activity.Activity] = {}
+        self._uploads = defaultdict[str | None, StatusLine](lambda: StatusLine(sys.stderr, self._clock))
         self._services: progress.View | None = None
 
     def show(self, event: events.Event) -> None:
+        if sys.stderr.isatty():
+            self._clear_uploads()
         match event:
+            case events.Uploading(amount, image):
+                self._show_upload(amount, image)
             case events.Notice(text, unresolved_image=image) if image and not self._verify_lines:
                 self._unresolved[image] = f"warning: {text}"
             case events.Notice(text, level):
@@ -105,6 +111,7 @@ class _Display:
 
     def close(self) -> None:
         """End the parts of the display that are redrawn in place."""
+        self._clear_uploads()
         while self._builds:
             activity.end(self._builds.popitem()[1])
         self._release()
@@ -114,6 +121,17 @@ class _Display:
         for text in self._unresolved.values():
             warn(paragraph(text, rest="  ") if activity.is_interactive() else text)
         self._unresolved.clear()
+
+    def _show_upload(self, amount: str, image: str | None) -> None:
+        if image in self._builds and activity.is_interactive():
+            self._builds[image].feed(f"sending the context: {amount}")
+        elif not self._quiet:
+            self._release()
+            self._uploads[image].show(f"Sending the files of {image or 'the project'}:", amount)
+
+    def _clear_uploads(self) -> None:
+        for status in self._uploads.values():
+            status.clear()
 
     def _drop_explained_warnings(self, services: Sequence[Progress]) -> None:
         details = [cause.detail for service in services for cause in service.causes]
@@ -146,7 +164,7 @@ class _Display:
                     self._release()
                 if self._verbose or not activity.is_interactive():
                     self._routine(f"Building {image}")
-                if not self._verbose:
+                if not self._verbose and image not in self._builds:  # it starts again after an outage
                     build = self._builds[image] = activity.begin(f"Building {image}", self._clock)
                     asyncio.get_running_loop().call_later(_SLOW_BUILD, self._release_if_running, build)
             case events.BuildOutput(image, line):

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
+import sys
+from collections.abc import AsyncGenerator, Generator
+from contextlib import asynccontextmanager, contextmanager
+from functools import partial
 from typing import TextIO
 
 from cli.output.terminal import control
-from pyswarm.clock import Clock
+from pyswarm.clock import Clock, SystemClock
 from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import Disconnected, Unreachable
 from pyswarm.printable import plain
+from pyswarm.transport.meter import TransferMeter
 
 REPEAT = 10.0
 """The least seconds between two lines about the same step, if the output is not a terminal."""
@@ -37,6 +41,9 @@ class StatusLine:
         if step != self._step or (amount != self._amount and due):
             self._step, self._amount = step, amount
             self._draw()
+
+    def show_amount(self, amount: str) -> None:
+        self.show(self._step, amount)
 
     def clear(self) -> None:
         """Remove the line, before other output is printed."""
@@ -66,3 +73,17 @@ class StatusLine:
         line = plain(f"[{minutes}:{seconds:02}] {self._step} {self._amount}").rstrip()
         width = shutil.get_terminal_size().columns - 1
         control(self._out, f"\r\x1b[K{line[:width]}" if self._terminal else f"{line}\n")
+
+
+@contextmanager
+def show_transfer(step: str) -> Generator[TransferMeter]:
+    """Show the progress of a transfer that cannot be resumed."""
+    status = StatusLine(sys.stderr, SystemClock())
+    try:
+        yield TransferMeter(partial(status.show, step))
+    except Unreachable:
+        raise
+    except Disconnected as error:
+        raise Disconnected(f"{error}, and this transfer cannot be resumed: run the command again") from None
+    finally:
+        status.clear()

@@ -63,8 +63,10 @@ class _Round:
                 self.show_note(f"{level}: {text}")
             case events.BindDecided(path, text, routine=False) if event.is_missing or not self.is_repeat:
                 self.show_note(f"{path}: {text}")
-            case events.BuildStarted(image):
+            case events.BuildStarted(image) | events.BuildOutput(image):
                 self._show(f"building {image}")
+            case events.Uploading(amount):
+                self.status.show("sending files:", amount)
             case events.PreDeployStarted(service):
                 self._show(f"running the pre_deploy command of {service}")
             case events.Accepted():

@@ -12,11 +12,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from deployer.builds.context_sync import DigestCache
+from deployer.events import Listener, Uploading, ignore
 from pyswarm.api import BundleChunk, UploadBundleRequest
 from pyswarm.bundle_format import BLOCK, Part, bundle_id, check_name, chunk_id, digest_of, encode, split
 from pyswarm.bundles import exceeded_limit
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.host import listed_files
+from pyswarm.transport.meter import TransferMeter
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -67,14 +69,15 @@ async def pack(client: Client, stack: str, trees: Mapping[str, Mapping[str, Sour
     return bundles
 
 
-async def upload(client: Client, stack: str, bundles: Sequence[Bundle]) -> int:
+async def upload(client: Client, stack: str, bundles: Sequence[Bundle], on_event: Listener = ignore) -> int:
     """Store the bundles in the cluster, and return the number of bytes of the chunks that had to be sent."""
-    sent = 0
+    sent, meter = 0, TransferMeter(lambda amount: on_event(Uploading(amount)))
     for bundle in bundles:
         batch: tuple[BundleChunk, ...] = ()
         while True:
             request = UploadBundleRequest(stack=stack, manifest=tuple(bundle.chunks), chunks=batch)
             missing = [chunk.id for chunk in (await client.upload_bundle(request)).chunks if not chunk.stored]
+            meter.update(sent)
             if not missing:
                 break
             batch = await asyncio.to_thread(tuple[BundleChunk, ...], _next_batch(bundle, missing))

@@ -14,13 +14,14 @@ from deployer.builds.kept_listings import KeptListings
 from deployer.builds.parallel import run_builds
 from deployer.builds.prefetch import prefetch
 from deployer.builds.submit import build_on, request_for
-from deployer.events import BuildFinished, BuildOutput, BuildStarted, Event, Listener, Notice
+from deployer.events import BuildFinished, BuildOutput, BuildStarted, Event, Listener, Notice, Uploading
 from pyswarm.api.node_commands import PrefetchLayers
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background
-from pyswarm.errors import PyswarmError, reworded
+from pyswarm.errors import Disconnected, PyswarmError, reworded
 from pyswarm.images.references import tagged
 from pyswarm.specs import ServiceSpec, with_container
+from pyswarm.transport.meter import TransferMeter
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -77,8 +78,12 @@ async def build_images(
         request = replace(
             request_for(build), stack=git_stack, for_deploy=for_deploy, pinned_images=dict(image_ids)
         )
+        meter = TransferMeter(lambda amount: on_event(Uploading(amount, build.image)))
         try:
-            built = await build_on(client, request, node, on_line, auths, listings, on_layers)
+            built = await build_on(client, request, node, on_line, auths, listings, on_layers, meter)
+        except Disconnected:
+            on_event(BuildOutput(build.image, "interrupted"))
+            raise  # the build is not at fault
         except PyswarmError as error:
             output = "".join(f"\n  {line}" for line in lines)
             raise reworded(error, f"services.{build.service}.build: {error}{output}") from None

@@ -22,6 +22,7 @@ from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.dockerignore import dockerfile_text
 from pyswarm.remote import node_client
+from pyswarm.transport.meter import TransferMeter
 
 if TYPE_CHECKING:
     from compose.builds import Build
@@ -71,11 +72,13 @@ async def build_on(
     logins: Mapping[str, str] | None = None,
     listings: KeptListings | None = None,
     on_layers: node_client.ProgressCallback = lambda _: None,
+    meter: TransferMeter | None = None,
 ) -> Built:
     """Build an image on a node. The build context is a local directory, standard input ("-") or a URL.
 
     `logins` holds the registry credentials for the build.
     """
+    meter = meter or TransferMeter(lambda amount: on_progress(f"Sending the context: {amount}"), interval=5.0)
     contexts = request.additional_contexts
     folders = {name: Path(location).resolve() for name, location in contexts.items() if not _remote(location)}
     is_local = request.context != "-" and not _remote(request.context)
@@ -91,7 +94,7 @@ async def build_on(
     extra_contexts = [(locations[name], folder) for name, folder in folders.items()]
     if is_local:
         built = await _build_from_mirror(
-            client, request, extra_contexts, node, on_progress, listings, on_layers
+            client, request, extra_contexts, node, on_progress, listings, on_layers, meter
         )
         if built is not None:
             return built
@@ -102,7 +105,7 @@ async def build_on(
             client,
             question,
             node=node,
-            data=context_archive.read_chunks(file),
+            data=meter.count(context_archive.read_chunks(file)),
             say=on_progress,
             on_layers=on_layers,
         )
@@ -116,6 +119,7 @@ async def _build_from_mirror(
     on_progress: node_client.ProgressCallback,
     listings: KeptListings | None,
     on_layers: node_client.ProgressCallback,
+    meter: TransferMeter,
 ) -> Built | None:
     """Build an image from the node's copy of the build context (its mirror), sending only the files that changed.
 
@@ -135,7 +139,12 @@ async def _build_from_mirror(
     question = replace(request, context="-", dockerfile=name, dockerfile_inline=text, mirror=context.name)
     try:
         return await node_client.converse(
-            client, question, context.dialogue, node=node, say=on_progress, on_layers=on_layers
+            client,
+            question,
+            lambda receive: meter.count(context.dialogue(receive)),
+            node=node,
+            say=on_progress,
+            on_layers=on_layers,
         )
     except Feature.BUILD_MIRRORS.refusal:
         if context.accepted:

@@ -78,6 +78,9 @@ class TaskImages:
         self._pulls = pulls
         self._holders = holders
 
+    def count_arriving_bytes(self) -> int:
+        return sum(download.size for download in self._pulls.downloads)
+
     async def ensure(self, reference: str, policy: str, auth: str) -> ImageConfig:
         return await self._pulls.ensure(reference, policy, auth)
 

@@ -46,6 +46,7 @@ from node_agent.volumes.programs import (
     wait_for_success,
 )
 from node_agent.volumes.store import empty_directory, remove_tree
+from pyswarm.backups.meter import Meter
 from pyswarm.concurrency import run_concurrently, unbroken
 from pyswarm.errors import Conflict, Invalid
 
@@ -426,7 +427,7 @@ def _unreadable_error(prepared: Pass, line: bytes) -> str:
 class VolumeReceiver:
     """The receiving end of a volume transfer."""
 
-    def __init__(self, data: Path, notes: Path, *, blocks: bool = False) -> None:
+    def __init__(self, data: Path, notes: Path, *, blocks: bool = False, meter: Meter | None = None) -> None:
         """Create the receiver. `data` is the directory that receives the copy.
 
         `blocks` enables block-level transfer of large files, and must match the sender's setting.
@@ -434,6 +435,7 @@ class VolumeReceiver:
         self._data = data
         self._blocks = blocks
         self._notes = notes
+        self._meter = meter or Meter()
         self.gone = notes / "gone"
         """The file that lists the names deleted on the sender."""
 
@@ -463,8 +465,9 @@ class VolumeReceiver:
         await flush(self._data)
 
     def require_space(self, need: int) -> None:
-        """Raise Invalid if receiving that many more bytes would take space that services need."""
+        """Count that many more bytes as received. Raise Invalid if they would take space that services need."""
         disk.require_space(self._data, need, "the copy on the receiving disk")
+        self._meter.done += need
 
     async def _extracting(
         self, stdin: Stream | None = None

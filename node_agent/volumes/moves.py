@@ -272,7 +272,8 @@ class VolumeMoves:
                     arriving.exists
                 ):  # the previous replica has to stay complete
                     await clone_links(self._store.data(name), arriving)
-                yield VolumeReceiver(arriving, home / "receiving", blocks=blocks)
+                with self.backups.metering(name) as meter:
+                    yield VolumeReceiver(arriving, home / "receiving", blocks=blocks, meter=meter)
                 await unbroken(asyncio.to_thread(durable.write, received, number.encode()))
             except BaseException:  # no later transfer can build on a partial one
                 await unbroken(asyncio.to_thread(self._remove_incoming, name))

@@ -10,6 +10,7 @@ from pyswarm.diagnosis.failed_releases import failure_text, output_origin
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import StackRevision
 from pyswarm.printable import plain_lines
+from pyswarm.remote.resuming import MAX_OUTAGE
 from pyswarm.rules.revisions import in_progress
 
 if TYPE_CHECKING:
@@ -17,8 +18,8 @@ if TYPE_CHECKING:
 
 POLL = 0.2
 """Seconds between two polls of a revision's state."""
-RECONNECTS = 150
-"""The number of consecutive polls that may fail, as they do while the managers elect a leader."""
+RECONNECTS = round(MAX_OUTAGE / POLL)
+"""The number of consecutive polls that may fail, as they do during an outage or an election."""
 
 
 async def until(

@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing
 from dataclasses import replace
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, TypeVar, cast
 
 from pyswarm.api import EventMessage, LogMessage, LogsRequest
 from pyswarm.clock import SystemClock
-from pyswarm.errors import Unavailable
+from pyswarm.errors import Disconnected, Unavailable, Unreachable
 from pyswarm.logs.batches import unpacked
 from pyswarm.logs.position import Position
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
+T = TypeVar("T")
+MAX_OUTAGE = 120.0
+"""Seconds for which a deploy waits for a lost connection to return."""
 RETRY_FOR = 30.0
 """Seconds without a leader after which a stream fails."""
 PAUSE = 0.2
@@ -63,6 +66,26 @@ class RetryWindow:
             else:
                 self._answered = now()
                 return
+
+
+async def outlast_outages(
+    client: Client, work: Callable[[], Awaitable[T]], warn: Callable[[str], object], *, connected: bool = True
+) -> T:
+    """Run `work`, and run it again whenever a lost connection has returned. It must be safe to repeat.
+
+    Unless the client is known to have `connected`, a manager that cannot be reached is an error at once."""
+    retries = RetryWindow(MAX_OUTAGE)
+    while True:
+        try:
+            return await work()
+        except Disconnected as error:
+            if isinstance(error, Unreachable) and not connected:
+                raise
+            warn(f"{error}: waiting up to {MAX_OUTAGE:g} s to continue")
+            try:
+                await retries.wait_for_leader(client, error)
+            except Unavailable:
+                raise Disconnected(f"{error}: run the command again to continue") from None
 
 
 async def log_lines(

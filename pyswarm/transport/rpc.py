@@ -46,6 +46,7 @@ from pyswarm.api.methods import (
 from pyswarm.concurrency import within
 from pyswarm.errors import (
     Conflict,
+    Disconnected,
     Fatal,
     Invalid,
     Locked,
@@ -423,6 +424,9 @@ def snake(name: str) -> str:
     return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
 
 
+_CONNECT_FAILURE = re.compile(
+    "Connection re(fused|set)|No route to host|Network is unreachable|No such file|Permission denied|handshake failed"
+)
 _REQUEST_TOO_LARGE = re.compile(
     r"(?:CLIENT: Sent|SERVER: Received) message larger than max \((\d{1,20}) vs\. (\d{1,20})\)"
 )
@@ -435,9 +439,14 @@ def to_error(error: grpc.aio.AioRpcError) -> PyswarmError:
     text = error.details() or error.code().name
     name = metadata.get(CLASS_KEY, "")
     if not name and UNTRUSTED in text:
-        return Untrusted(text)
+        return Untrusted("the manager's certificate is not signed by a trusted root CA")
+    if not name and text.startswith(("DNS resolution failed", "errors resolving")):
+        return Unreachable("the manager's host name cannot be resolved")
     if not name and text.startswith(NOT_CONNECTED):
-        return Unreachable(text)
+        cause = _CONNECT_FAILURE.search(text)
+        return Unreachable(f"failed to connect to the manager: {cause[0] if cause else 'no answer'}")
+    if not name and text.startswith((_NOT_SENT, "Stream removed", "Received RST_STREAM")):
+        return Disconnected()  # gRPC gives these various status codes
     if not name and (sizes := _REQUEST_TOO_LARGE.search(text)):
         return Invalid(
             f"the request is too large: it has {int(sizes[1]):,} bytes, and the limit is {int(sizes[2]):,}"

@@ -18,7 +18,7 @@ from urllib.parse import unquote
 from google.protobuf.message import DecodeError
 
 from pyswarm.api.methods import Duplex, Method, RequestT, ResponseT, ServerStream, Unary, resolve
-from pyswarm.errors import DEADLINE_EXCEEDED, Unavailable, Unreachable, of_status
+from pyswarm.errors import DEADLINE_EXCEEDED, Disconnected, Unreachable, of_status
 from pyswarm.transport import error_metadata, wire
 
 T = TypeVar("T")
@@ -175,7 +175,7 @@ class _Connection:
                 self._socket.sendall(_frame(kind, _ACK, 0, data if kind == _PING else b""))
             elif kind in (_RESET, _GOAWAY):
                 break
-        raise Unavailable("the connection was closed before the answer came from the server")
+        raise Disconnected
 
 
 def _frame(kind: int, flags: int, stream: int, data: bytes) -> bytes:

@@ -39,7 +39,7 @@ _MAX_LISTED_LAYERS = 2_000
 """The maximum number of locally present layers to list when requesting an image from another node. The sender skips the
 listed layers.
 """
-_MAX_FAILURES, _PAUSE = 15, 1.0
+_MAX_FAILURES, _PAUSE = 90, 1.0
 """A transfer from another node fails after _MAX_FAILURES consecutive attempts without progress. The attempts are _PAUSE
 seconds apart.
 """
@@ -78,6 +78,7 @@ class Pulls:
         self._pulls = SingleFlight[str, None]()
         self._incoming = IncomingLayers()
         self._turns = RegistryTurns(library)
+        self.downloads: list[Download] = []
 
     async def end(self) -> None:
         await self._pulls.end()
@@ -308,6 +309,7 @@ class Pulls:
         check, received, failures = partial(_check_platform, digest), 0, 0
         while True:
             have = [*self._library.store.layer_digests()[:_MAX_LISTED_LAYERS], *download.have()]
+            self.downloads.append(download)
             try:
                 async with aclosing(self._fetch_from_node(reference, have)) as arriving:
                     return await download.receive(_followed(arriving, announce, early), check)
@@ -319,6 +321,8 @@ class Pulls:
                 # Even if nothing has arrived, try once more: the second attempt goes through the manager.
                 if failures >= (_MAX_FAILURES if received else 2):
                     raise
+            finally:
+                self.downloads.remove(download)
             await asyncio.sleep(_PAUSE if received and failures else 0)
 
     async def arrival(self, reference: str) -> None:

@@ -152,7 +152,7 @@ class Transfer(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TransferProgress(NodeRequest[Transfer | None]):
-    """Return the progress of a volume's backup or restore, or None if none runs. Requires agent version 0.6.0."""
+    """Return the progress of a volume's backup, restore or move, or None if none runs. Requires version 0.6.0."""
 
     verb = "volume.progress"
     name: str

@@ -1,0 +1,65 @@
+"""A deploy whose connection is lost."""
+
+import grpc
+import pytest
+
+from deployer.deployment import deploy
+from deployer.loading import load
+from pyswarm.client import Client
+from pyswarm.errors import Disconnected, Unreachable
+from pyswarm.transport import rpc
+from tests.unit.stack_releases import service, write
+
+
+@pytest.mark.parametrize(
+    ("code", "text"),
+    [
+        ("UNKNOWN", "Stream removed"),
+        ("INTERNAL", "Internal error from Core"),
+        ("UNAVAILABLE", "Socket closed"),
+    ],
+)
+def test_a_lost_connection_has_one_wording(code, text):
+    error = rpc.to_error(grpc.aio.AioRpcError(grpc.StatusCode[code], None, None, text))
+    assert (type(error), str(error)) == (Disconnected, "the connection to the manager was lost")
+
+
+async def test_a_manager_that_never_answered_is_not_waited_for(project):
+    write(project, {"web": service()})
+    async with Client("unix:missing.sock") as client:
+        with pytest.raises(Unreachable, match=r"^failed to connect to the manager: No such file$"):
+            await deploy(client, load(project, project_name="shop"))
+
+
+async def test_a_deploy_continues_whichever_request_is_lost(swarm, project, monkeypatch):
+    unary, lost = rpc.Stub.unary, set()
+
+    async def lose_first(stub, method, request, **options):
+        if (key := (str(method), getattr(request, "dry_run", None))) not in lost:
+            lost.add(key)
+            raise Disconnected
+        return await unary(stub, method, request, **options)
+
+    write(project, {"web": service()})
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+        monkeypatch.setattr(client._stub, "unary", lose_first.__get__(client._stub))
+        await deploy(client, load(project, project_name="shop"))
+        assert [revision.state for revision in await client.revisions("shop")] == ["succeeded"]
+
+
+async def test_an_accepted_deploy_is_not_submitted_again(swarm, project, monkeypatch):
+    submit, accepted = Client.deploy, []
+
+    async def lose_answer(client, request):
+        response = await submit(client, request)
+        if request.dry_run:
+            return response
+        accepted.append(request)
+        raise Disconnected
+
+    write(project, {"web": service()})
+    monkeypatch.setattr(Client, "deploy", lose_answer)
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+        with pytest.raises(Disconnected, match="The managers continue the deploy"):
+            await deploy(client, load(project, project_name="shop"))
+    assert len(accepted) == 1
