@@ -25,7 +25,7 @@ jobs:
         run: |
           .venv/bin/pip install -c constraints.txt build/wheel/*.whl
           .venv/bin/pyswarm --version
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: wheel
           path: build/wheel/*.whl
@@ -49,7 +49,7 @@ jobs:
         run: |
           apt-get install -y --no-install-recommends ./build/deb/*.deb
           pyswarm --version
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: debian-${{ matrix.debian }}
           path: build/deb/*.deb
@@ -65,7 +65,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with:
           path: dist
           merge-multiple: true

@@ -22,7 +22,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
@@ -34,7 +34,7 @@ jobs:
         run: |
           sudo find /tmp/pytest-of-root /tmp/pyswarm-* -xdev -type f -name '*.log*' -print0 |
             sudo tar --null --files-from - --ignore-failed-read -czf "$RUNNER_TEMP/logs.tar.gz"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: failure()
         with:
           name: logs-${{ matrix.target }}-${{ github.run_attempt }}
@@ -56,7 +56,7 @@ jobs:
       - run: make coverage
       - run: .venv/bin/coverage report --format=markdown --skip-covered --sort=-miss >> "$GITHUB_STEP_SUMMARY"
         if: ${{ !cancelled() }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: ${{ !cancelled() }}
         with:
           name: coverage-${{ github.run_attempt }}
