@@ -177,7 +177,8 @@ constraints:
 	$(PYTHON) -m venv .venv
 	$(BIN)/python -m pip install -q --disable-pip-version-check -e '.[dev]'
 	(grep '^#' constraints.txt; $(BIN)/python -m pip freeze --exclude-editable) > .venv/constraints.txt
-	mv .venv/constraints.txt constraints.txt
+	sed -E '/^(cryptography|pyOpenSSL)==/s/$$/; sys_platform != "darwin" or platform_machine != "x86_64"/' \
+		.venv/constraints.txt > constraints.txt
 
 format: .venv/installed-dev ## Format the code
 	$(BIN)/ruff format $(SOURCES)
