@@ -42,8 +42,8 @@ class Plaintext:
 
 def text_of(data: bytes) -> str:
     """Decode a file, undoing what Windows' shells and git's line-end conversion do to it."""
-    encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
-    text = data.decode(encoding, errors="replace")
+    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    text = data.decode("utf-16", "replace") if is_utf16 else data.decode("utf-8-sig", "surrogateescape")
     return text.replace("\r\n", "\n") if text.count("\r\n") == text.count("\n") else text
 
 

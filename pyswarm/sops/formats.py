@@ -4,6 +4,7 @@ Invalid input raises one of `ERRORS`, whose text may quote the file."""
 
 from __future__ import annotations
 
+import base64
 import json
 import re
 from collections.abc import Iterator, Mapping
@@ -57,9 +58,19 @@ class Dotenv:
         return Plaintext("".join(decrypt_line(line) + "\n" for line in self._lines))
 
 
+class _Key(str):
+    """A key that gets its own entry in a dict, because SOPS keeps every value of a repeated JSON key."""
+
+    __hash__ = object.__hash__
+
+
 class Json:
     def __init__(self, text: str) -> None:
-        self._tree: dict[str, _Json] = json.loads(text)
+        self._tree: dict[str, _Json] = json.loads(
+            text,
+            object_pairs_hook=lambda pairs: {k if k == "sops" else _Key(k): v for k, v in pairs},
+            parse_int=lambda digits: -0.0 if digits == "-0" else int(digits),
+        )
         self.metadata = dict(self._flatten(self._tree.pop("sops", None), ()))
 
     def _flatten(self, node: _Json, location: _Location) -> Iterator[tuple[str, str]]:
@@ -74,7 +85,7 @@ class Json:
 
         def walk(node: _Json, location: _Location) -> _Json:
             if isinstance(node, dict):
-                return {key: walk(child, _below(location, key)) for key, child in node.items()}
+                return {key: walk(child, _below(location, str(key))) for key, child in node.items()}
             if isinstance(node, list):
                 return [walk(child, _below(location, index)) for index, child in enumerate(node)]
             if node is None:
@@ -158,6 +169,8 @@ class Yaml:
 
 def _yaml_value(node: yaml.ScalarNode) -> Value:
     text: str = node.value
+    if node.tag == "tag:yaml.org,2002:binary":
+        return Value(base64.b64decode(text).decode(errors="surrogateescape"))
     if node.style:
         return Value(text)
     if text == "null":
@@ -172,6 +185,8 @@ def _yaml_scalar(value: Value, indent: int) -> str:
     text = value.text
     if value.type != "str":
         return next((word for word, meaning in _YAML_WORDS.items() if meaning == text), text)
+    if re.search(r"[\udc80-\udcff]", text):  # bytes that are not UTF-8
+        return "!!binary " + base64.b64encode(text.encode(errors="surrogateescape")).decode()
     if (
         indent
         and "\n" in text

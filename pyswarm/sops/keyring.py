@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 
@@ -78,17 +79,19 @@ class Keyring:
         if file is None or not file.metadata.keys() >= {"mac", "lastmodified"}:
             raise self._lock("it is damaged, or not in the dotenv, YAML, JSON or binary form", {})
         data_key = self._data_key(file.metadata)
-        try:
-            decryptor = values.Decryptor(data_key, file.metadata)
-            plaintext = file.decrypt(decryptor, name)
-            decryptor.verify()
-        except formats.ERRORS:
-            raise Altered(
-                f"{name} was altered after SOPS encrypted it, so its MAC does not match: restore the file, and "
-                "change it only with `sops edit`"
-            ) from None
-        self.decrypted[data] = plaintext
-        return plaintext
+        # SOPS makes a byte order mark part of a dotenv file's first name. Only the MAC tells whether SOPS saw one.
+        marked = [formats.Dotenv("\ufeff" + text)] if isinstance(file, formats.Dotenv) else []
+        for reading in (file, *marked):
+            with suppress(*formats.ERRORS):
+                decryptor = values.Decryptor(data_key, file.metadata)
+                plaintext = reading.decrypt(decryptor, name)
+                decryptor.verify()
+                self.decrypted[data] = plaintext
+                return plaintext
+        raise Altered(
+            f"{name} was altered after SOPS encrypted it, so its MAC does not match: restore the file, and "
+            "change it only with `sops edit`"
+        )
 
     def _data_key(self, metadata: Mapping[str, str]) -> bytes:
         if any(name.startswith("key_groups.1.") for name in metadata):

@@ -74,6 +74,6 @@ class Decryptor:
         if match := _ENCRYPTED.fullmatch(text):
             data, nonce, tag = (base64.b64decode(part, validate=True) for part in match.group(1, 2, 3))
             with suppress(InvalidTag):
-                plain = self._cipher.decrypt(nonce, data + tag, context.encode())
+                plain = self._cipher.decrypt(nonce, data + tag, context.encode(errors="surrogateescape"))
                 return Value(plain.decode(errors="surrogateescape"), match[4].replace("bytes", "str"))
         raise ValueError("not a value of this file")

@@ -60,7 +60,7 @@ def text(data):
 
 
 def texts(*seeds):
-    return lambda: [seed.encode() for seed in seeds]
+    return lambda: [seed.encode(errors="surrogateescape") for seed in seeds]
 
 
 class ProjectFiles:

@@ -1,5 +1,6 @@
 """Files from the real `sops` decrypt as `sops decrypt` does it, and altered ones are refused."""
 
+import json
 import re
 
 import pytest
@@ -15,7 +16,7 @@ LOCKED = {"other.env": "the key for age1", "groups.env": "key groups", "app.ini"
 
 
 def decrypt(name, text, encoding="utf-8"):
-    return Keyring(OWN_KEY).decrypt(name, text.encode(encoding)).text
+    return Keyring(OWN_KEY).decrypt(name, text.encode(encoding, "surrogateescape")).text
 
 
 def load_with(directory, name, attributes, rest="", **environ):
@@ -24,7 +25,7 @@ def load_with(directory, name, attributes, rest="", **environ):
     return load(directory, project_name="shop", environ=OWN_KEY | environ)
 
 
-@pytest.mark.parametrize("name", sorted(ENCRYPTED.keys() - LOCKED.keys()))
+@pytest.mark.parametrize("name", sorted(ENCRYPTED.keys() - LOCKED.keys() - {"latin1.env", "numbers.json"}))
 def test_the_result_is_that_of_sops(name):
     expected = re.sub(r"(?m)^(# inline)\n(.*)", r"\2 \1", DECRYPTED[name])  # SOPS moves this comment
     assert decrypt(name, ENCRYPTED[name]) == expected
@@ -44,6 +45,8 @@ def test_the_result_is_that_of_sops(name):
         ("app.env", "lastmodified=2", "lastmodified=1"),
         ("app.env", r"\Z", "sops_mac_only_encrypted=true\n"),
         ("suffix.env", r"\Z", "PASSWORD=mine\n"),
+        ("marked.env", "B=.*\n", ""),
+        ("repeated.json", '"a": .*', ""),
         ("flat.yaml", "type:str", "type:int"),
         ("flat.yaml", r"\Z", "ADDED: x\n"),
         ("flat.yaml", r"\A", "a: &a [*a]\n"),
@@ -64,6 +67,20 @@ def test_a_locked_file_is_refused_with_its_reason(tmp_path, name):
     for attributes in ("env_file: .env", "environment: [PASSWORD]"):
         with pytest.raises(ComposeErrors, match=LOCKED[name]):
             load_with(tmp_path, name, attributes)
+
+
+def test_names_and_unencrypted_values_need_not_be_utf8():
+    assert decrypt("latin1.env", ENCRYPTED["latin1.env"]) == DECRYPTED["latin1.env"]
+
+
+def test_extreme_numbers_keep_their_values():
+    text = decrypt("numbers.json", ENCRYPTED["numbers.json"])
+    assert json.loads(text, parse_int=float) == json.loads(DECRYPTED["numbers.json"])
+
+
+def test_a_byte_order_mark_is_no_part_of_a_variables_name(tmp_path):
+    (service,) = load_with(tmp_path, "marked.env", "env_file: .env").specs.services
+    assert sorted(service.task.container.env) == ["A=1", "B=2"]
 
 
 def test_another_key_type_is_named():
