@@ -8,13 +8,14 @@ import asyncio
 import logging
 from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 
 from manager.controller import Controller
 from manager.dispatcher.images import ImageRelay
 from manager.release_images import plan
 from manager.release_images.inventory import Inventory
 from manager.state import Changed
-from pyswarm.api.node_commands import CollectImages, EnsureImage
+from pyswarm.api.node_commands import EnsureImage
 from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
 
@@ -28,7 +29,7 @@ COLLECT_DELAY = 8.0
 """Seconds without a change before images are removed, so that deploys in quick succession do not wait for a removal."""
 MAX_COLLECT_DELAY = 60.0
 """Seconds after which images are removed even if the changes go on."""
-COPY_TIMEOUT, COLLECT_TIMEOUT = 3600.0, 120.0
+COPY_TIMEOUT, COLLECT_TIMEOUT, ANNOUNCE_TIMEOUT = 3600.0, 120.0, 5.0
 MAX_CONCURRENT_COPIES = 4
 NODES_PER_SECOND = 50
 """Limits how often the nodes of a large cluster are asked."""
@@ -105,15 +106,19 @@ class ImageKeeper:
 
     async def _collect(self) -> bool:
         """Have the nodes remove obsolete images. Returns whether none is left."""
-        await within(MAX_COLLECT_DELAY, self._quiet())
-        request = await self._controller.read_latest(plan.collect_request)
-        nodes = filter(self._inventory.tracks_images, self._inventory.ready_nodes())
-        return all(await asyncio.gather(*(self._collect_on(id, request) for id in nodes)))
+        await within(MAX_COLLECT_DELAY, self._announce_until_quiet())
+        return await self._send_needs(COLLECT_TIMEOUT, defer=False)
 
-    async def _quiet(self) -> None:
+    async def _announce_until_quiet(self) -> None:
+        """Tell the nodes of each change at once: a node that needs space must know which images are obsolete."""
+        self._collect_due.set()
         while await within(COLLECT_DELAY, self._collect_due.wait()):
             self._collect_due.clear()
+            await self._send_needs(ANNOUNCE_TIMEOUT, defer=True)
+            await asyncio.sleep(len(self._inventory.ready_nodes()) / NODES_PER_SECOND)
 
-    async def _collect_on(self, node_id: str, request: CollectImages) -> bool:
-        answer = await self._inventory.ask(node_id, request, COLLECT_TIMEOUT)
-        return not isinstance(answer, PyswarmError) and not answer["remaining"]
+    async def _send_needs(self, seconds: float, *, defer: bool) -> bool:
+        request = replace(await self._controller.read_latest(plan.collect_request), defer=defer)
+        nodes = filter(self._inventory.tracks_images, self._inventory.ready_nodes())
+        answers = await asyncio.gather(*(self._inventory.ask(id, request, seconds) for id in nodes))
+        return not any(isinstance(answer, PyswarmError) or answer["remaining"] for answer in answers)

@@ -42,9 +42,14 @@ class Node:
         client = link_to(self.images, self.lab.paths).client
         return f"sha256:{(await build_on(client, request, '', self.output.append))['id']}"
 
-    async def keep(self, *images: str, old: tuple[str, ...] = ()) -> None:
+    def fill_disk(self, free: int) -> None:
+        """Leave only `free` MiB."""
+        with (self.lab.paths.state / "filler").open("wb") as file:
+            os.posix_fallocate(file.fileno(), 0, self.free - free * MIB)
+
+    async def keep(self, *images: str, old: tuple[str, ...] = (), defer: bool = False) -> None:
         await self.images.collection.collector.remove_obsolete(
-            CollectImages(keep=(*images, *old), expendable=old)
+            CollectImages(keep=(*images, *old), expendable=old, defer=defer)
         )
 
 
@@ -69,6 +74,37 @@ async def test_the_image_of_a_build_that_is_cancelled_at_its_end_belongs_to_the_
     with pytest.raises(asyncio.CancelledError):
         await library.ownership.record_build(request, build)
     assert library.ownership.is_from_deploy(library.get("app").id)
+
+
+async def test_a_build_takes_the_space_of_a_release_whose_removal_is_deferred(node: Node) -> None:
+    store = node.images.store.library.store
+    await node.keep(replaced := await node.build(DATA, 16), defer=True)
+    await node.keep(current := await node.build(DATA), defer=True)
+    assert store.find(replaced)
+    node.fill_disk(free=10)
+    await node.build(DATA, 2)
+    assert store.find(current) and not store.find(replaced)
+
+
+async def test_a_pull_takes_the_space_of_a_release_that_was_just_replaced(
+    node: Node, registry: LocalRegistry
+) -> None:
+    name, releases = f"{registry.address}/app", []
+    for size in (12, 1, 3):
+        await node.build(DATA, size, tag=name)
+        releases.append(f"{name}@{await node.images.transfer.pushes.push(name)}")
+    await node.images.stop(remove=True)
+    node.images = open_images(node.lab.paths)
+    for release in releases[:2]:
+        await node.keep(release, defer=True)
+        await node.images.for_tasks.ensure(release, "", "")
+    node.fill_disk(free=4)
+    await node.images.for_tasks.ensure(releases[2], "", "")
+    assert [bool(node.images.store.library.store.find(release)) for release in releases] == [
+        False,
+        True,
+        True,
+    ]
 
 
 async def test_a_build_takes_the_space_of_old_releases_only(node: Node) -> None:

@@ -39,6 +39,7 @@ _RECENT = 86_400.0
 class Loss(IntEnum):
     """What a removal costs, cheapest first."""
 
+    OBSOLETE = auto()
     IDLE_CACHE = auto()
     UNUSED_PULL = auto()
     OLD_RELEASE = auto()
@@ -89,6 +90,9 @@ class Collector:
         """The leader's last request. It is saved, so that a build right after a reboot can make room."""
         self._unreferenced: Collection[str] = ()
         """The newest builds that the leader's last request did not list, such as those of removed stacks."""
+        self._obsolete: Collection[str] = ()
+        self._listed: set[str] = set()
+        """The images that earlier requests listed. A recent pull among them is not waiting for its deploy."""
         self._has_leftovers = True
         self._measured_cache: Mapping[Path, float] = {}
         self._evicting = asyncio.Lock()
@@ -107,7 +111,7 @@ class Collector:
         """Remove the built and pulled images that the cluster has replaced. Returns how many must stay for now."""
         previous, self._needs = self._needs, needs
         with suppress(OSError):  # a full disk must not prevent collection
-            if needs != previous:
+            if (needs.keep, needs.expendable) != (previous.keep, previous.expendable):
                 data = json.dumps({"keep": needs.keep, "expendable": needs.expendable}).encode()
                 await asyncio.to_thread(durable.write, self._needs_file, data)
             # An image that a task has used was deployed, even if it was replaced before the leader listed it.
@@ -115,8 +119,11 @@ class Collector:
             await self._ownership.end_grace(pinned.union(self._holders.released))
         kept = self._ids(needs.keep)
         self._unreferenced = self._ownership.obsolete(kept, cache_lifetime=MIN_AGE)
-        obsolete = (*self._ownership.obsolete(kept), *self._superseded_pulls() - kept)
-        if due := [id for id in obsolete if not self._ownership.in_grace(id)]:
+        self._obsolete = (*self._ownership.obsolete(kept), *self._superseded_pulls() - kept)
+        self._listed = self._ids(previous.keep).union(filter(self._store.has, self._listed))
+        if needs.defer:
+            return len(self._obsolete)
+        if due := [id for id in self._obsolete if not self._ownership.in_grace(id)]:
             await self._users.unmount_unused()
         for id in due:
             await self._remove_image(id)
@@ -217,13 +224,16 @@ class Collector:
                 # A step without a record is from a failed build, which is likely to be repeated.
                 is_useful = used > recent and (image.id in newest or image.id not in last_used)
                 yield _Candidate(Loss.RECENT_CACHE if is_useful else Loss.IDLE_CACHE, used, image.id)
+            elif image.id in self._obsolete and image.id not in essential:
+                yield _Candidate(Loss.OBSOLETE, used, image.id)
             elif image.id in self._unreferenced and used < self._clock.now() - MIN_AGE:
                 yield _Candidate(Loss.IDLE_CACHE, used, image.id)
             elif image.id in expendable and self._ownership.is_from_deploy(image.id):
                 yield _Candidate(Loss.OLD_RELEASE, used, image.id)
         parents = self._parents()  # removing one would free nothing
+        replaced = expendable | (self._listed - essential)
         for id, (_, used) in self._pulled().items():
-            if id not in parents and (used < self._clock.now() - MIN_AGE or id in expendable):
+            if id not in parents and (used < self._clock.now() - MIN_AGE or id in replaced):
                 yield _Candidate(Loss.NEEDED_PULL if id in essential else Loss.UNUSED_PULL, used, id)
 
     def _spare_leaves(self) -> set[str]:

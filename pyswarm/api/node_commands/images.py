@@ -127,6 +127,8 @@ class CollectImages(NodeRequest[Collected]):
     keep: tuple[str, ...] = ()
     expendable: tuple[str, ...] = ()
     """The images in `keep` that only old revisions need. The node may remove them when it runs out of space."""
+    defer: bool = False
+    """Remove images only once space is needed. Agents before 0.7.0 ignore this."""
 
 
 class Resolved(TypedDict):

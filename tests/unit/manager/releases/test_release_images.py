@@ -52,7 +52,8 @@ def test_copies_are_made_and_replaced(swarm, project, monkeypatch):
             return {}
         if isinstance(request, CollectImages):
             assert request.expendable == (pinned(2),)
-            stores[node_id] &= set(request.keep)
+            if not request.defer:
+                stores[node_id] &= set(request.keep)
             return {"remaining": 0}
         return dict.fromkeys(("present", "local"), stores[node_id] & set(request.references))
 
@@ -81,13 +82,18 @@ def test_changes_in_quick_succession_delay_the_removal_of_images_up_to_a_limit(
     monkeypatch.setattr(keeper, "MAX_COLLECT_DELAY", limit)
 
     async def change_often():
-        images = keeper.ImageKeeper(AsyncMock(), Mock(ready_nodes=list), Mock())
+        controller, ask = AsyncMock(), AsyncMock(return_value={"remaining": 0})
+        images = keeper.ImageKeeper(controller, Mock(ready_nodes=lambda: ["node"], ask=ask), Mock())
         collecting = asyncio.create_task(images._collect())
-        for _ in range(30):
+        for version in range(30):
+            controller.read_latest.return_value = CollectImages(keep=(pinned(version),))
             images.recheck()
-            await asyncio.sleep(0.01)
+            await asyncio.sleep(0.03)
         assert collecting.done() == is_collected
         assert await collecting
+        *announced, removal = (request.args[1] for request in ask.await_args_list)
+        assert announced[-1] == replace(removal, defer=True) and not removal.defer
+        assert len({request.keep for request in announced}) == (1 if is_collected else 30)
 
     clock.run(change_often())
 
