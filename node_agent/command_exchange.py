@@ -11,6 +11,7 @@ from node_agent.threads import entered
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import NodeRequest
 from pyswarm.errors import Unavailable
+from pyswarm.transport.compression import Piece, pack_pieces, unpack
 
 DEPTH = 4
 """Maximum number of data chunks queued for the caller."""
@@ -26,6 +27,8 @@ class Exchange:
         self._more = rest
         self._replies: asyncio.Queue[NodeReply | None] = asyncio.Queue()
         self._reply_slots = asyncio.Semaphore(DEPTH)
+        if first.can_compress:
+            self._replies.put_nowait(NodeReply(kind="compress"))
 
     def progress(self, line: str) -> None:
         """Send a line of progress output to the command's caller."""
@@ -44,13 +47,17 @@ class Exchange:
         await self._reply_slots.acquire()
         self._replies.put_nowait(NodeReply(kind="data", text=name, data=data))
 
+    async def send_pieces(self, pieces: AsyncIterator[Piece], *, compress: bool) -> None:
+        async for name, data in pack_pieces(pieces, lambda: compress):
+            await self.send(data, name)
+
     async def received(self) -> AsyncIterator[bytes]:
         """Yield the chunks of input data that the caller sends with this node command, such as an uploaded archive."""
         yield self._first.data
         if self._first.eof:
             return
         async for piece in self._more:
-            yield piece.data
+            yield unpack(piece.verb, piece.data)[1]
             if piece.eof:
                 return
 
@@ -63,7 +70,7 @@ class Exchange:
         async for piece in self._more:
             if piece.eof:
                 return
-            yield piece.verb, piece.data
+            yield unpack(piece.verb, piece.data)
         raise Unavailable("the transfer from the other node was interrupted")
 
     async def messages(self) -> AsyncGenerator[bytes]:
@@ -75,7 +82,7 @@ class Exchange:
         async for piece in self._more:
             if piece.eof:
                 break
-            yield piece.data
+            yield unpack(piece.verb, piece.data)[1]
         raise Unavailable("the connection to the client was interrupted")
 
     async def save(self, path: Path) -> None:

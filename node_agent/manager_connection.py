@@ -22,6 +22,7 @@ from pyswarm.api import (
 )
 from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.transport.compression import ZSTD, unpack
 from pyswarm.transport.rpc import Stub
 
 
@@ -111,11 +112,11 @@ class ManagerConnection:
     ) -> AsyncGenerator[tuple[str, bytes]]:
         """Stream an image from another node, as (file name, chunk) pairs. Raises NotFound if no node has it."""
         stub, session = self._session(bulk=True)
-        request = FetchImageRequest(session_id=session, reference=reference, have=tuple(have), token=token)
+        request = FetchImageRequest(session_id=session, reference=reference, have=(*have, ZSTD), token=token)
         pieces = stub.stream(methods.FETCH_IMAGE, request)
         async with aclosing(pieces):
             async for piece in pieces:
-                yield piece.file, piece.data
+                yield unpack(piece.file, piece.data)
 
     async def docker_socket(self, pieces: AsyncIterator[bytes], task_id: str) -> AsyncGenerator[bytes]:
         """Relay one connection to the managers' Engine API socket. Raises PermissionDenied if this node may not use

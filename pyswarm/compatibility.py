@@ -181,4 +181,5 @@ class Feature:
     DATA_CHECKS = Refused(
         "0.7.0", "a restore or a new password does not name what data depends on", UnknownRequest
     )
+    COMPRESSION = _by_version("0.7.0", "contexts, layers and volumes travel uncompressed")
     SUPPLIED_BASES = _by_version("0.7.0", "a preview's build gets none of the node's images as a base")

@@ -140,21 +140,31 @@ def copy_between(view: View, broker: LogBroker, volume: Volume, target: str) -> 
     """Return a `Copy` that transfers the volume from its home node to the node `target`."""
     blocks = all(supports(view.node(id), Feature.BLOCK_TRANSFER) for id in (volume.node_id, target))
     address = transfer_address(view, volume.node_id, target)
-    return Copy(broker, volume.spec.name, volume.node_id, target, address, blocks=blocks)
+    compress = supports(view.node(target), Feature.COMPRESSION)
+    return Copy(broker, volume.spec.name, volume.node_id, target, address, blocks=blocks, compress=compress)
 
 
 class Copy:
     """The transfer of a volume from `source` to `target`, which are node ids."""
 
     def __init__(
-        self, broker: LogBroker, name: str, source: str, target: str, at: str = "", *, blocks: bool = False
+        self,
+        broker: LogBroker,
+        name: str,
+        source: str,
+        target: str,
+        at: str = "",
+        *,
+        blocks: bool = False,
+        compress: bool = False,
     ) -> None:
         """Set up a copy of the volume `name` from the node `source` to the node `target`.
 
         `at` is the address at which the source reaches the target. Set `blocks` if both nodes support sending just the
-        changed blocks of a large file.
+        changed blocks of a large file, and `compress` if the target unpacks compressed chunks.
         """
         self._blocks = blocks
+        self._compress = compress
         self.name = name
         self._at = at
         self._broker = broker
@@ -217,6 +227,7 @@ class Copy:
             at=self._at,
             blocks=self._blocks,
             staged=staged,
+            compress=self._compress,
         )
         receive = ReceiveVolume(
             name=self.name, number=number, since=since, source=self.source, blocks=self._blocks

@@ -166,8 +166,7 @@ class VolumeCommands:
             staged=request.staged,
         )
         async with aclosing(sent) as pieces:
-            async for part, data in pieces:
-                await exchange.send(data, part)
+            await exchange.send_pieces(pieces, compress=request.compress)
         return {}
 
     async def _receive(self, request: ask.ReceiveVolume, exchange: Exchange) -> ask.Nothing:

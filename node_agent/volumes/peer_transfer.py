@@ -2,9 +2,9 @@
 
 A node listens only while it expects a transfer. Each connection begins with a header line that identifies the
 transfer. For a volume, the header is followed by the names of the files that were deleted, and then by a tar
-archive that extends to the end of the TLS session (see `node_agent.volumes.copy`). For an image, see
-`node_agent.images.transfer.direct`. Threads copy the bytes between pipes and sockets. If the nodes cannot reach each
-other, the managers relay the data.
+archive (see `node_agent.volumes.copy`): in pieces, or with a node before 0.7.0 up to the end of the TLS session. For an
+image, see `node_agent.images.transfer.direct`. Threads copy the bytes between pipes and sockets. If the nodes cannot
+reach each other, the managers relay the data.
 """
 
 from __future__ import annotations
@@ -18,21 +18,23 @@ import socket
 import ssl
 import threading
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator
 from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from io import FileIO
+from io import BufferedReader, FileIO
 from pathlib import Path
 from typing import TypeVar
 
-from node_agent.volumes.copy import Pass, VolumeReceiver, VolumeSender
+from node_agent.volumes import peer_pieces
+from node_agent.volumes.copy import TAR, Pass, VolumeReceiver, VolumeSender
 from pyswarm import hostport
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background, run_concurrently, until_first, within
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.transport import pki
+from pyswarm.transport.compression import ZSTD
 
 log = logging.getLogger(__name__)
 
@@ -217,6 +219,8 @@ class PeerTransfers:
         context = self._context(ssl.PROTOCOL_TLS_CLIENT)
         with _call(*hostport.split(to.at)) as caller:
             caller.settimeout(CONNECT_TIMEOUT * 2)
+            with suppress(OSError):  # the kernel may lack BBR, which keeps its rate when packets are lost
+                caller.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"bbr")
             connection = context.wrap_socket(caller, server_hostname=to.node)
         try:
             connection.sendall(json.dumps({"name": name, "number": number}).encode() + b"\n")
@@ -233,11 +237,9 @@ class PeerTransfers:
         complete = threading.Event()
 
         def move() -> None:
-            with connection, FileIO(out) as archive:
+            with connection, BufferedReader(FileIO(out)) as archive:
                 _send_names(connection, prepared.gone)
-                _send(connection, archive)
-                if complete.is_set():
-                    connection.unwrap()
+                _send(connection, archive, complete)
 
         with FileIO(into, "w") as archive:
             async with _transfer_thread(self._threads, move, connection) as transfer:
@@ -251,6 +253,7 @@ class PeerTransfers:
         context = ssl.SSLContext(side)
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         context.verify_mode = ssl.CERT_REQUIRED
+        context.set_alpn_protocols([ZSTD])
         context.load_cert_chain(self._certs / "node.pem", self._certs / "node.key")
         context.load_verify_locations(self._certs / "ca.pem")
         return context
@@ -355,27 +358,36 @@ def _receive_names(connection: ssl.SSLSocket, gone: Path) -> None:
             left -= len(data)
 
 
-def _send(connection: ssl.SSLSocket, archive: FileIO) -> None:
+def _send(connection: ssl.SSLSocket, archive: BufferedReader[FileIO], complete: threading.Event) -> None:
+    """Send a tar archive from a pipe. Its end is marked only if it is `complete`, so that a part is never accepted."""
     fcntl.fcntl(archive, _SET_PIPE_SIZE, _PIPE)
-    block = memoryview(bytearray(_PIPE))
-    while count := archive.readinto(block):
-        connection.sendall(block[:count])
+    in_pieces, compressor = peer_pieces.allows_compression(connection), peer_pieces.compressor_for(connection)
+    while data := archive.read(_PIPE if compressor.level else _BLOCK):  # larger pieces compress better
+        if in_pieces:
+            peer_pieces.send(compressor, (TAR, data), connection)
+        else:
+            connection.sendall(data)
+    if complete.is_set():
+        finish = peer_pieces.finish if in_pieces else ssl.SSLSocket.unwrap
+        finish(connection)
 
 
 def _receive(connection: ssl.SSLSocket, archive: FileIO, require_space: Callable[[int], None]) -> None:
-    """Copy a tar archive from `connection` into the pipe `archive`, until the sender closes the TLS session. TLS
-    delivers at most 16 KiB at a time, so the data is collected into larger blocks before each write."""
+    """Copy a tar archive from `connection` into the pipe `archive`."""
     fcntl.fcntl(archive, _SET_PIPE_SIZE, _PIPE)
-    block = memoryview(bytearray(_BLOCK))
-    buffered = 0
-    while count := connection.recv_into(block[buffered:]):
-        buffered += count
-        if buffered == len(block):
-            require_space(buffered)
-            _write(archive, block)
-            buffered = 0
-    _write(archive, block[:buffered])
-    connection.unwrap()
+    for data in _read_archive(connection):
+        require_space(len(data))
+        _write(archive, memoryview(data))
+
+
+def _read_archive(connection: ssl.SSLSocket) -> Iterator[bytes]:
+    if peer_pieces.allows_compression(connection):
+        while piece := peer_pieces.receive(connection):
+            yield piece[1]
+    else:
+        with connection.makefile("rb") as stream:
+            yield from iter(partial(stream.read, _BLOCK), b"")
+        connection.unwrap()
 
 
 def _write(archive: FileIO, data: memoryview) -> None:

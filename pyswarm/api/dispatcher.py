@@ -163,7 +163,8 @@ class FetchImageRequest(Message):
     reference: str
     """The image reference as in the task, with its digest."""
     have: tuple[str, ...] = ()
-    """Digests of uncompressed layers that the node already has; `DIGEST@SIZE` if it has only the first bytes."""
+    """Digests of uncompressed layers that the node already has; `DIGEST@SIZE` if it has only the first bytes.
+    The entry `+zstd` says that it unpacks compressed pieces. Older senders ignore that."""
     token: str = ""
     """If set, the requesting node also accepts the image directly from another node, over a connection on which the
     sending node presents this token."""

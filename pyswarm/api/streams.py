@@ -117,6 +117,8 @@ class NodeCommand(Message):
     data: bytes = b""
     """A chunk of the input that follows the first message, such as a build context's tar archive."""
     eof: bool = False
+    can_compress: bool = False
+    """Offers to compress the input. An agent that can unpack it replies `compress`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -125,7 +127,7 @@ class NodeReply(Message):
     and the last is a `result` (JSON) or an `error`. A deploy's build sends `layers` with the id of an image whose
     layers its result will have."""
 
-    kind: Literal["progress", "layers", "data", "result", "error"]
+    kind: Literal["progress", "layers", "data", "result", "error", "compress"]
     text: str = ""
     data: bytes = b""
     error_class: str = ""

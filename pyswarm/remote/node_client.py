@@ -8,12 +8,13 @@ import base64
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import aclosing, suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, overload
 
 from google.protobuf.message import DecodeError
 
 from pyswarm.api import NodeCommand, NodeReply
-from pyswarm.api.node_commands import Answer, AwaitRemoval, NodeRequest
+from pyswarm.api.node_commands import Answer, AwaitRemoval, ForwardPort, NodeRequest
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.objects import Node, NodeState, Task
 from pyswarm.transport import wire
@@ -214,18 +215,23 @@ async def _replies(
     client: Client, command: NodeCommand, data: AsyncIterator[bytes] | None = None
 ) -> AsyncGenerator[NodeReply]:
     """Yield the replies up to and including the result. Raises the agent's error if one comes instead."""
+    compress = False
 
     async def inputs() -> AsyncIterator[NodeCommand]:
-        yield command
+        # A forwarded connection may mix secrets with a stranger's text, which compressed sizes would reveal.
+        yield replace(command, can_compress=data is not None and command.verb != ForwardPort.verb)
         if data is not None:
-            async for chunk in data:
-                yield NodeCommand(data=chunk)
+            from pyswarm.transport.compression import pack_pieces
+
+            async for name, chunk in pack_pieces((("", chunk) async for chunk in data), lambda: compress):
+                yield NodeCommand(verb=name, data=chunk)
             yield NodeCommand(eof=True)
 
     async with aclosing(client.command(inputs())) as replies:
         async for reply in replies:
             if reply.kind == "error":
                 raise reply.error()
+            compress |= reply.kind == "compress"
             yield reply
             if reply.kind == "result":
                 return

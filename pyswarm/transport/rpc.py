@@ -101,7 +101,7 @@ cancelled.
 
 FIXED_WINDOW: Sequence[tuple[str, Any]] = (
     ("grpc.http2.bdp_probe", 0),
-    ("grpc.http2.lookahead_bytes", 1024 * 1024),
+    ("grpc.http2.lookahead_bytes", 4 * 1024 * 1024),  # 100 Mbit/s at a round trip of 300 ms
 )
 """gRPC options for a fixed flow control window per stream. Without them, gRPC probes the bandwidth to size the window,
 which adds a ping and its reply to every small message on an otherwise idle connection.

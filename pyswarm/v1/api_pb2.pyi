@@ -1159,18 +1159,20 @@ class ExecOutputMessage(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class NodeCommand(_message.Message):
-    __slots__ = ("node", "verb", "args", "data", "eof")
+    __slots__ = ("node", "verb", "args", "data", "eof", "can_compress")
     NODE_FIELD_NUMBER: _ClassVar[int]
     VERB_FIELD_NUMBER: _ClassVar[int]
     ARGS_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     EOF_FIELD_NUMBER: _ClassVar[int]
+    CAN_COMPRESS_FIELD_NUMBER: _ClassVar[int]
     node: str
     verb: str
     args: str
     data: bytes
     eof: bool
-    def __init__(self, node: _Optional[str] = ..., verb: _Optional[str] = ..., args: _Optional[str] = ..., data: _Optional[bytes] = ..., eof: _Optional[bool] = ...) -> None: ...
+    can_compress: bool
+    def __init__(self, node: _Optional[str] = ..., verb: _Optional[str] = ..., args: _Optional[str] = ..., data: _Optional[bytes] = ..., eof: _Optional[bool] = ..., can_compress: _Optional[bool] = ...) -> None: ...
 
 class NodeReply(_message.Message):
     __slots__ = ("kind", "text", "data", "error_class", "error_kind", "error_arguments")

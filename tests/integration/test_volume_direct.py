@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import ssl
 from contextlib import aclosing
 from pathlib import Path
 
 import pytest
 
-from node_agent.volumes import peer_transfer
+from node_agent.volumes import peer_pieces, peer_transfer
 from node_agent.volumes.copy import digest
 from node_agent.volumes.peer_transfer import ExpectedTransfer
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, Unavailable
+from pyswarm.transport.compression import Compressor, unpack
 from tests.integration.transfer_pair import Pair
 from tests.unit.timing import DEADLINE, NEVER
 from tests.volume_moves import volume_moves
@@ -49,11 +51,38 @@ async def test_only_the_two_expected_nodes_can_connect(pair: Pair, monkeypatch: 
     )
 
 
-async def test_an_interrupted_pass_fails(pair: Pair) -> None:
+@pytest.mark.parametrize("older_side", [None, ssl.PROTOCOL_TLS_CLIENT, ssl.PROTOCOL_TLS_SERVER])
+async def test_a_distant_pass_is_compressed_unless_a_node_is_older(
+    pair: Pair, monkeypatch: pytest.MonkeyPatch, older_side: int | None
+) -> None:
+    offer, sizes = ssl.SSLContext.set_alpn_protocols, []
+
+    def offer_unless_older(context, protocols):
+        if context.protocol != older_side:
+            offer(context, protocols)
+
+    def measure(name, data):
+        sizes.append(len(data))
+        return unpack(name, data)
+
+    monkeypatch.setattr(ssl.SSLContext, "set_alpn_protocols", offer_unless_older)
+    monkeypatch.setattr(peer_pieces, "unpack", measure)
+    monkeypatch.setattr(peer_pieces, "_NEARBY_MICROSECONDS", 0)
+    await pair.bring("1")
+    assert await digest(pair.there) == await digest(pair.here)
+    assert not sizes if older_side else 0 < sum(sizes) < 30_000
+
+
+@pytest.mark.parametrize("in_pieces", [True, False])
+async def test_an_interrupted_pass_fails(
+    pair: Pair, monkeypatch: pytest.MonkeyPatch, in_pieces: bool
+) -> None:
+    monkeypatch.setattr(peer_pieces, "allows_compression", lambda _: in_pieces)
     async with run_concurrently(pair.take()) as (taking,):
         connection = await pair.reach()
         assert connection is not None
-        connection.sendall(b"0\nthe beginning of an archive")
+        connection.sendall(b"0\n")
+        peer_pieces.send(Compressor(), ("tar", b"the beginning of an archive"), connection)
         connection.close()
         with pytest.raises(Unavailable):
             await taking
@@ -64,8 +93,9 @@ async def test_the_failing_side_reports_the_cause(pair: Pair) -> None:
         connection = await pair.reach()
         assert connection is not None
         with connection:
-            connection.sendall(b"0\n" + b"no archive" * 1000)
-            await asyncio.to_thread(connection.unwrap)
+            connection.sendall(b"0\n")
+            peer_pieces.send(Compressor(), ("tar", b"no archive" * 1000), connection)
+            await asyncio.to_thread(peer_pieces.finish, connection)
         with pytest.raises(Invalid, match="tar"):
             await taking
 

@@ -19,6 +19,7 @@ from node_agent.images.transfer.wire_format import CHUNK
 from node_agent.threads import entered
 from node_agent.volumes.peer_transfer import Target
 from pyswarm.api import node_commands as ask
+from pyswarm.transport.compression import ZSTD
 
 MIN_DIRECT_SIZE = 8 * 1024 * 1024
 """Minimum size in bytes for sending an image directly to another node. Smaller images go through the manager,
@@ -56,8 +57,7 @@ class TransferCommands:
 
     async def _copy(self, request: ask.CopyImage, exchange: Exchange) -> ask.Nothing:
         async with aclosing(self._copies.export(request.reference, frozenset(request.have))) as copy:
-            async for name, data in copy:
-                await exchange.send(data, name)
+            await exchange.send_pieces(copy, compress=ZSTD in request.have)
         return {}
 
     async def _send(self, request: ask.SendImage, exchange: Exchange) -> ask.Nothing:

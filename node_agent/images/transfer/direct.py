@@ -11,13 +11,14 @@ import asyncio
 import secrets
 import socket
 import ssl
-import struct
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing, suppress
+from functools import partial
 from typing import TypeVar
 
 from node_agent.images.transfer.wire_format import CHUNK, Piece
+from node_agent.volumes import peer_pieces
 from node_agent.volumes.peer_transfer import (
     ANY_NODE,
     MAX_CONNECTIONS,
@@ -35,13 +36,8 @@ with which the sending node can connect directly to this node, or "" to have the
 """
 
 _NAME = "an image"
-_HEADER = struct.Struct("!BI")
-"""The header of each chunk on a direct connection: the lengths of its file name and of its data. An empty name marks
-the end of the transfer, and the receiver acknowledges it.
-"""
 DIRECT_CHUNK = 4 * CHUNK
 """Bytes per piece on a direct connection. Each piece changes threads twice at each end, so larger ones cost less."""
-_MAX_CHUNK = 16 * CHUNK
 
 
 class DirectImages:
@@ -69,7 +65,7 @@ class DirectImages:
                 await until_first(first, arrival)
                 if arrival.done():
                     try:
-                        while piece := await self._run_blocking(arrival.result(), _receive):
+                        while piece := await self._run_blocking(arrival.result(), peer_pieces.receive):
                             yield piece
                     except Unavailable:
                         self._broken.add(reference)
@@ -92,10 +88,10 @@ class DirectImages:
 
     async def send(self, connection: ssl.SSLSocket, pieces: AsyncIterator[Piece]) -> None:
         """Send an image. Raises Unavailable if the connection breaks."""
-        async for name, data in pieces:
-            frame = _HEADER.pack(len(name), len(data)) + name.encode() + data
-            await self._run_blocking(connection, lambda connection, frame=frame: connection.sendall(frame))
-        await self._run_blocking(connection, _finish)
+        compressor = peer_pieces.compressor_for(connection)
+        async for piece in pieces:
+            await self._run_blocking(connection, partial(peer_pieces.send, compressor, piece))
+        await self._run_blocking(connection, peer_pieces.finish)
 
     async def _run_blocking(self, connection: ssl.SSLSocket, work: Callable[[ssl.SSLSocket], T]) -> T:
         """Run blocking work on a connection. Cancelling shuts the connection down, which ends the work."""
@@ -110,29 +106,3 @@ class DirectImages:
                     # Use the plain socket's shutdown: SSLSocket's would let the thread continue without TLS.
                     socket.socket.shutdown(connection, socket.SHUT_RDWR)
                 await asyncio.gather(future, return_exceptions=True)
-
-
-def _finish(connection: ssl.SSLSocket) -> None:
-    connection.sendall(_HEADER.pack(0, 0))
-    _exactly(connection, 1)
-
-
-def _receive(connection: ssl.SSLSocket) -> Piece | None:
-    name, size = _HEADER.unpack(_exactly(connection, _HEADER.size))
-    if not name:
-        connection.sendall(b"\n")
-        return None
-    if size > _MAX_CHUNK:
-        raise ValueError(f"the sender announced a message of {size} bytes, which is over the limit")
-    return _exactly(connection, name).decode(), _exactly(connection, size)
-
-
-def _exactly(connection: ssl.SSLSocket, size: int) -> bytes:
-    data = bytearray(size)
-    rest = memoryview(data)
-    while rest:
-        count = connection.recv_into(rest)
-        if not count:
-            raise ConnectionError("it was closed before the transfer was complete")
-        rest = rest[count:]
-    return bytes(data)

@@ -112,6 +112,8 @@ class SendVolume(NodeRequest[Nothing]):
     staged: bool = False
     """Instead of the live volume, send the snapshot that `SnapshotVolumes` has prepared for the same transfer id
     (`number`)."""
+    compress: bool = False
+    """Whether the chunks that are returned to the caller may be compressed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
