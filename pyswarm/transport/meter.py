@@ -26,7 +26,7 @@ class TransferMeter:
         if not self._samples or done < self._done:  # the transfer begins, or begins again
             self._samples.clear()
             self._samples.append((now, done))
-        elif now - self._samples[-1][0] >= self._interval:
+        elif done and now - self._samples[-1][0] >= self._interval:
             since, before = self._samples[0]
             self._samples.append((now, done))
             self._report(f"{decimal_size(done)}, {decimal_size((done - before) // (now - since))}/s")
