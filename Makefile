@@ -225,7 +225,7 @@ chaos-postgres: deps-dev .venv/installed-dev
 soak: deps-dev .venv/installed-dev ## Run releases, crashes and power cuts on a small server, and report growth (SEED=7, FOR=15m; as root)
 	$(BIN)/python -m tests.chaos.soak --seed $(or $(SEED),1) --for $(or $(FOR),15m) $(ARGS)
 
-BENCHMARKS = $(filter-out docker_swarm network_traffic rounds simulated_agents,$(basename $(notdir $(wildcard benchmarks/*.py))))
+BENCHMARKS = $(filter-out deploy_links deploy_project docker_swarm network_traffic rounds simulated_agents,$(basename $(notdir $(wildcard benchmarks/*.py))))
 # Only the command line overrides this: some systems export NAME as the host's name.
 NAME := task
 ARGS_scale = --nodes $(or $(NODES),1000) --tasks $(or $(TASKS),30000)

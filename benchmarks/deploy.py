@@ -14,6 +14,10 @@ The rows with --watch start at the save, while `deploy --watch` is running. Dock
 mode, and run their commands. With --project, `deploy_project.py` replaces that image, and Docker runs `buildx bake
 --push` and `stack deploy`.
 
+With --distant, that project also has real source files, and the commands run on a laptop over shaped links. Both sides
+build on the manager, through an SSH connection that is already open. Docker's is also compressed, because Docker does
+not compress a build context. The report ends with a timeline of each row.
+
 With --sync-cost, pyswarm runs a second time under libeatmydata, which turns its sync calls into no-ops. etcd and
 buildah bypass the C library, so they sync in both runs.
 """
@@ -40,15 +44,19 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from benchmarks import deploy_project, rounds
+from benchmarks import deploy_links, deploy_project, rounds
 from benchmarks.docker_swarm import docker_swarm
-from cli.machine.lab import Machine
+from cli.machine.lab import Lab
 from tests.compose.differ import oracle
 from tests.e2e.cluster import until
-from tests.e2e.lab_cluster import LabCluster, fetch
+from tests.e2e.lab_cluster import LabCluster, fetch, inside
+from tests.shaper import read_worst_lateness
 
 PORT, REGISTRY_PORT = 8080, 5000
 TIMEOUT = 600.0
+DOCKER_SSH = (
+    "ControlMaster auto\nControlPath ${XDG_RUNTIME_DIR}/docker\nControlPersist 30m\nCompression yes\n"
+)
 MEMORY_GOAL = 150
 """The goal for the peak memory of each process, in MiB."""
 LAST_STEPS = 'COPY index.html /www/\nCMD ["/bin/httpd", "-f", "-p", "80", "-h", "/www"]\n'
@@ -78,13 +86,20 @@ class Cost:
     """The uncompressed size of the image's new layers."""
     responses: tuple[float, ...] = ()
     """The seconds until each task's first new response, in order."""
+    timeline: tuple[tuple[float, str], ...] = ()
+    """The commands' output and the links' transfers, with their seconds."""
 
 
 class Platform:
-    """The base class for the two orchestrators under test: three machines, with a registry on the first."""
+    """The base class for the two orchestrators under test: three machines, with a registry on the first. A
+    fourth machine, if there is one, is the laptop."""
 
-    def __init__(self, machines: Sequence[Machine], directory: Path, stack: contextlib.ExitStack) -> None:
-        self.machines = machines
+    def __init__(self, lab: Lab, directory: Path, stack: contextlib.ExitStack) -> None:
+        self.lab = lab
+        self.machines = machines = lab.machines[:3]
+        self.client = lab.machines[3] if lab.machines[3:] else machines[0]
+        self.client_environment: dict[str, str] = {}
+        self.timeline: deploy_links.Timeline = []
         self.registry = f"{machines[0].address}:{REGISTRY_PORT}"
         self.environment = {"XDG_CACHE_HOME": tempfile.mkdtemp(prefix="cache-", dir=directory)}
         self.known_layers: set[str] = set()
@@ -107,6 +122,21 @@ class Platform:
         if done.returncode:
             raise SystemExit(f"{' '.join(command)} failed:\n{done.stderr}")
         return done.stdout
+
+    def start_client(self, *command: str, stderr: int = subprocess.STDOUT) -> subprocess.Popen[str]:
+        environment = {**self.client.environment, **self.environment, **self.client_environment}
+        return subprocess.Popen(
+            self.client.argv(command), env=environment, stdout=subprocess.PIPE, stderr=stderr, text=True
+        )
+
+    def run_client(self, *command: str) -> None:
+        """Run a command on the user's machine, and add its output to the timeline."""
+        with self.start_client(*command) as process:
+            assert process.stdout is not None
+            lines = [(time.perf_counter(), f"> {line.rstrip()}") for line in process.stdout]
+        if process.returncode:
+            raise SystemExit("\n".join([f"{' '.join(command)} failed:", *(line for _, line in lines)]))
+        self.timeline += [*lines, (time.perf_counter(), "the command returns")]
 
     def deploy(self, context: Path) -> None:
         raise NotImplementedError
@@ -137,17 +167,30 @@ class Platform:
 
 
 class Pyswarm(Platform):
-    def __init__(self, directory: Path, stack: contextlib.ExitStack, version: str, preload: str = "") -> None:
+    def __init__(
+        self, directory: Path, stack: contextlib.ExitStack, version: str, preload: str = "", *, distant: bool
+    ) -> None:
         """`preload` is a library for LD_PRELOAD on all machines."""
-        cluster = LabCluster("d", 1, 2)
+        cluster = LabCluster("d", 1, 3 if distant else 2)
         stack.callback(cluster.leave)
         rounds.install(cluster.lab, version)
         if preload:
             for machine in cluster.lab.machines:
                 (machine.directory / "environment.json").write_text(json.dumps({"LD_PRELOAD": preload}))
+        super().__init__(cluster.lab, directory, stack)
+        if distant:  # before the nodes connect, so that they use cubic
+            self.client_environment = deploy_links.connect_laptop(
+                self.lab, stack, {"PYSWARM_RUN_DIR": str(cluster.run)}
+            )
         cluster.init()
-        cluster.lab.join_all()
-        super().__init__(cluster.lab.machines, directory, stack)
+        for worker in self.machines[1:]:
+            self.lab.join(worker)
+        if distant:
+            self.run_client(
+                "pyswarm", "context", "create", "far", f"--host=ssh://root@{cluster.first.address}"
+            )
+            self.run_client("pyswarm", "context", "use", "far")
+            self.run_client("pyswarm", "node", "ls")
         self._version = version
         for machine in self.machines:
             self.run("pyswarm", "node", "update", "--insecure-registry-add", self.registry, machine.name)
@@ -157,22 +200,16 @@ class Pyswarm(Platform):
         if self._version != rounds.CHECKOUT:
             yield deploy
             return
-        machine = self.machines[0]
-        argv = machine.argv(
-            ["pyswarm", "stack", "deploy", "--watch", "-c", str(context / "compose.yml"), "app"]
-        )
-        environment = {**machine.environment, **self.environment}
-        with subprocess.Popen(
-            argv, env=environment, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
-        ) as watch:
+        command = ("pyswarm", "stack", "deploy", "--watch", "-c", str(context / "compose.yml"), "app")
+        with self.start_client(*command, stderr=subprocess.DEVNULL) as watch:
             try:
-                assert watch.stdout is not None and b"up to date" in watch.stdout.readline()
+                assert watch.stdout is not None and "up to date" in watch.stdout.readline()
                 yield lambda _: None
             finally:
                 watch.terminate()
 
     def deploy(self, context: Path) -> None:
-        self.run("pyswarm", "stack", "deploy", "-d", "-c", str(context / "compose.yml"), "app")
+        self.run_client("pyswarm", "stack", "deploy", "-d", "-c", str(context / "compose.yml"), "app")
 
     def keep_as_base(self) -> None:
         self.run("pyswarm", "image", "tag", "app", "base")
@@ -190,17 +227,28 @@ class Pyswarm(Platform):
 
 
 class Docker(Platform):
-    def __init__(self, directory: Path, stack: contextlib.ExitStack) -> None:
+    def __init__(self, directory: Path, stack: contextlib.ExitStack, *, distant: bool) -> None:
         swarm = stack.enter_context(
-            docker_swarm(1, 2, lambda lab: [f"--insecure-registry={lab.machines[0].address}:{REGISTRY_PORT}"])
+            docker_swarm(
+                1,
+                2,
+                lambda lab: [f"--insecure-registry={lab.machines[0].address}:{REGISTRY_PORT}"],
+                spare=int(distant),
+            )
         )
-        super().__init__(swarm.machines, directory, stack)
+        super().__init__(swarm.lab, directory, stack)
         (plugins := directory / "client" / "cli-plugins").mkdir(parents=True)
         (plugins / "docker-buildx").symlink_to(oracle("docker-buildx"))
         (plugins.parent / "config.json").write_text("{}")  # buildah needs it
         self.environment["DOCKER_CONFIG"] = str(plugins.parent)
         self._program, self._image, self._created = oracle("docker"), f"{self.registry}/app", False
         self._hosts = swarm.hosts
+        self.client_environment = {"DOCKER_HOST": swarm.hosts[0]}
+        if distant:
+            server = {"DOCKER_HOST": swarm.hosts[0], "PATH": f"{Path(self._program).parent}:/usr/bin:/bin"}
+            self.client_environment = deploy_links.connect_laptop(self.lab, stack, server, DOCKER_SSH)
+            self.client_environment["DOCKER_HOST"] = f"ssh://root@{self.machines[0].address}"
+            self.run_client(self._program, "node", "ls")
 
     def docker(self, *arguments: str, on: int = 0) -> str:
         return self.run("env", f"DOCKER_HOST={self._hosts[on]}", self._program, *arguments, on=on)
@@ -220,19 +268,16 @@ class Docker(Platform):
             self._created = True
 
     def deploy_project(self, context: Path) -> None:
-        file = str(context / "compose.yml")
-        self.run(
-            "env",
-            "-C",
-            str(context),
-            f"DOCKER_HOST={self._hosts[0]}",
-            self._program,
-            "buildx",
-            "bake",
-            "--provenance=false",
-            "--push",
-        )
-        self.docker("stack", "deploy", "--detach=true", "-c", file, "app")
+        docker = ("env", "-C", str(context), self._program)
+        self.run_client(*docker, "buildx", "bake", "--provenance=false", "--push")
+        self.run_client(*docker, "stack", "deploy", "--detach=true", "-c", "compose.yml", "app")
+
+    def hold_network(self) -> None:
+        """Keep the stack's network on every node. dockerd removes it with a node's last task, which takes time, and
+        tasks that start just then can stay in Preparing."""
+        flags = ("--name=idle", "--mode=global", "--init", "--network=app_default")
+        self.docker("service", "create", "-d", *flags, f"{self.registry}/web")
+        until(lambda: "3/3" in self.docker("service", "ls", "--filter=name=idle"), "the idle tasks run")
 
     def keep_as_base(self) -> None:
         self.docker("tag", self._image, "base")
@@ -278,7 +323,7 @@ def program_of(pid: int) -> str:
 
 
 def processes(platform: Platform) -> set[int]:
-    return {pid for machine in platform.machines for pid in machine.processes()}
+    return {pid for machine in platform.lab.machines for pid in machine.processes()}
 
 
 def cpu_seconds(platform: Platform) -> Counter[tuple[str, int]]:
@@ -302,21 +347,38 @@ def received_bytes(platform: Platform) -> list[int]:
 def cost(platform: Platform, work: Callable[[], None]) -> Cost:
     os.sync()  # or this row would wait for the previous row's writes
     cpu_before, bytes_before, start = cpu_seconds(platform), received_bytes(platform), time.perf_counter()
-    work()
-    seconds, cpu = time.perf_counter() - start, Counter[str]()
+    platform.timeline.clear()
+    with contextlib.ExitStack() as stack:
+        for machine in platform.lab.machines[1:]:
+            title, counter = (
+                ("the laptop sends", "rx")
+                if machine == platform.client
+                else (f"{machine.name} receives", "tx")
+            )
+            path = Path(f"/sys/class/net/{machine.link}/statistics/{counter}_bytes")
+            stack.enter_context(deploy_links.record_transfers(platform.timeline, title, path))
+        work()
+        seconds, cpu = time.perf_counter() - start, Counter[str]()
     received = max(now - was for now, was in zip(received_bytes(platform), bytes_before, strict=True))
     for (name, _), used in (cpu_seconds(platform) - cpu_before).items():
         cpu[name] += used
-    return Cost(seconds, cpu, received)
+    timeline = tuple((moment - start, text) for moment, text in sorted(platform.timeline))
+    return Cost(seconds, cpu, received, timeline=timeline)
 
 
-def await_page(addresses: Sequence[str], text: str, start: float) -> list[float]:
+def fetch_page(lab: Lab, address: str) -> str:
+    """Fetch the page on its own machine, so that polling neither waits for the link nor counts as its traffic."""
+    with inside(lab.machine(address.partition(":")[0])):
+        return fetch(address, 0.2, "/")
+
+
+def await_page(lab: Lab, addresses: Sequence[str], text: str, start: float) -> list[float]:
     """Return the seconds from `start` until each address served the text, in order."""
     waiting, seconds = list(addresses), list[float]()
     while waiting:
         if time.perf_counter() > start + TIMEOUT:
             raise SystemExit(f"{waiting[0]} does not serve the edited page")
-        for address in [address for address in waiting if fetch(address, 0.2, "/") == text]:
+        for address in [address for address in waiting if fetch_page(lab, address) == text]:
             waiting.remove(address)
             seconds.append(time.perf_counter() - start)
         time.sleep(0.02 if waiting else 0)
@@ -339,7 +401,7 @@ def measure_edit(
         if edit:
             page.write_text(os.urandom(8).hex())
         deploy(context)
-        responses.extend(await_page(addresses, page.read_text(), start))
+        responses.extend(await_page(platform.lab, addresses, page.read_text(), start))
 
     found = cost(platform, work)
     until(lambda: platform.update_state() == "completed", "the update completes", TIMEOUT)
@@ -398,14 +460,8 @@ def measure(platform: Platform, directory: Path, runs: int, *, pull: bool) -> di
     return rows
 
 
-def measure_project(platform: Platform, directory: Path, runs: int) -> dict[str, Cost]:
-    context, base = Path(tempfile.mkdtemp(dir=directory), "app"), f"{platform.registry}/debian"
-    buildah = (
-        "buildah",
-        f"--root={context.parent}/store",
-        f"--runroot={context.parent}/run",
-        "--storage-driver=vfs",
-    )
+def push_base(platform: Platform, directory: Path, base: str) -> None:
+    buildah = ("buildah", f"--root={directory}/store", f"--runroot={directory}/run", "--storage-driver=vfs")
     platform.run(*buildah, "from", "--name=base", "scratch")
     platform.run(*buildah, "add", "base", str(deploy_project.base_archive()), "/")
     platform.run(
@@ -417,8 +473,18 @@ def measure_project(platform: Platform, directory: Path, runs: int) -> dict[str,
         "base",
         f"docker://{base}",
     )
+
+
+def measure_project(
+    platform: Platform, directory: Path, runs: int, sources: Sequence[Path]
+) -> dict[str, Cost]:
+    context, base = Path(tempfile.mkdtemp(dir=directory), "app"), f"{platform.registry}/debian"
+    if "latest" not in fetch(
+        platform.registry, path="/v2/debian/tags/list"
+    ):  # a round's sides share the storage
+        push_base(platform, context.parent, base)
     prefix = f"{platform.registry}/" if isinstance(platform, Docker) else "app-"
-    deploy_project.write(context, base, prefix, platform.machines[-1].name)
+    deploy_project.write(context, base, prefix, platform.machines[-1].name, sources)
     addresses = [
         f"{machine.address}:{port}"
         for name, port in deploy_project.PORTS.items()
@@ -426,6 +492,8 @@ def measure_project(platform: Platform, directory: Path, runs: int) -> dict[str,
     ]
     edit = partial(measure_edit, platform, context, addresses=addresses)
     rows = {"first deploy": edit(platform.deploy_project)}
+    if isinstance(platform, Docker):
+        platform.hold_network()
     (context / "requirements.txt").write_text("2")
     rows["a dependency changed"] = edit(platform.deploy_project)
     rows["one line changed"] = median_of(runs, partial(edit, platform.deploy_project))
@@ -461,6 +529,14 @@ def peak_memory(platform: Platform) -> Iterator[Counter[str]]:
     sample()
 
 
+def print_round(title: str, platform: Platform, rows: Mapping[str, Cost]) -> None:
+    seconds = ", ".join(f"{result.seconds:.1f}" for result in rows.values())
+    line = f"{title}: {seconds} s; load average {os.getloadavg()[0]:.1f}"
+    if platform.client not in platform.machines:
+        line += f"; the shaper was at most {read_worst_lateness(platform.lab):.0f} ms late"
+    print(line, flush=True)
+
+
 def print_costs(results: Mapping[str, Sequence[Mapping[str, Cost]]]) -> None:
     measures: dict[str, Callable[[Cost], float]] = {
         "seconds": lambda each: each.seconds,
@@ -486,11 +562,20 @@ def print_costs(results: Mapping[str, Sequence[Mapping[str, Cost]]]) -> None:
         print(f"{row:36}{largest(each.cpu, '.2f', 5)}")
 
 
+def print_timelines(results: Sequence[Mapping[str, Cost]]) -> None:
+    for row in results[0]:
+        median = sorted((rows[row] for rows in results), key=lambda result: result.seconds)[len(results) // 2]
+        print(f"\nthe checkout's median round: {row}")
+        responses = ((seconds, "a task serves the page") for seconds in median.responses)
+        for seconds, text in sorted([*median.timeline, *responses]):
+            print(f"{seconds:8.2f}  {text[:110]}")
+
+
 def largest(values: Counter[str], unit: str, count: int) -> str:
     return ", ".join(f"{name} {value:{unit}}" for name, value in values.most_common(count))
 
 
-def main() -> None:
+def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -506,16 +591,24 @@ def main() -> None:
     parser.add_argument(
         "--project", action="store_true", help="deploy three services on a Debian base instead"
     )
+    parser.add_argument("--distant", action="store_true", help=f"--project with {deploy_links.DESCRIPTION}")
+    parser.add_argument("--source-size", type=float, default=10, help="MB of source files with --distant")
     rounds.add_previous_option(parser)
     parser.add_argument("--sync-cost", action="store_true", help="also measure pyswarm without syncing")
     options = parser.parse_args()
-    sides: dict[str, Callable[[Path, contextlib.ExitStack], Platform]] = {
+    options.project |= options.distant
+    return options
+
+
+def main() -> None:
+    options = parse_options()
+    sides: dict[str, Callable[..., Platform]] = {
         version: partial(Pyswarm, version=version) for version in (rounds.CHECKOUT, *options.previous)
     }
     if options.sync_cost:
         library = ctypes.util.find_library("eatmydata")
         if not library:
-            parser.error("--sync-cost needs libeatmydata: apt-get install eatmydata")
+            raise SystemExit("--sync-cost needs libeatmydata: apt-get install eatmydata")
         sides["unsynced"] = partial(Pyswarm, version=rounds.CHECKOUT, preload=library)
     pulled = options.size * 5 // 2 if options.pull_size is None else options.pull_size
     if options.no_docker:
@@ -524,24 +617,33 @@ def main() -> None:
         sides["Docker"] = Docker
     subject = "three services" if options.project else f"{options.size} MB, pull of {pulled} MB"
     print(f"{subject}; load average {os.getloadavg()[0]:.1f} at the start")
-    measure_rows = measure_project if options.project else partial(measure, pull=bool(pulled))
+    sources = deploy_project.list_sources(options.source_size) if options.distant else []
+    if options.distant:
+        size = sum(source.stat().st_size for source in sources)
+        print(f"{len(sources)} source files of {size / 1e6:.1f} MB; {deploy_links.DESCRIPTION}")
+    measure_rows = (
+        partial(measure_project, sources=sources) if options.project else partial(measure, pull=bool(pulled))
+    )
     results: dict[str, list[dict[str, Cost]]] = {title: [] for title in sides}
     memory: dict[str, Counter[str]] = {}
     for number in range(options.rounds):
         with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="psdeploy-") as name:
+            order = rounds.in_turn(sides, number)
             if not options.project:
                 write_contexts(Path(name), options.size, pulled)
-            # Docker comes first, because it pushes the image that the others pull.
-            for title in sorted(rounds.in_turn(sides, number), key=lambda title: title != "Docker"):
+                order.sort(key=lambda title: title != "Docker")  # it pushes the image that the others pull
+            for title in order:
                 with contextlib.ExitStack() as stack:
-                    platform = sides[title](Path(name), stack)
+                    platform = sides[title](Path(name), stack, distant=options.distant)
                     with peak_memory(platform) as memory[title]:
                         results[title].append(measure_rows(platform, Path(name), options.runs))
-                print(f"{title} measured; load average {os.getloadavg()[0]:.1f}", flush=True)
+                    print_round(title, platform, results[title][-1])
     print_costs(results)
     print(f"\npeak MiB of one process (goal {MEMORY_GOAL})")
     for title, peaks in memory.items():
         print(f"{title:36}{largest(peaks, 'd', 6)}")
+    if options.distant:
+        print_timelines(results[rounds.CHECKOUT])
 
 
 if __name__ == "__main__":

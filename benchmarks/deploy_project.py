@@ -6,6 +6,8 @@ from __future__ import annotations
 import json
 import shutil
 import subprocess
+import sysconfig
+from collections.abc import Sequence
 from pathlib import Path
 
 PORTS = {"web": 8080, "worker": 8081, "scheduler": 8082}
@@ -28,10 +30,11 @@ RUN perl /install.pl
 FROM {base} AS app
 COPY busybox /usr/local/bin/
 COPY --from=dependencies /deps /deps
-COPY index.html /app/
+{copy_sources}COPY index.html /app/
 """ + "".join(
     f'\nFROM app AS {name}\nCMD ["busybox", "httpd", "-f", "-h", "/app", "-r", "{name}"]\n' for name in PORTS
 )
+_LIBRARY = Path(sysconfig.get_path("stdlib"))
 _ROOTFS_SCRIPT = Path(__file__).resolve().parent.parent / "examples" / "base" / "rootfs.sh"
 
 
@@ -42,10 +45,26 @@ def base_archive() -> Path:
     return cache / "rootfs.tar"
 
 
-def write(directory: Path, base: str, prefix: str, last_node: str) -> None:
+def list_sources(megabytes: float) -> list[Path]:
+    """Return real source files of at most this total size: the first of Python's standard library, without tests."""
+    sources, size = list[Path](), 0
+    for path in sorted(_LIBRARY.rglob("*.py")):
+        if {"site-packages", "test", "tests", "idle_test"}.isdisjoint(path.relative_to(_LIBRARY).parts):
+            size += path.stat().st_size
+            if size > megabytes * 1e6:
+                break
+            sources.append(path)
+    return sources
+
+
+def write(directory: Path, base: str, prefix: str, last_node: str, sources: Sequence[Path]) -> None:
     """`prefix` starts the names of the project's images."""
     directory.mkdir()
     shutil.copy("/bin/busybox", directory)
+    for source in sources:
+        target = directory / "src" / source.relative_to(_LIBRARY)
+        target.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy2(source, target)
     services = {
         name: {
             "build": {"context": ".", "target": name},
@@ -58,7 +77,7 @@ def write(directory: Path, base: str, prefix: str, last_node: str) -> None:
     }
     services["scheduler"]["deploy"]["placement"] = {"constraints": [f"node.hostname=={last_node}"]}
     files = {
-        "Dockerfile": DOCKERFILE.format(base=base),
+        "Dockerfile": DOCKERFILE.format(base=base, copy_sources="COPY src /app/src\n" if sources else ""),
         "install.pl": INSTALL,
         "requirements.txt": "1",
         "compose.yml": json.dumps({"services": services}),

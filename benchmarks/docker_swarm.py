@@ -19,6 +19,7 @@ from tests.e2e.cluster import until
 @dataclass(frozen=True, slots=True)
 class Swarm:
     directory: Path
+    lab: Lab
     machines: Sequence[Machine]
     hosts: Sequence[str]
     """The address of each machine's dockerd."""
@@ -27,9 +28,10 @@ class Swarm:
 
 @contextlib.contextmanager
 def docker_swarm(
-    managers: int, workers: int, flags: Callable[[Lab], Sequence[str]] = lambda _: ()
+    managers: int, workers: int, flags: Callable[[Lab], Sequence[str]] = lambda _: (), *, spare: int = 0
 ) -> Iterator[Swarm]:
-    """Start the Swarm, and wait until all its nodes are ready. `flags` returns further flags for dockerd."""
+    """Start the Swarm, and wait until all its nodes are ready. `flags` returns further flags for dockerd. The lab
+    gets `spare` more machines, without Docker."""
     with contextlib.ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="pspeer-", dir="/var/tmp")))
         name, subnet = lane.lab("p")
@@ -37,24 +39,25 @@ def docker_swarm(
             name=name,
             directory=directory / "lab",
             managers=managers,
-            workers=workers,
+            workers=workers + spare,
             subnet=subnet,
             join=False,
         )
         stack.callback(lab.down)
+        machines = lab.machines[: managers + workers]
         hosts = [
             stack.enter_context(
                 dockerd(
                     directory / each.name, each.argv(["env"]), (f"--cgroup-parent={each.cgroup}", *flags(lab))
                 )
             )
-            for each in lab.machines
+            for each in machines
         ]
         for machine in lab.machines:  # a manager without a quorum is slow to shut down
             stack.callback(machine.end_processes)
         engines = [stack.enter_context(docker.APIClient(base_url=host)) for host in hosts]
-        _join(lab.machines, engines)
-        yield Swarm(directory, lab.machines, hosts, engines)
+        _join(machines, engines)
+        yield Swarm(directory, lab, machines, hosts, engines)
 
 
 def _join(machines: Sequence[Machine], engines: Sequence[docker.APIClient]) -> None:
