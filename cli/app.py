@@ -132,6 +132,12 @@ class App:
         async with self.endpoint.connection(show_warning, synchronous=synchronous) as client:
             yield client
 
+    def learning_managers(self, client: Client) -> contextlib.AbstractAsyncContextManager[object]:
+        """Update the context's managers during the block, not after the command, which must not change them."""
+        from pyswarm.concurrency import run_concurrently
+
+        return run_concurrently(self.endpoint.learn(client)) if self.endpoint else contextlib.nullcontext()
+
     @contextlib.asynccontextmanager
     async def _this_machine(self, synchronous: bool) -> AsyncGenerator[Client]:
         """Connect to this machine's manager or, if it does not answer and the command allows it, to its agent."""

@@ -27,8 +27,7 @@ async def fetch_snapshot(
     client: Client, stack: str = "", gather: Gather = in_turn
 ) -> tuple[InfoResponse, Snapshot]:
     """Return the manager's description, and a snapshot of the cluster or of one stack (see `fetch_cluster`)."""
-    info = await client.info()
-    return info, await fetch_cluster(client, info, current_app().now(), stack, gather)
+    return await fetch_cluster(client, current_app().now(), stack, gather)
 
 
 async def fetch_summary(client: Client, stack: str) -> stacks.StackSummary:

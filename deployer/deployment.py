@@ -20,7 +20,7 @@ from deployer.builds.kept_listings import KeptListings
 from deployer.builds.node_choice import choose_build_node
 from deployer.builds.platforms import platform_warnings, with_build_platforms
 from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, ignore
-from deployer.fetching import complete_stack
+from deployer.fetching import complete_stack, reading_ahead
 from deployer.loading import Stack
 from deployer.previews import conversion as previews
 from deployer.rollout import Rollout, continues
@@ -89,14 +89,16 @@ async def deploy(
     client: Client, stack: Stack, options: Options | None = None, on_event: Listener = ignore
 ) -> DeployResponse:
     """Deploy a stack and wait until it runs. Raises NotConverged if the rollout fails."""
-    prepare = partial(Deployment.prepare, client, stack, options, on_event)
     async with abandoned_on_error(client, stack.name):
         with if_interrupted(on_event, "Nothing was deployed."):
-            deployment = await outlast_outages(
-                client, prepare, lambda text: on_event(Notice(text)), connected=False
-            )
-            for step in (deployment.check, deployment.open_preview, deployment.generate, deployment.build):
-                await outlast_outages(client, step, deployment.warn)
+            async with reading_ahead(client, stack.name) as reader:
+                prepare = partial(Deployment.prepare, reader, stack, options, on_event)
+                deployment = await outlast_outages(
+                    client, prepare, lambda text: on_event(Notice(text)), connected=False
+                )
+                steps = deployment.check, deployment.open_preview, deployment.generate, deployment.build
+                for step in steps:
+                    await outlast_outages(client, step, deployment.warn)
         with if_interrupted(
             on_event, f"The deploy may have begun: see `pyswarm stack history {stack.name}`."
         ):

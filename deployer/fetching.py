@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -13,12 +15,24 @@ from deployer.inputs import StackInputs
 from deployer.loading import Loader, Stack
 from deployer.previews import inputs as previews
 from pyswarm.compatibility import Feature
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.sops.keyring import Keyring
-from pyswarm.stack_names import owner_of
+from pyswarm.stack_names import owner_of, stack_filter
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+
+
+@asynccontextmanager
+async def reading_ahead(client: Client, stack: str) -> AsyncGenerator[Client]:
+    """Like `Client.sharing_reads`, and start a deploy's usual reads. One that fails raises only where it is needed."""
+    async with client.sharing_reads() as reader:
+        of_stack = reader.revisions(stack), reader.services([stack_filter(stack)])
+        async with run_concurrently(
+            *of_stack, reader.info(), reader.nodes(), reader.managers(), reader.volumes()
+        ):
+            yield reader
 
 
 async def fetch_inputs(client: Client, stack: str, preview: str | None = None) -> StackInputs:

@@ -106,8 +106,10 @@ class Rollout:
                     self.client, ids, SystemClock(), progress, self.timeout or revision.timeout or None
                 )
 
-        async with run_concurrently(report()):
-            ended = await releases.outcome(self.client, revision.stack, revision.number)
+        ended = revision
+        if revision.state != "succeeded":
+            async with run_concurrently(report()):
+                ended = await releases.outcome(self.client, revision.stack, revision.number)
         succeeded = ended.state == "succeeded"
         if not progress.latest or (succeeded and any(each.verdict != "stable" for each in progress.latest)):
             with suppress(PyswarmError):  # the watch trails the leader, whose outcome stands in any case

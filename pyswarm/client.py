@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing, asynccontextmanager, suppress
 from copy import copy
 from dataclasses import replace
 from pathlib import Path
@@ -271,6 +271,22 @@ class Client:
         other = copy(self)
         other._stub = self._stub.speaking_for(caller)
         return other
+
+    @asynccontextmanager
+    async def sharing_reads(self) -> AsyncGenerator[Self]:
+        """Yield a client that sends equal reads once, so that they can be started early and together.
+
+        It becomes an ordinary client after the block, or at its first call that may write. Until then, do not poll."""
+        from pyswarm.concurrency import end
+        from pyswarm.transport.shared_reads import SharedReads
+
+        other, shared = copy(self), SharedReads(self._stub)
+        other._stub = cast("Stub", shared)
+        try:
+            yield other
+        finally:
+            shared.stop_sharing()
+            await end(*shared.answers.values())
 
     # ------------------------------------------------------------------------------ objects
 

@@ -8,9 +8,10 @@ from cli.app import warn
 from pyswarm.backups import rehearsal
 
 if TYPE_CHECKING:
+    from pyswarm.api import InfoResponse
     from pyswarm.client import Client
 
 
-async def warn_if_rehearsal(client: Client) -> None:
-    if warning := rehearsal.warning((await client.info()).cluster):
+async def warn_if_rehearsal(client: Client, info: InfoResponse | None = None) -> None:
+    if warning := rehearsal.warning((info or await client.info()).cluster):
         warn(f"warning: {warning}")

@@ -86,7 +86,8 @@ def exec_command(
     keys = Keys(detach_keys)
 
     async def work(client: Client) -> int:
-        task = await running_task(client, await full_name(client, name, TASK))
+        async with app.learning_managers(client), client.sharing_reads() as reader:
+            task = await running_task(reader, await full_name(reader, name, TASK))
         start = ExecStart(
             task=task.id,
             argv=argv,

@@ -93,7 +93,8 @@ async def show_logs(
 
     del details  # pyswarm's log driver records no details, like Docker's json-file driver without labels.
     wanted = pattern(grep)
-    services, tasks = await chosen(client, names)
+    async with current_app().learning_managers(client):
+        services, tasks = await chosen(client, names)
     now = current_app().now()
     request = LogsRequest(
         services=tuple(service.id for service in services),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from dataclasses import asdict
 from typing import TYPE_CHECKING
@@ -16,9 +17,10 @@ from cli.lazy import GoCommand
 from cli.output.screen import allows_colour
 from cli.output.status import cluster_screen, stack_screen
 from cli.project import given_project, project_option, stack_argument
-from cli.summaries import entrance, fetch_snapshot, fetch_summary
+from cli.summaries import entrance, fetch_snapshot
 from pyswarm.backups.protection import protection
 from pyswarm.diagnosis.overview import summarize_cluster
+from pyswarm.diagnosis.stacks import summarize
 from pyswarm.errors import NoSuchObject
 from pyswarm.validation.stacks import check_name
 
@@ -58,19 +60,22 @@ async def stack_status(client: Client, name: str, format: str) -> None:
 
 
 async def _show_cluster(client: Client, format: str) -> None:
-    info, cluster = await fetch_snapshot(client)
+    async with current_app().learning_managers(client):
+        info, cluster = await fetch_snapshot(client, gather=asyncio.gather)
     now = cluster.now
     backups = protection(info.require_cluster(), info.state_backup, (), cluster.known.services.values(), now)
     overview = summarize_cluster(cluster, backups, entrance(info))
     _echo(json.dumps(asdict(overview), indent=2) if format == "json" else cluster_screen(overview, now))
-    await warn_if_rehearsal(client)
+    await warn_if_rehearsal(client, info)
 
 
 async def _show_stack(client: Client, name: str, format: str) -> None:
     from pyswarm.remote.wait import last_lines
 
     check_name(name)
-    stack = await fetch_summary(client, name)
+    async with current_app().learning_managers(client):
+        info, cluster = await fetch_snapshot(client, name, asyncio.gather)
+    stack = summarize(name, cluster, entrance(info))
     if not (stack.services or stack.previews or stack.preview) and stack.level == "healthy":
         raise NoSuchObject("stack", name, await suggestion(client, name))
     if format == "json":
@@ -79,7 +84,7 @@ async def _show_stack(client: Client, name: str, format: str) -> None:
         tasks = (problem.log_of for problem in stack.problems if problem.log_of)
         logs = {task: (await last_lines(client, task))[-_LOG_LINES:] for task in tasks}
         _echo(stack_screen(stack, current_app().now(), logs))
-    await warn_if_rehearsal(client)
+    await warn_if_rehearsal(client, info)
 
 
 def _echo(text: str) -> None:

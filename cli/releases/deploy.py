@@ -426,12 +426,15 @@ async def _plan_from_files(
 ) -> PlanReport:
     from deployer.deployment import Deployment
     from deployer.plan_report import plan_report
+    from pyswarm.concurrency import run_concurrently
 
     async with deploy_display() as show:
         deployment = await Deployment.prepare(client, stack, _options(options), show)
         if options["build"]:
             await deployment.build()
-    return await plan_report(deployment, format, unchanged=unchanged, built=options["build"])
+    # The client shares these reads with the plan, which would make them in turn.
+    async with run_concurrently(client.services(), client.networks(), client.secrets(), client.configs()):
+        return await plan_report(deployment, format, unchanged=unchanged, built=options["build"])
 
 
 def _show_plan(report: PlanReport) -> None:

@@ -69,15 +69,19 @@ def run_with_stack(
     deploying: bool = False,
 ) -> T:
     """Connect, load the stack or its preview, print what is used, and run `work`. Raises Invalid with all errors."""
+    from deployer.fetching import reading_ahead
     from deployer.inputs import StackInputs
 
     loader: Loader | None = None
     loaded: list[Stack] = []
 
     async def load_and_work(loader: Loader, client: Client) -> T:
-        loaded.append(await load(client, loader, preview))
-        show_loaded(loaded[0])
-        return await work(client, loaded[0])
+        with explained():
+            reading = reading_ahead(client, loader.name()) if preview is None else client.sharing_reads()
+        async with current_app().learning_managers(client), reading as reader:
+            loaded.append(await load(reader, loader, preview))
+            show_loaded(loaded[0])
+            return await work(reader, loaded[0])
 
     try:
         loader = make_loader(sources, name)

@@ -45,6 +45,7 @@ class Endpoint:
         self._certificate_of = context
         self._tunnel: Tunnel | None = None
         self._tried_first: Address | None = None
+        self._has_learned = False
 
     @property
     def login(self) -> Address | None:
@@ -80,7 +81,8 @@ class Endpoint:
                 yield client
                 if self.login != self._tried_first:
                     warn(f"{self._tried_first} is unavailable; used {self.login}")
-                await self.learn(client)
+                if not self._has_learned or self.login != self._tried_first:
+                    await self.learn(client)
 
     def _check_expiry(self, warn: Callable[[str], None]) -> None:
         """Raise Unavailable if the certificate has expired, because the managers would hang up without saying why."""
@@ -193,6 +195,7 @@ class Endpoint:
                 known = with_ssh_managers(known, managers, self.login)
             if known != stored:
                 known_nodes.save(self._context, known)
+            self._has_learned = True
 
 
 def with_ssh_managers(known: KnownNodes, managers: Sequence[Node], used: Address) -> KnownNodes:

@@ -33,14 +33,15 @@ async def in_turn(*requests: Coroutine[Any, Any, Any]) -> Sequence[Any]:
 
 
 async def fetch_cluster(
-    client: Client, info: InfoResponse, now: float, stack: str = "", gather: Gather = in_turn
-) -> Snapshot:
-    """Return a snapshot of the cluster. With `stack`, it has only that stack's services, tasks and revisions,
-    unless the stack has previews.
+    client: Client, now: float, stack: str, gather: Gather
+) -> tuple[InfoResponse, Snapshot]:
+    """Return the manager's description and a snapshot of the cluster. With `stack`, the snapshot has only that
+    stack's services, tasks and revisions, unless the stack has previews.
 
     By default the requests run in turn, which needs no event loop. With `asyncio.gather`, they take two round trips."""
     label = [stack_filter(stack)] if stack else []
-    nodes, services, tasks, volumes, revisions, repositories, previews = await gather(
+    info, nodes, services, tasks, volumes, revisions, repositories, previews = await gather(
+        client.info(),
         client.nodes(),
         client.services(label),
         client.tasks(label),
@@ -50,13 +51,16 @@ async def fetch_cluster(
         client.previews(),
     )
     if any(record.id == stack and record.previews for record in previews):
-        return await fetch_cluster(client, info, now, gather=gather)
+        return await fetch_cluster(client, now, "", gather)
 
     async def fetch_domains() -> Sequence[Domain]:
         return await client.domains() if has_domains(info.cluster, services) else ()
 
-    domains, paths = await gather(fetch_domains(), fetch_paths(client, nodes))
-    return Snapshot(
+    async def fetch_records() -> DnsResponse | None:
+        return None if stack else await fetch_dns(client, info)
+
+    domains, paths, dns = await gather(fetch_domains(), fetch_paths(client, nodes), fetch_records())
+    return info, Snapshot(
         known=Known(
             nodes={node.id: node for node in nodes}, services={service.id: service for service in services}
         ),
@@ -68,7 +72,7 @@ async def fetch_cluster(
         revisions=revisions[-1:] if stack else revisions,
         paths=paths,
         previews=previews,
-        dns=None if stack else await fetch_dns(client, info),
+        dns=dns,
     )
 
 
