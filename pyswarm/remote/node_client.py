@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 CHUNK = 256 * 1024
 """Bytes per message of an archive."""
+_OFFER_WAIT = 1.0
+"""Seconds for which a large upload waits to learn whether it may be compressed. Nodes before 0.7.0 do not say."""
 
 ProgressCallback = Callable[[str], None]
 
@@ -215,16 +217,28 @@ async def _replies(
     client: Client, command: NodeCommand, data: AsyncIterator[bytes] | None = None
 ) -> AsyncGenerator[NodeReply]:
     """Yield the replies up to and including the result. Raises the agent's error if one comes instead."""
-    compress = False
+    # A forwarded connection may mix secrets with a stranger's text, which compressed sizes would reveal.
+    offered = data is not None and command.verb != ForwardPort.verb
+    compress, on_reply = False, lambda: None
 
     async def inputs() -> AsyncIterator[NodeCommand]:
-        # A forwarded connection may mix secrets with a stranger's text, which compressed sizes would reveal.
-        yield replace(command, can_compress=data is not None and command.verb != ForwardPort.verb)
-        if data is not None:
+        nonlocal on_reply
+        if data is None:
+            yield command
+        else:
+            import asyncio
+
+            from pyswarm.concurrency import within
             from pyswarm.transport.compression import pack_pieces
 
+            decided = asyncio.Event()
+            on_reply = decided.set
+            yield replace(command, can_compress=offered)
             async for name, chunk in pack_pieces((("", chunk) async for chunk in data), lambda: compress):
                 yield NodeCommand(verb=name, data=chunk)
+                if offered and len(chunk) >= CHUNK // 4 and not decided.is_set():
+                    await within(_OFFER_WAIT, decided.wait())  # buffers would take megabytes meanwhile
+                    decided.set()
             yield NodeCommand(eof=True)
 
     async with aclosing(client.command(inputs())) as replies:
@@ -232,6 +246,7 @@ async def _replies(
             if reply.kind == "error":
                 raise reply.error()
             compress |= reply.kind == "compress"
+            on_reply()
             yield reply
             if reply.kind == "result":
                 return

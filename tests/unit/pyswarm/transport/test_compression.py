@@ -11,6 +11,7 @@ import zstandard
 
 from node_agent.command_exchange import on
 from node_agent.commands.run import Commands
+from pyswarm.api import NodeReply
 from pyswarm.api.node_commands import ForwardPort, LoadImages
 from pyswarm.errors import Invalid
 from pyswarm.remote import node_client
@@ -96,3 +97,24 @@ async def test_an_upload_is_compressed_once_the_node_agrees(asked, older_node, c
     await node_client.ask(SimpleNamespace(command=command), asked, data=upload(), say=lambda _: started.set())
     assert arrived == TEXT
     assert len(sent) < len(TEXT) / 2 if compressed else sent == TEXT
+
+
+async def test_a_large_upload_does_not_run_ahead_of_the_agreement():
+    names = []
+
+    async def buffer(messages):
+        names.extend([message.verb async for message in messages if message.data])
+
+    async def command(messages):
+        buffering = asyncio.create_task(buffer(messages))
+        await asyncio.sleep(0)
+        yield NodeReply(kind="compress")
+        await buffering
+        yield NodeReply(kind="result", text="{}")
+
+    async def upload():
+        for _ in range(3):
+            yield bytes(node_client.CHUNK)
+
+    await node_client.ask(SimpleNamespace(command=command), LoadImages(), data=upload())
+    assert names == ["", ZSTD, ZSTD]
