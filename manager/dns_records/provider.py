@@ -15,6 +15,7 @@ from typing import Any, Protocol
 
 from manager.dns_records.quotas import DEFAULT_QUOTA, QUOTAS
 from manager.dns_records.zone import Change, Record, Zone
+from manager.routing.certificate_sources import is_public_name
 from manager.state import View
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
@@ -132,7 +133,8 @@ class _Session:
     async def list(self, zone: str) -> Zone:
         records = await self._call("list", LIST_TIMEOUT, zone=zone)
         # A private zone is not meant to be the one that the public sees.
-        if self._adapted and not self._settings.private_addresses and zone not in self._delegations:
+        is_public = is_public_name(zone) and not self._settings.private_addresses
+        if self._adapted and is_public and zone not in self._delegations:
             self._delegations[zone] = await self._call("find_other_servers", zone=zone)
         return Zone(
             zone,

@@ -73,7 +73,11 @@ def source_of(route: Route, settings: AcmeSettings) -> CertificateSource:
 def _ca_may_sign(host: str, settings: AcmeSettings) -> bool:
     if _under(host, _LOCAL):
         return False
-    return bool(settings.directory) or ("." in host.removeprefix("*.") and not _under(host, _NOT_PUBLIC))
+    return bool(settings.directory) or is_public_name(host)
+
+
+def is_public_name(host: str) -> bool:
+    return "." in host.removeprefix("*.") and not _under(host, (*_LOCAL, *_NOT_PUBLIC))
 
 
 def _under(host: str, zones: Iterable[str]) -> bool:
