@@ -43,7 +43,7 @@ class ProbeResult(enum.Enum):
     SILENT = "silent"
 
 
-async def until_gone(address: str, call_members: Callable[[], Awaitable[object]]) -> None:
+async def until_gone(address: str, call_members: Callable[[], Awaitable[object]]) -> bool:
     """Return once an address (host:port) that has responded during this call stops responding. `call_members` sends
     the Raft members a request, because two Raft followers may otherwise exchange nothing for seconds."""
     host, port = hostport.split(address)
@@ -52,11 +52,11 @@ async def until_gone(address: str, call_members: Callable[[], Awaitable[object]]
         sign = await asyncio.to_thread(probe, address)
         known |= sign is ProbeResult.ANSWERED
         if known and sign is ProbeResult.REFUSED:
-            return
+            return False
         if known and sign is ProbeResult.SILENT:
             async with run_concurrently(call_members()):
                 if not await responding_hosts({host}, port):
-                    return
+                    return True
         await asyncio.sleep(PERIOD)
 
 

@@ -96,9 +96,9 @@ class Listing:
     """The revision of the listing. Watch for changes after it."""
 
 
-UntilGone = Callable[[str], Awaitable[None]]
+UntilGone = Callable[[str], Awaitable[bool]]
 """A function that takes the name of a candidate in the leader election, and returns once that candidate's process
-appears to be gone. A false alarm is safe: at worst, a live leader loses its leadership."""
+appears to be gone: True if it is only silent. A false alarm is safe: at worst, a live leader loses its leadership."""
 
 
 class Records(Protocol):

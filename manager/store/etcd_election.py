@@ -8,6 +8,7 @@ import logging
 import math
 from collections.abc import AsyncGenerator, Callable, Coroutine, Sequence
 from contextlib import aclosing, asynccontextmanager
+from functools import partial
 
 from manager.store import (
     NOT_LEADING,
@@ -17,7 +18,8 @@ from manager.store import (
     Leadership,
     UntilGone,
 )
-from manager.store.etcd_client import LEASE_GRANT, LEASE_REVOKE, RANGE, TXN, EtcdClient
+from manager.store.etcd_client import LEASE_GRANT, LEASE_REVOKE, LEASE_TTL, RANGE, TXN, EtcdClient
+from manager.store.etcd_lease import DISTANT_TTL
 from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import (
     Keys,
@@ -35,8 +37,9 @@ _OBJECTS_PER_LEASE_SECOND, _MAX_SIZE_LEASE = 1000, 10.0
 `_MAX_SIZE_LEASE` seconds."""
 _SIZE_CHECK = 60.0
 """The most seconds between checks of whether the lease must be longer."""
-_DISTANT_ROUND_TRIP, _DISTANT_LEASE = 0.01, 15.0
-"""Beyond this round trip to a member, the lease outlasts several retransmissions through a full queue."""
+_DISTANT_ROUND_TRIP = 0.01
+"""Beyond this round trip to a member, the lease has `DISTANT_TTL`."""
+_MISSED_RENEWALS = 5
 _EVICT_TIMEOUT = 0.4
 """The timeout in seconds for one attempt to revoke another candidate's lease."""
 _RETRY = 0.2
@@ -50,6 +53,9 @@ class Election:
         """Set up the election. `ended` is called whenever this process stops being a candidate or the leader. Its
         argument is the etcd key that represented this process in the election."""
         self._client = client
+        self._call_briefly = partial(
+            client.call, repeatable=True, timeout=_EVICT_TIMEOUT, attempt=_EVICT_TIMEOUT
+        )
         self._keys = keys
         self._ended = ended
         self._abandoned: set[int] = set()
@@ -94,7 +100,7 @@ class Election:
         for connection in await asyncio.to_thread(list_connections, hosts):
             if connection.since_sent < 3.0:  # an idle connection's measurement is out of date
                 fastest[connection.host] = min(connection.round_trip, fastest.get(connection.host, math.inf))
-        return _DISTANT_LEASE if max(fastest.values(), default=0.0) > _DISTANT_ROUND_TRIP else 0.0
+        return DISTANT_TTL if max(fastest.values(), default=0.0) > _DISTANT_ROUND_TRIP else 0.0
 
     async def _keep_lease_sized(self, fence: Fence, lease: _Lease, min_ttl: float) -> None:
         """Keep adjusting the TTL of the leader's etcd lease, until cancelled.
@@ -205,26 +211,49 @@ class Election:
         if until_gone is None:
             await until_deleted
             return
-        async with run_concurrently(until_deleted, until_gone(predecessor.value.decode())) as (deleted, gone):
+
+        async def until_dead() -> None:
+            while await until_gone(predecessor.value.decode()) and await self._keeps_renewing(
+                predecessor.key
+            ):
+                log.info("manager %s does not answer here, but renews its lease", predecessor.value.decode())
+
+        async with run_concurrently(until_deleted, until_dead()) as (deleted, gone):
             await until_first(deleted, gone)
             if not deleted.done():
                 gone.result()
                 log.warning("evicting manager %s: its process or machine is gone", predecessor.value.decode())
-                async with run_concurrently(self._evict(predecessor.lease)):
-                    await deleted
+                async with run_concurrently(self._evict(predecessor.key)) as (evicted,):
+                    await until_first(deleted, evicted)  # the watch may be connected to the dead machine
+                    (deleted if deleted.done() else evicted).result()
+                    return
             deleted.result()
 
-    async def _evict(self, lease: int) -> None:
-        """Revoke the lease of an election candidate whose process is dead. The request is retried until it succeeds,
-        because etcd's members may be electing a new Raft leader at the same time, and can lose requests while they
-        do."""
-        request = pb.LeaseRevokeRequest(ID=lease)
+    async def _find_lease(self, key: bytes) -> int | None:
+        """Return the current lease of a candidate's key, which moves when its TTL changes."""
+        held = await self._call_briefly(RANGE, pb.RangeRequest(key=key, serializable=True))
+        return held.kvs[0].lease if held.kvs else None
+
+    async def _keeps_renewing(self, key: bytes) -> bool:
+        """Watch a distant leader's lease for some seconds. On a local network, that would outlast the lease."""
+        if not await self._lease_for_distance():
+            return False
+        for _ in range(2 * _MISSED_RENEWALS):  # twice, because a Raft election restarts the countdown
+            with contextlib.suppress(Unavailable):
+                request = pb.LeaseTimeToLiveRequest(ID=await self._find_lease(key))
+                lease = await self._client.call(LEASE_TTL, request, repeatable=True)
+                if lease.grantedTTL == DISTANT_TTL and lease.grantedTTL - lease.TTL > _MISSED_RENEWALS:
+                    return False
+            await asyncio.sleep(1.0)
+        return True
+
+    async def _evict(self, key: bytes) -> None:
+        """Revoke a dead candidate's lease until its key is gone: etcd can lose requests during a Raft election."""
         while True:
             with contextlib.suppress(Unavailable, NotFound):
-                await self._client.call(
-                    LEASE_REVOKE, request, repeatable=True, timeout=_EVICT_TIMEOUT, attempt=_EVICT_TIMEOUT
-                )
-                return
+                if (lease := await self._find_lease(key)) is None:
+                    return
+                await self._call_briefly(LEASE_REVOKE, pb.LeaseRevokeRequest(ID=lease))
             await asyncio.sleep(0.05)
 
     async def _predecessor(self, created: int) -> tuple[pb.KeyValue, int] | None:

@@ -26,6 +26,9 @@ HUNG_AFTER = 15.0
 LOOP_CHECK_PERIOD = 3.0
 """Seconds between checks that the event loop is alive."""
 
+DISTANT_TTL = 15.0
+"""The TTL among distant members, which outlasts several retransmissions through a full queue. Such a lease is renewed
+every second, as a sign of life for a successor that cannot reach the leader."""
 CLOSE_STREAM_INTERVAL, MAX_INTERVAL = 5.0, 10.0
 """Two thresholds for the interval, in seconds, between renewals of an etcd lease.
 
@@ -89,7 +92,7 @@ class Renewals:
             while self._renewed():
                 if time.monotonic() - self._seen > LOOP_CHECK_PERIOD:
                     self._in_loop(self._alive)
-                pause = min(self._ttl / 3, MAX_INTERVAL)
+                pause = 1.0 if self._ttl == DISTANT_TTL else min(self._ttl / 3, MAX_INTERVAL)
                 if pause >= CLOSE_STREAM_INTERVAL:
                     self._close_stream()
                     pause = in_step(pause)

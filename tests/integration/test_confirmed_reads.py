@@ -15,6 +15,7 @@ from manager.planner import Transaction
 from manager.state import State, View
 from manager.store import Deposed, Leadership, Put
 from manager.store.etcd import EtcdStore
+from manager.store.etcd_election import Election
 from pyswarm.clock import SeededIds, SystemClock
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import ManagerStatus, Node, Task
@@ -167,3 +168,25 @@ async def test_a_dead_leader_is_replaced_before_its_lease_expires(store: EtcdSto
             with pytest.raises(Deposed):
                 await store.commit([Put(task("t1"))], first.fence)
             await store.commit([Put(task("t1"))], second.fence)
+
+
+@pytest.mark.parametrize("is_renewed", [True, False])
+async def test_a_silent_distant_leader_stays_while_it_renews_its_moved_lease(store, monkeypatch, is_renewed):
+    monkeypatch.setattr(Election, "_lease_for_distance", AsyncMock(return_value=NEVER))
+    monkeypatch.setattr("manager.store.etcd_election.DISTANT_TTL", NEVER)
+    monkeypatch.setattr("manager.store.etcd_election._MISSED_RENEWALS", 2)
+    monkeypatch.setattr("manager.store.etcd_lease.DISTANT_TTL", NEVER if is_renewed else 0)
+    verdicts = []
+
+    async def until_gone(candidate):
+        """Find it silent, and if that does not evict it, find its process gone."""
+        await first.set_lease_ttl(NEVER)
+        verdicts.append(not verdicts)
+        return verdicts[-1]
+
+    async with (
+        store.campaign("first", 2 * NEVER) as first,
+        asyncio.timeout(DEADLINE),
+        store.campaign("second", NEVER, until_gone),
+    ):
+        assert verdicts == ([True, False] if is_renewed else [True])
