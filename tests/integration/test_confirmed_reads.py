@@ -187,6 +187,7 @@ async def test_a_silent_distant_leader_stays_while_it_renews_its_moved_lease(sto
     async with (
         store.campaign("first", 2 * NEVER) as first,
         asyncio.timeout(DEADLINE),
-        store.campaign("second", NEVER, until_gone),
+        store.campaign("second", NEVER, until_gone) as second,
     ):
+        await second.confirm()
         assert verdicts == ([True, False] if is_renewed else [True])
