@@ -246,7 +246,7 @@ class Worker:
             self._preflights.pop(successor_id).cancel()
         for successor in successors:
             if (old := preflights.get(successor.id)) is not None and successor.id not in self._preflights:
-                work = preflight.run(self._context, successor, old.assigned.report_preflight)
+                work = preflight.run(self._context, successor, old.assigned)
                 self._preflights[successor.id] = self._spawn(work, f"preflight {successor.id}")
 
     def _unassign(self, supervisor: Supervisor) -> None:

@@ -246,9 +246,10 @@ def of_status(
         )
     if code == UNIMPLEMENTED:
         return UnknownRequest(
-            f"the manager or node does not know this request ({text}), because it runs an older version: run "
+            "the manager or node does not know this request, because it runs an older version: run "
             "`pyswarm upgrade` first"
         )
     if code in (UNAVAILABLE, CANCELLED):
         return Disconnected()
-    return PermissionDenied(text) if code == UNAUTHENTICATED else PyswarmError(text)
+    failure = PermissionDenied if code == UNAUTHENTICATED else PyswarmError
+    return failure(f"the request failed with gRPC status {code}: try again, or see the manager's log")

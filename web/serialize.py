@@ -51,7 +51,7 @@ def _task(task: Task) -> dict[str, Any]:
     """Serialize only the fields that lists and tiles show, because there can be thousands of tasks."""
     status = task.status
     shown: dict[str, Any] = {"state": _enum_name(status.state), "timestamp": int(status.timestamp)}
-    for name in ("err", "health", "paused", "exit_code"):
+    for name in ("err", "health", "paused", "exit_code", "image_transfer"):
         value = getattr(status, name)
         if value not in ("", None, False):
             shown[name] = value

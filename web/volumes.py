@@ -10,6 +10,7 @@ from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Volume
 from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.operations.backups.on_request import back_up_volume
+from pyswarm.operations.backups.progress import transfer_of
 from pyswarm.remote.node_client import ready
 from pyswarm.remote.volume_deletion import remove_volume
 from pyswarm.remote.volumes import Copy, all_copies
@@ -37,6 +38,12 @@ def _copy(copy: Copy, volume: Volume) -> dict[str, object]:
         "use": copy.use(volume),
         "copied_at": copy.copied_at,
     }
+
+
+async def transfer(call: Call) -> web.StreamResponse:
+    """Return the bytes that have arrived in the current pass of the volume's move."""
+    progress = await transfer_of(call.client, await call.get_object(Volume))
+    return json_response({"done": progress.done if progress else 0, "at": call.clock.monotonic()})
 
 
 async def protection(call: Call) -> web.StreamResponse:
@@ -102,6 +109,7 @@ async def remove(call: Call) -> web.StreamResponse:
 ROUTES = (
     Route("POST", "/api/volumes", create, needs="operator"),
     Route("GET", "/api/volumes/copies", copies),
+    Route("GET", "/api/volumes/{id}/transfer", transfer, needs="operator"),
     Route("GET", "/api/volumes/protection", protection),
     Route("POST", "/api/volumes/{id}/move", move, needs="operator"),
     Route("POST", "/api/volumes/{id}/fail-over", fail_over, needs="operator"),

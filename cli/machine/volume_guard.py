@@ -10,7 +10,6 @@ from collections.abc import Awaitable, Callable
 
 from cli.output.status_line import StatusLine
 from pyswarm.api import HeldVolumesResponse
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.risks.held_volumes import describe, move_progress, move_remedy, refusal
 
@@ -61,7 +60,7 @@ async def _wait_for_moves(
     ask: AskLeader, held: HeldVolumesResponse, status: StatusLine, override: str
 ) -> HeldVolumesResponse:
     try:
-        async with run_concurrently(status.tick()):
+        async with status.ticking():
             while step := move_progress(held):
                 status.show(step)
                 await asyncio.sleep(POLL_INTERVAL)
@@ -71,8 +70,6 @@ async def _wait_for_moves(
             f"lost contact with the managers while volumes were moving ({error}), so this node has not left: "
             f"try again, or use `{override}`"
         ) from error
-    finally:
-        status.clear()
     return held
 
 

@@ -100,7 +100,7 @@ class View:
 
 
 class _Lines(View):
-    """A progress display for pipes, which prints each service's causes, canary phase and outcome."""
+    """A progress display for pipes, which prints each service's causes, canary phase, image transfers and outcome."""
 
     def __init__(self, out: TextIO) -> None:
         self._out = out
@@ -114,6 +114,9 @@ class _Lines(View):
         for progress in found:
             if progress.phase:
                 self._print_once(f"{progress.name}: {progress.phase}")
+            for lag in progress.lagging[:MOST_REASONS]:
+                if lag.receives_image:
+                    self._print_once(reason_of(lag))
             if progress.verdict != "stable":
                 self._awaited.add(progress.name)
             elif not waiting and progress.name in self._awaited:

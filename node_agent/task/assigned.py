@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from node_agent.interfaces import Exit
+from node_agent.interfaces import Exit, ImagePort
 from node_agent.task import lifecycle
 from node_agent.task.records import Records
 from pyswarm.clock import Clock
+from pyswarm.concurrency import until_first
 from pyswarm.objects import PreflightResult, Reason, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
+from pyswarm.transport.meter import TransferMeter
 
 
 class AssignedTask:
@@ -50,6 +53,7 @@ class AssignedTask:
         continues = state == self.status.state and changes.keys() in (
             {"paused"},
             {"preflight"},
+            {"image_transfer"},
             {"written_volumes"},
             {"changed_files"},
             {"database_paths"},
@@ -70,6 +74,21 @@ class AssignedTask:
         """Add to the status the result of checking whether the replacement task could start (the preflight)."""
         if not terminal(self.status.state):
             self.set_status(self.status.state, preflight=result)
+
+    async def report_transfer(self, pull: asyncio.Future[Any], images: ImagePort) -> None:
+        """Show in the status how much has arrived from other nodes, until `pull` is done."""
+
+        def report(amount: str) -> None:
+            if amount != self.status.image_transfer and not terminal(self.status.state):
+                self.set_status(self.status.state, image_transfer=amount)
+
+        meter = TransferMeter(report, interval=5.0, clock=self._clock)  # the managers store each report
+        try:
+            while not pull.done():
+                meter.update(images.count_arriving_bytes())
+                await until_first(pull, timeout=1.0)
+        finally:
+            report("")
 
     def fail(self, error: Reason) -> None:
         """Fail the task: REJECTED before the start, FAILED after it."""

@@ -8,13 +8,14 @@ reserved resources or IP address (`manager.orchestrator.preflight`). The check i
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
 
 from node_agent.task import lifecycle, project_files
+from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext
 from node_agent.task.lifecycle import pull_error
 from node_agent.task.preparation import Preparation
 from node_agent.threads import in_thread
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import PreflightResult, Reason, Task
 from pyswarm.status.codes import Code
@@ -23,18 +24,18 @@ from pyswarm.status.reasons import reason
 _log = logging.getLogger(__name__)
 
 
-async def run(context: NodeContext, successor: Task, report: Callable[[PreflightResult], None]) -> None:
-    """Pull the images of the replacement task `successor`, check its settings and bind mounts, and report the
-    result.
-    """
+async def run(context: NodeContext, successor: Task, old: AssignedTask) -> None:
+    """Pull the images of `successor`, check its settings and bind mounts, and report in the status of `old`."""
     try:
-        error = await _check(context, successor)
+        async with run_concurrently(_check(context, successor)) as (check,):
+            await old.report_transfer(check, context.images)
+            error = await check
     except PyswarmError as refusal:
         error = lifecycle.start_error(refusal)
     except Exception as crash:  # any error fails only this successor
         _log.exception("unexpected error while checking whether task %s can start", successor.id)
         error = reason(Code.AGENT_ERROR, step="preflight", detail=repr(crash))
-    report(PreflightResult(task_id=successor.id, error=error))
+    old.report_preflight(PreflightResult(task_id=successor.id, error=error))
 
 
 async def _check(context: NodeContext, successor: Task) -> Reason | None:

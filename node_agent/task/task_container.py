@@ -21,13 +21,10 @@ from pyswarm.rules.stopping import grace_period
 from pyswarm.specs import ContainerSpec, PortConfig, ResourceRequirements
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.transport.meter import TransferMeter
 from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 _log = logging.getLogger(__name__)
 
-_PULL_REPORT = 5.0
-"""Seconds between two reports of a pull's progress. The managers store each one."""
 _SLOW_PULL = 0.3
 """Seconds after which a task that is waiting for its image reports the pull in its status."""
 
@@ -122,21 +119,11 @@ class TaskContainer:
             if not pull.done():
                 name = spec.image.partition("@")[0]
                 self._assigned.set_status(TaskState.PREPARING, message=f"pulling image {name}")
-                await self._report_transfer(pull, name)
+                await self._assigned.report_transfer(pull, self._context.images)
             try:
                 return await pull
             except PyswarmError as error:
                 raise StepFailed(pull_error(error, spec.image)) from error
-
-    async def _report_transfer(self, pull: asyncio.Future[ImageConfig], name: str) -> None:
-        def report(amount: str) -> None:
-            self._assigned.set_status(TaskState.PREPARING, message=f"pulling image {name}: {amount}")
-
-        meter = TransferMeter(report, _PULL_REPORT, self._context.clock)
-        while not pull.done():
-            if size := self._context.images.count_arriving_bytes():
-                meter.update(size)
-            await until_first(pull, timeout=1.0)
 
     # ------------------------------------------------------------------------------------ start
 

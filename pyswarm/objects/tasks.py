@@ -114,6 +114,8 @@ class TaskStatus(Message):
     """A starting task's last failed health check after its start period. It holds while `message` is its text."""
     database_paths: tuple[str, ...] = ()
     """The targets of the writable volume mounts in which the node has seen a known database's files."""
+    image_transfer: str = ""
+    """The bytes and rate, for display, while another node sends the image of this task or of its preflight check."""
 
 
 @cache

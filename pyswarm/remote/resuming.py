@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 MAX_OUTAGE = 120.0
-"""Seconds for which a deploy waits for a lost connection to return."""
+"""Seconds for which a command waits for a lost connection to return."""
 RETRY_FOR = 30.0
 """Seconds without a leader after which a stream fails."""
 PAUSE = 0.2
@@ -69,7 +69,12 @@ class RetryWindow:
 
 
 async def outlast_outages(
-    client: Client, work: Callable[[], Awaitable[T]], warn: Callable[[str], object], *, connected: bool = True
+    client: Client,
+    work: Callable[[], Awaitable[T]],
+    warn: Callable[[str], object],
+    *,
+    connected: bool = True,
+    advice: str = "run the command again to continue",
 ) -> T:
     """Run `work`, and run it again whenever a lost connection has returned. It must be safe to repeat.
 
@@ -85,7 +90,7 @@ async def outlast_outages(
             try:
                 await retries.wait_for_leader(client, error)
             except Unavailable:
-                raise Disconnected(f"{error}: run the command again to continue") from None
+                raise Disconnected(f"{error}: {advice}") from None
 
 
 async def log_lines(

@@ -15,6 +15,8 @@ from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.moved import moved_names
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
+from pyswarm.remote.resuming import outlast_outages
+from pyswarm.status.codes import Code
 from pyswarm.status.reasons import move_failure
 from pyswarm.volume_owners import display_name
 
@@ -103,26 +105,31 @@ def copy_from_row(node: Node, row: Mapping[str, Any]) -> Copy:
 
 
 async def arrived(client: Client, volume: Volume, say: Callable[[str], object] = str) -> None:
-    """Wait until the volume's current move or restore has finished, and call `say` with the name of each phase.
+    """Wait until the volume's current move or restore has finished, and call `say` with each phase or outage.
 
     Raises Conflict if the operation fails, or if another change to the volume interrupts it.
     """
     requested, current, phase = volume.move, volume, ""
     if requested is None:
         return
+
+    def report(step: str) -> None:
+        nonlocal phase
+        if step != phase:
+            say(phase := step)
+
+    advice = f"the managers continue without this command, see `pyswarm why {volume.spec.name}`"
     while current.move is not None and current.move.since == requested.since:
-        if current.move.phase != phase:
-            say(phase := current.move.phase)
+        report(current.move.phase)
         await client.wait_for_change(("type", "volume"))
-        current = await client.get(Volume, current.id)
+        current = await outlast_outages(client, lambda: client.get(Volume, volume.id), report, advice=advice)
     if current.trouble or current.move is not None or current.node_id != requested.to or current.started_from:
         why = f"another change to the volume interrupted it; see `pyswarm why {current.spec.name}`"
         if failure := move_failure(current):
-            why = (
-                failure.argument("detail")
-                if failure.argument("volume") == current.spec.name
-                else failure.text
-            )
+            is_own = failure.argument("volume") == current.spec.name
+            why = failure.argument("detail") if is_own else failure.text
+            if failure.find(Code.MOVE_NODE_UNREACHABLE):
+                why += ": run the command again when `pyswarm node ls` shows it as Ready"
         raise Conflict(f"volume {current.spec.name} was not {move_outcome(requested)}: {why}")
 
 

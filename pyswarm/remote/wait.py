@@ -16,6 +16,7 @@ from pyswarm.diagnosis.convergence.progress import Lagging, Progress, Verb, asse
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Node, Reason, Service, Task, TaskState, alive
 from pyswarm.printable import plain_lines
+from pyswarm.remote.resuming import MAX_OUTAGE
 from pyswarm.rules.up_to_date import Known
 from pyswarm.status.wording import plain_text
 
@@ -84,7 +85,7 @@ class _Watched:
                 failures += 1
             except Unavailable:
                 failures += 1
-                if failures > 30:
+                if failures > MAX_OUTAGE:  # about one attempt a second
                     raise
             await asyncio.sleep(min(0.1 * failures, 1.0))
 

@@ -742,7 +742,7 @@ def advice(*reasons: Reason | None, name: str = "") -> str:
     remedy = "" if best is None else _render(ADVICE[best], Fields(by_code[best], name=name))
     # The scheduler does not check the constraints of unavailable nodes, so one of them may match.
     if best == Code.CONSTRAINT_UNMET and by_code.keys() & _NODE_LOST:
-        return f"If a matching node is down, start it. Otherwise: {remedy}"
+        return f"If a matching node is down, start it, and repeat a failed deploy. Otherwise: {remedy}"
     if best == Code.CONSTRAINT_UNMET and by_code.keys() & _NODE_INACTIVE:
         return f"If a matching node is drained or paused, activate it. Otherwise: {remedy}"
     return remedy

@@ -23,10 +23,10 @@ class TransferMeter:
 
     def update(self, done: int) -> None:
         now = self._clock.monotonic()
-        if not self._samples or done < self._done:  # the transfer begins, or begins again
+        if not self._samples or not done or done < self._done:  # the transfer begins, or begins again
             self._samples.clear()
             self._samples.append((now, done))
-        elif done and now - self._samples[-1][0] >= self._interval:
+        elif now - self._samples[-1][0] >= self._interval:
             since, before = self._samples[0]
             self._samples.append((now, done))
             self._report(f"{decimal_size(done)}, {decimal_size((done - before) // (now - since))}/s")

@@ -1477,7 +1477,7 @@ class PreflightResult(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., error: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
 
 class TaskStatus(_message.Message):
-    __slots__ = ("state", "timestamp", "message", "err", "container_id", "pid", "exit_code", "oom_killed", "health", "ports", "started_at", "finished_at", "running_since", "offline_restarts", "paused", "image_id", "reason", "image_volumes", "image_ports", "preflight", "previous_exit_code", "written_volumes", "changed_files", "lost_at", "failed_check", "database_paths")
+    __slots__ = ("state", "timestamp", "message", "err", "container_id", "pid", "exit_code", "oom_killed", "health", "ports", "started_at", "finished_at", "running_since", "offline_restarts", "paused", "image_id", "reason", "image_volumes", "image_ports", "preflight", "previous_exit_code", "written_volumes", "changed_files", "lost_at", "failed_check", "database_paths", "image_transfer")
     STATE_FIELD_NUMBER: _ClassVar[int]
     TIMESTAMP_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -1504,6 +1504,7 @@ class TaskStatus(_message.Message):
     LOST_AT_FIELD_NUMBER: _ClassVar[int]
     FAILED_CHECK_FIELD_NUMBER: _ClassVar[int]
     DATABASE_PATHS_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_TRANSFER_FIELD_NUMBER: _ClassVar[int]
     state: TaskState
     timestamp: float
     message: str
@@ -1530,7 +1531,8 @@ class TaskStatus(_message.Message):
     lost_at: float
     failed_check: Reason
     database_paths: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., timestamp: _Optional[float] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., container_id: _Optional[str] = ..., pid: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., health: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., started_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., running_since: _Optional[float] = ..., offline_restarts: _Optional[int] = ..., paused: _Optional[bool] = ..., image_id: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., image_volumes: _Optional[_Iterable[str]] = ..., image_ports: _Optional[_Iterable[int]] = ..., preflight: _Optional[_Union[PreflightResult, _Mapping]] = ..., previous_exit_code: _Optional[int] = ..., written_volumes: _Optional[_Iterable[str]] = ..., changed_files: _Optional[_Iterable[str]] = ..., lost_at: _Optional[float] = ..., failed_check: _Optional[_Union[Reason, _Mapping]] = ..., database_paths: _Optional[_Iterable[str]] = ...) -> None: ...
+    image_transfer: str
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., timestamp: _Optional[float] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., container_id: _Optional[str] = ..., pid: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., health: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., started_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., running_since: _Optional[float] = ..., offline_restarts: _Optional[int] = ..., paused: _Optional[bool] = ..., image_id: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., image_volumes: _Optional[_Iterable[str]] = ..., image_ports: _Optional[_Iterable[int]] = ..., preflight: _Optional[_Union[PreflightResult, _Mapping]] = ..., previous_exit_code: _Optional[int] = ..., written_volumes: _Optional[_Iterable[str]] = ..., changed_files: _Optional[_Iterable[str]] = ..., lost_at: _Optional[float] = ..., failed_check: _Optional[_Union[Reason, _Mapping]] = ..., database_paths: _Optional[_Iterable[str]] = ..., image_transfer: _Optional[str] = ...) -> None: ...
 
 class Task(_message.Message):
     __slots__ = ("id", "meta", "service_id", "slot", "node_id", "spec", "spec_version", "service_name", "service_labels", "endpoint", "status", "desired_state", "networks", "assigned_generic", "job_iteration", "not_before", "restarts", "window_start", "window_restarts", "waiting_for", "slot_volumes", "backoff", "layer", "evicted", "rollout", "waiting_reason", "failing_since", "proxied", "preflight_for", "first_start_deadline", "route_ports", "tls_ports", "replica_hostname", "unproven", "inherited_volumes", "held", "held_by", "shared_mounts")

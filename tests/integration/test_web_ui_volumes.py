@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from playwright.sync_api import expect
 
-from pyswarm.objects import Cluster, Volume
+from pyswarm.objects import Cluster, Volume, VolumeMove
 from pyswarm.specs import BackupSpec, VolumeSpec
 from tests.e2e.browser import check, open_web_ui
 from tests.integration.sample_cluster import NODES
@@ -20,6 +20,20 @@ OBJECTS = (
     Volume(id="v", spec=VolumeSpec(name="data", backup=BackupSpec(to="/b", secret="s")), node_id=HOME.id),
     Volume(id="w", spec=VolumeSpec(name="cache"), node_id=HOME.id),
 )
+
+
+def test_a_move_shows_its_bytes_and_rate(tmp_path_factory):
+    moving = Volume(
+        id="m", spec=VolumeSpec(name="m"), node_id=NODES[1].id, move=VolumeMove(to=HOME.id, group="m")
+    )
+    with (
+        CliManager(tmp_path_factory.mktemp("manager"), objects=(*OBJECTS, NODES[1], moving)) as manager,
+        open_web_ui({"PYSWARM_RUN_DIR": str(manager.run_dir)}, tmp_path_factory.mktemp("browser")) as page,
+    ):
+        manager.played.answers["volume.copies"] = []
+        manager.played.answers["volume.progress"] = {"phase": "", "done": 500, "total": 0}
+        visit(page, "/volumes")
+        expect(page.get_by_text("500 B, 0 B/s")).to_be_visible(timeout=30_000)
 
 
 def test_back_up_now_reports_the_outcome(tmp_path_factory):

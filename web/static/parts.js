@@ -29,7 +29,7 @@ export function isLost(task) {
 export function conditionOf(task) {
   const state = stateOf(task);
   const status = task.status ?? {};
-  const reason = task.waiting_for || status.err || "";
+  const reason = status.image_transfer ? `receiving the image: ${status.image_transfer}` : task.waiting_for || status.err || "";
   if (isLost(task)) return { tone: "idle", label: "unreachable", reason: "its node is down" };
   if (state === "running") {
     if (!shouldRun(task)) return { tone: "idle", label: "stopping", reason };

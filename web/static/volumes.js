@@ -34,7 +34,7 @@ function describeCopy(copy) {
   return copy.use && copy.copied_at ? [`${text} from `, since(copy.copied_at), " ago"] : text;
 }
 
-const PROTECTION_REFRESH = 5; // seconds; a backup can become late, and the state is sent, without an event
+const REFRESH = 5; // seconds; a move advances, a backup can become late, and the state is sent, without an event
 const PROTECTION_TONES = { protected: "good", pending: "busy" };
 
 function describeProtection(entry) {
@@ -80,10 +80,11 @@ customElements.define(
     #loadedVersion = "";
     #protection = [];
     #protectionVersion = "";
+    #transfers = {}; // the latest sample of each move
     #listed = {}; // the shown volume's `backups`
 
     #loadProtection() {
-      const version = `${cluster.version("volume")} ${cluster.version("cluster")} ${Math.floor(cluster.now() / PROTECTION_REFRESH)}`;
+      const version = `${cluster.version("volume")} ${cluster.version("cluster")} ${Math.floor(cluster.now() / REFRESH)}`;
       if (this.#protectionVersion === version || !cluster.synced) return;
       this.#protectionVersion = version;
       const show = (entries) => {
@@ -104,6 +105,17 @@ customElements.define(
         fetchJson("GET", `/api/volumes/${volume.id}/backups`).then((backups) => (listed.backups = backups), (error) => (listed.error = error.message)).then(() => this.update());
       }
       return this.#listed;
+    }
+
+    /** Returns the bytes and rate of the volume's move, which are read again every few seconds. */
+    #describeTransfer(volume) {
+      const last = (this.#transfers[`${volume.id} ${volume.move.since}`] ??= { askedAt: 0 });
+      if (may("operator") && cluster.now() - last.askedAt >= REFRESH) {
+        last.askedAt = cluster.now();
+        const keep = (next) => Object.assign(last, next, { rate: (next.done - last.done) / (next.at - last.at) });
+        fetchJson("GET", `/api/volumes/${volume.id}/transfer`).then(keep, () => keep({ done: 0 }));
+      }
+      return last.done > 0 && last.rate >= 0 && h("p", { key: "transfer", class: "muted" }, `${size(last.done)}, ${size(Math.round(last.rate))}/s`);
     }
 
     #buttons(name) {
@@ -185,7 +197,7 @@ customElements.define(
       const { progress, problem } = cluster.status("volume", volume.id);
       if (volume.move) {
         const label = `${volume.move.snapshot ? "restoring on" : "moving to"} ${nameOf(cluster.get("node", volume.move.to))}`;
-        rows.push(h("p", { key: "move" }, badge({ tone: volume.move.error ? "bad" : "busy", label }), ` ${progress?.step ?? ""} `, elapsed(volume.move.since)));
+        rows.push(h("p", { key: "move" }, badge({ tone: volume.move.error ? "bad" : "busy", label }), ` ${progress?.step ?? ""} `, elapsed(volume.move.since)), this.#describeTransfer(volume));
       }
       if (volume.trouble) rows.push(h("p", { key: "error", class: "bad-text small" }, volume.trouble));
       if (volume.started_from) rows.push(h("p", { key: "failover", class: "muted" }, `failed over to a copy from ${new Date(volume.started_from * 1000).toLocaleString()}`));

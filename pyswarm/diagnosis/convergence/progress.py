@@ -90,6 +90,7 @@ class Lagging:
     """Whether another service keeps the slot down: it has run before, or has waited past its progress deadline."""
     task_state: TaskState = TaskState.NEW
     """The state of the slot's task; `state` is its text."""
+    receives_image: bool = False
 
     @property
     def keeps_completing(self) -> bool:
@@ -403,6 +404,9 @@ def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
         cause = restart_delay(task, snapshot.now, _previous_error(slot, task))
     if not needs and snapshot.keeps_completing(slot, monitor(snapshot.service)):
         needs, cause = "repair", reason(Code.KEEPS_COMPLETING)
+    reporter = next((old for old in slot if old.preflight_for == task.id and in_preflight(task)), task)
+    if amount := reporter.status.image_transfer:
+        cause = reason(Code.IN_PROGRESS, step=f"receiving the image: {amount}")
     troubled = _has_error(task, snapshot.now) or _is_retrying(task, previous, snapshot.now)
     held_down = needs == "service" and _is_overdue(snapshot, slot, task)
     return Lagging(
@@ -415,6 +419,7 @@ def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
         cause,
         held_down,
         task.status.state,
+        receives_image=bool(amount),
     )
 
 

@@ -463,6 +463,7 @@ WEB = (
     Web("- + ? + + - -", "POST /api/domains/shop.test/renew"),
     Web("+ + + + + - -", "GET /api/volumes/copies"),
     Web("+ + 0 + + - -", "GET /api/volumes/protection"),
+    Web("- + ? + + - -", "GET /api/volumes/$volume/transfer"),
     Web("- + ? + + - -", "POST /api/volumes/$volume/move", {"node": "$node"}),
     Web("- + ? + + - -", "POST /api/volumes/$volume/fail-over", {"node": "$worker"}, fails="while its node is up"),
     Web("- + ? + + - -", "POST /api/volumes/$volume/restore", {"node": "$node"}, fails="has no backups"),

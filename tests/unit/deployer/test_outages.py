@@ -1,4 +1,6 @@
-"""A deploy whose connection is lost."""
+"""Commands whose connection is lost."""
+
+from dataclasses import replace
 
 import grpc
 import pytest
@@ -6,7 +8,12 @@ import pytest
 from deployer.deployment import deploy
 from deployer.loading import load
 from pyswarm.client import Client
-from pyswarm.errors import Disconnected, Unreachable
+from pyswarm.errors import Conflict, Disconnected, Unreachable
+from pyswarm.objects import Volume, VolumeMove
+from pyswarm.remote.volumes import arrived
+from pyswarm.specs import VolumeSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_move_failure
 from pyswarm.transport import rpc
 from tests.unit.stack_releases import service, write
 
@@ -22,6 +29,39 @@ from tests.unit.stack_releases import service, write
 def test_a_lost_connection_has_one_wording(code, text):
     error = rpc.to_error(grpc.aio.AioRpcError(grpc.StatusCode[code], None, None, text))
     assert (type(error), str(error)) == (Disconnected, "the connection to the manager was lost")
+
+
+def test_no_status_shows_the_text_of_grpc():
+    for code in grpc.StatusCode:
+        assert "chttp2" not in str(rpc.to_error(grpc.aio.AioRpcError(code, None, None, "chttp2 error")))
+
+
+async def test_the_wait_for_a_volume_continues(swarm, monkeypatch):
+    async def lose_once(*_):
+        monkeypatch.setattr(client, "get", get)
+        raise Disconnected
+
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+        volume, get, steps = await client.create(VolumeSpec(name="data")), client.get, []
+        monkeypatch.setattr(client, "get", lose_once)
+        await arrived(
+            client,
+            replace(volume, move=VolumeMove(group="v", to=volume.node_id, phase="copying")),
+            steps.append,
+        )
+    assert steps == ["copying", "the connection to the manager was lost: waiting up to 120 s to continue"]
+
+
+async def test_a_move_that_lost_its_node_says_what_to_repeat(swarm, monkeypatch):
+    volume = Volume(id="v", spec=VolumeSpec(name="data"))
+
+    async def get_failed(*_):
+        return with_move_failure(volume, reason(Code.MOVE_NODE_UNREACHABLE, node="w2"))
+
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+        monkeypatch.setattr(client, "get", get_failed)
+        with pytest.raises(Conflict, match="w2 is unreachable: run the command again when"):
+            await arrived(client, replace(volume, move=VolumeMove(group="v", to="w2")))
 
 
 async def test_a_manager_that_never_answered_is_not_waited_for(project):

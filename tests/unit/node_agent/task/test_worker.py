@@ -8,7 +8,9 @@ import errno
 import socket
 from collections.abc import Iterator
 from dataclasses import replace
+from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -57,6 +59,7 @@ from pyswarm.specs import (
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.transport.meter import TransferMeter
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.agent_fakes import (
     FakeRuntime,
@@ -304,6 +307,27 @@ async def test_an_image_that_a_deploy_built_is_not_pulled(bench: Bench, image: s
         await worker.apply(full(replace(plain, spec=replace(plain.spec, built_image="site:1"))))
         await bench.reaches("t1", S.RUNNING)
         assert bench.happened(f"ensure {image} {policy}")
+
+
+@pytest.mark.parametrize("preflight", [False, True])
+async def test_an_arriving_image_is_reported_until_it_is_there(
+    bench: Bench, monkeypatch, preflight: bool
+) -> None:
+    def start_meter(report, **_):
+        meter = TransferMeter(report, clock=SimpleNamespace(monotonic=count().__next__))
+        meter.update(0)
+        return meter
+
+    monkeypatch.setattr("node_agent.task.assigned.TransferMeter", start_meter)
+    monkeypatch.setattr("tests.agent_fakes.FakeImages.count_arriving_bytes", lambda _: 5_000_000)
+    async with bench.agent() as worker:
+        await worker.apply(full(task() if preflight else task(image="slow")))
+        await bench.reaches("t1", S.RUNNING if preflight else S.PREPARING)
+        if preflight:
+            await worker.apply(delta(replace(task(), preflight_for="t2"), successors=(task("t2", "slow"),)))
+        await bench.until(lambda: bench.last("t1").image_transfer.startswith("5MB, "))
+        bench.machine.pull_gate.set()
+        await bench.until(lambda: not bench.last("t1").image_transfer)
 
 
 async def test_a_slow_pull_is_shown(bench: Bench) -> None:

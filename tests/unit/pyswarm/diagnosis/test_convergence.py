@@ -38,6 +38,8 @@ from pyswarm.specs import (
     TaskSpec,
     UpdateConfig,
 )
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_waiting
 from tests.unit.pyswarm.diagnosis.sample_services import (
     COMPLETE,
     FAILED,
@@ -148,6 +150,20 @@ def test_without_a_terminal_only_the_outcome_is_printed() -> None:
     for _ in range(2):
         view.show([assess(service(), [task(1, RUNNING), task(2, RUNNING)], 100.0)], 0.0)
     assert out.getvalue() == "web: 2/2 running\n"
+
+
+@pytest.mark.parametrize("preflight", [False, True])
+def test_an_arriving_image_shows_its_amount_on_a_terminal_and_in_a_pipe(preflight: bool) -> None:
+    tasks = [task(1, TaskState.PREPARING)]
+    if preflight:
+        new = with_waiting(task(1, TaskState.PENDING), reason(Code.PREFLIGHT, node="w1"))
+        earlier = TaskSpec(container=ContainerSpec(image="earlier"))
+        tasks = [replace(task(1, RUNNING, age=5), spec=earlier, spec_version=0, preflight_for=new.id), new]
+    tasks[0] = replace(tasks[0], status=replace(tasks[0].status, image_transfer="5MB, 1MB/s"))
+    progress, out = [assess(service(), tasks, 100.0)], StringIO()
+    _Lines(out).show(progress, 0.0)
+    assert out.getvalue().endswith("receiving the image: 5MB, 1MB/s\n")
+    assert block(progress, 0.0, 80, 5)[1].strip() == out.getvalue().strip()
 
 
 def test_tasks_of_the_old_spec_do_not_count() -> None:

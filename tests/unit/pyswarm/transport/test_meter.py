@@ -12,4 +12,4 @@ def test_reports_are_paced_and_a_new_attempt_has_its_own_rate():
     )
     for done in (0, 1_000_000, 3_000_000, 0, 0, 500_000):
         meter.update(done)
-    assert shown == ["3MB, 1.5MB/s", "500kB, 250kB/s"]
+    assert shown == ["3MB, 1.5MB/s", "500kB, 500kB/s"]
