@@ -46,7 +46,7 @@ from pyswarm.rules.tasks import holds_resources, live
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_move_failure
 
-UNREACHABLE_TIMEOUT = 60.0
+UNREACHABLE_TIMEOUT = 120.0
 """Seconds for which the source or target node may be unreachable before a volume move is aborted. The move is aborted
 immediately if waiting would keep services down."""
 

@@ -171,3 +171,10 @@ def test_a_move_cannot_be_cut_short_by_naming_its_target():
     stage = staged(*DATABASE, "freeze", "availability n1 drain")
     with pytest.raises(Conflict, match="already moving"):
         stage.do("bind data n2")
+
+
+def test_a_move_outlasts_an_outage_of_a_minute_but_not_of_three():
+    stage = staged(*DATABASE, "freeze", "availability n1 drain", "down n2", "tick 90")
+    assert stage.view.by_name(Volume, "data").move.to == "n2"
+    stage.tick(90)
+    assert stage.view.by_name(Volume, "data").move.to == "n3"
