@@ -242,7 +242,7 @@ async def test_concurrent_transfers_bring_a_shared_layer_once(
     lab: Lab, images: Images, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, first_fails: bool
 ) -> None:
     monkeypatch.setattr("node_agent.commands.images.transfer.MIN_DIRECT_SIZE", 1_000_000)
-    monkeypatch.setattr("node_agent.images.transfer.incoming.MIN_SHARED_SIZE", 1_000_000)
+    monkeypatch.setattr("node_agent.images.transfer.incoming.MAX_ANNOUNCEMENT_WAIT", 0)
     ids = {}
     for name in ("web", "worker"):
         text = f"FROM scratch\nCOPY busybox /\nCOPY Dockerfile /{name}"
@@ -281,6 +281,26 @@ async def test_concurrent_transfers_bring_a_shared_layer_once(
     assert isinstance(first, Invalid) if first_fails else first.id == ids[web]
     assert other.id == ids[worker]
     assert received[web if first_fails else worker] < 50_000
+
+
+async def test_simultaneous_requests_ask_for_a_shared_layer_once(
+    lab: Lab, images: Images, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("node_agent.images.transfer.incoming.MAX_ANNOUNCEMENT_WAIT", DEADLINE)
+    references, sizes = list[str](), list[int]()
+    for name in ("web", "worker"):
+        text = f"FROM scratch\nCOPY busybox /\nCMD {name}"
+        request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=(name,))
+        await images.builds.builder.build(request, print)
+        references.append(f"{name}@{await images.transfer.lookups.resolve(name)}")
+
+    def fetch(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
+        sizes.append(images.transfer.copies.size(reference, have))
+        return images.transfer.copies.export(reference, have)
+
+    async with another(lab, 2, fetch) as second:
+        await asyncio.gather(*(second.for_tasks.ensure(reference, "build", "") for reference in references))
+    assert sum(sizes) == images.transfer.copies.size(references[0], ())
 
 
 @pytest.mark.parametrize("mount", [True, False])

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Generator, Mapping
 from contextlib import contextmanager
-from functools import partial
 
-MIN_SHARED_SIZE = 8 * 1024 * 1024
+from pyswarm.concurrency import within
+
+MIN_SHARED_SIZE = 512 * 1024
 """Receiving fewer bytes than this a second time is faster than waiting for another transfer."""
-
-Announce = Callable[[Mapping[str, int]], None]
-"""Takes the sizes of the layers that a transfer is about to bring, by digest. May raise AlreadyIncoming."""
+MAX_ANNOUNCEMENT_WAIT = 0.5
+"""Seconds that a request waits to learn the layers of an earlier one, whose sender may be busy."""
 
 
 class AlreadyIncoming(Exception):
@@ -22,27 +22,53 @@ class AlreadyIncoming(Exception):
         self.ended = ended
 
 
-class IncomingLayers:
-    def __init__(self) -> None:
-        self._transfers: dict[asyncio.Event, Mapping[str, int]] = {}
-        """The layers of each transfer, by the event that is set when it ends. These transfers wait for no other."""
+class Transfer:
+    def __init__(self, running: list[Transfer]) -> None:
+        self._running = running
+        self._sizes: Mapping[str, int] = {}
+        """The layers that it brings. Once it has any it waits for no other, so no two wait for each other."""
+        self._others: list[Transfer] = []
+        self.announced, self.ended = asyncio.Event(), asyncio.Event()
 
-    @contextmanager
-    def transfer(self) -> Generator[Announce]:
-        """Enclose the transfer and the import of one image."""
-        ended = asyncio.Event()
-        try:
-            yield partial(self._announce, ended)
-        finally:
-            self._transfers.pop(ended, None)
-            ended.set()
+    async def list_layers_to_skip(self) -> list[str]:
+        """Return the layers for which `announce` would raise. By then, the sender would have sent megabytes of them."""
+        if self._sizes:
+            return []
+        self.announced.clear()
+        first = next(transfer for transfer in self._running if not transfer.announced.is_set())
+        if first is not self:
+            await within(MAX_ANNOUNCEMENT_WAIT, first.announced.wait())
+        self._others = list(self._running)
+        return [
+            digest
+            for other in self._others
+            for digest, size in other._sizes.items()
+            if other._is_worth_waiting(size)
+        ]
 
-    def _announce(self, ended: asyncio.Event, sizes: Mapping[str, int]) -> None:
-        if ended in self._transfers:
+    def announce(self, sizes: Mapping[str, int]) -> None:
+        """Take the sizes of the image's missing layers, by digest. May raise AlreadyIncoming."""
+        self.announced.set()
+        if self._sizes:
             return
-        for other, theirs in self._transfers.items():
-            shared = sum(size for digest, size in theirs.items() if digest in sizes)
-            # A small image must not wait for a large one on the same base.
-            if shared >= max(MIN_SHARED_SIZE, sum(theirs.values()) / 2):
-                raise AlreadyIncoming(other)
-        self._transfers[ended] = sizes
+        # A transfer that has failed since the request counts too, because the sender skips its layers.
+        for other in (*self._others, *self._running):
+            if other._is_worth_waiting(sum(size for digest, size in other._sizes.items() if digest in sizes)):
+                raise AlreadyIncoming(other.ended)
+        self._sizes, self._others = sizes, []
+
+    def _is_worth_waiting(self, shared: int) -> bool:
+        # A small image must not wait for a large one on the same base.
+        return shared >= max(MIN_SHARED_SIZE, sum(self._sizes.values()) / 2)
+
+
+@contextmanager
+def track_transfer(running: list[Transfer]) -> Generator[Transfer]:
+    """Enclose the transfer and the import of one image. `running` has the node's transfers."""
+    running.append(transfer := Transfer(running))
+    try:
+        yield transfer
+    finally:
+        running.remove(transfer)
+        transfer.announced.set()
+        transfer.ended.set()

@@ -25,7 +25,7 @@ from node_agent.images.store.manifests import Blob, config_of, members_of, prove
 from node_agent.images.store.platforms import node_architecture
 from node_agent.images.store.program import Progress
 from node_agent.images.transfer.early_import import EarlyImport
-from node_agent.images.transfer.incoming import AlreadyIncoming, Announce, IncomingLayers
+from node_agent.images.transfer.incoming import AlreadyIncoming, Transfer, track_transfer
 from node_agent.images.transfer.registry_turns import RegistryTurns
 from node_agent.images.transfer.wire_format import FROM_DEPLOY, Download, Piece
 from node_agent.interfaces import ImageConfig
@@ -76,7 +76,7 @@ class Pulls:
         self._fetch_from_node = fetch
         self._configs: dict[str, tuple[tuple[int, int, int] | None, ImageConfig]] = {}
         self._pulls = SingleFlight[str, None]()
-        self._incoming = IncomingLayers()
+        self._incoming: list[Transfer] = []
         self._turns = RegistryTurns(library)
         self.downloads: list[Download] = []
 
@@ -253,9 +253,9 @@ class Pulls:
     ) -> AsyncGenerator[tuple[Path, Mapping[str, bytes], Sequence[Blob]]]:
         """Receive an image, and yield the directory of its files, its manifests and its layers for the import."""
         async with self._library.buildah.scratch("fetch") as work:
-            with self._incoming.transfer() as announce:
+            with track_transfer(self._incoming) as transfer:
                 async with aclosing(EarlyImport(self._library, work)) as early:
-                    manifests = await self._download(reference, digest, Download(work), announce, early)
+                    manifests = await self._download(reference, digest, Download(work), transfer, early)
                     await early.finish()
                 yield work, manifests, early.layers
 
@@ -303,16 +303,17 @@ class Pulls:
             )
 
     async def _download(
-        self, reference: str, digest: str, download: Download, announce: Announce, early: EarlyImport
+        self, reference: str, digest: str, download: Download, transfer: Transfer, early: EarlyImport
     ) -> Mapping[str, bytes]:
         """Receive an image's files and return its manifests. An interrupted transfer is resumed."""
         check, received, failures = partial(_check_platform, digest), 0, 0
         while True:
-            have = [*self._library.store.layer_digests()[:_MAX_LISTED_LAYERS], *download.have()]
+            skipped = await transfer.list_layers_to_skip()
+            have = [*self._library.store.layer_digests()[:_MAX_LISTED_LAYERS], *skipped, *download.have()]
             self.downloads.append(download)
             try:
                 async with aclosing(self._fetch_from_node(reference, have)) as arriving:
-                    return await download.receive(_followed(arriving, announce, early), check)
+                    return await download.receive(_followed(arriving, transfer, early), check)
             except AlreadyIncoming as other:
                 await other.ended.wait()
             except Unavailable:
@@ -333,13 +334,13 @@ class Pulls:
 
 
 async def _followed(
-    pieces: AsyncIterator[Piece], announce: Announce, early: EarlyImport
+    pieces: AsyncIterator[Piece], transfer: Transfer, early: EarlyImport
 ) -> AsyncIterator[Piece]:
     """Pass the pieces on, and announce the missing layers, which the sender lists before it sends them."""
     async for name, data in pieces:
         early.note(name, data)
         if name == "manifest.json":
-            announce(early.missing(early.layers))
+            transfer.announce(early.missing(early.layers))
         yield name, data
 
 

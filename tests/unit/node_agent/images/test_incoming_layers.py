@@ -4,31 +4,45 @@ from contextlib import nullcontext
 
 import pytest
 
-from node_agent.images.transfer.incoming import AlreadyIncoming, IncomingLayers
+from node_agent.images.transfer.incoming import AlreadyIncoming, track_transfer
 
 MB = 1_000_000
 
 
 @pytest.mark.parametrize(
     ("base", "first_own", "second_own", "waits"),
-    [(200, 1, 1, True), (200, 1, 2000, True), (200, 2000, 1, False), (5, 1, 1, False)],
+    [(200, 1, 1, True), (200, 1, 2000, True), (200, 2000, 1, False), (0.1, 0, 0, False)],
 )
 def test_a_transfer_waits_if_it_needs_most_of_a_large_one(base, first_own, second_own, waits):
-    incoming = IncomingLayers()
-    with incoming.transfer() as first, incoming.transfer() as second:
-        first({"base": base * MB, "first": first_own * MB})
+    incoming = []
+    with track_transfer(incoming) as first, track_transfer(incoming) as second:
+        first.announce({"base": base * MB, "first": first_own * MB})
         with pytest.raises(AlreadyIncoming) if waits else nullcontext():
-            second({"base": base * MB, "second": second_own * MB})
+            second.announce({"base": base * MB, "second": second_own * MB})
 
 
 def test_two_transfers_never_wait_for_each_other():
-    incoming, layers = IncomingLayers(), {"base": 200 * MB}
-    with incoming.transfer() as second:
-        with incoming.transfer() as first:
-            first(layers)
+    incoming, layers = [], {"base": 200 * MB}
+    with track_transfer(incoming) as second:
+        with track_transfer(incoming) as first:
+            first.announce(layers)
             with pytest.raises(AlreadyIncoming) as raised:
-                second(layers)
-            first(layers)
+                second.announce(layers)
+            first.announce(layers)
             assert not raised.value.ended.is_set()
         assert raised.value.ended.is_set()
-        second(layers)
+        second.announce(layers)
+
+
+async def test_a_skipped_layer_is_requested_again_if_its_transfer_fails():
+    incoming, layers = [], {"source": MB, "page": 100}
+    with track_transfer(incoming) as second:
+        with track_transfer(incoming) as first:
+            first.announce(layers)
+            assert await second.list_layers_to_skip() == ["source"]
+            assert await first.list_layers_to_skip() == [], "a resumed transfer skips nothing"
+        with pytest.raises(AlreadyIncoming) as raised:
+            second.announce(layers)
+        assert raised.value.ended.is_set()
+        assert await second.list_layers_to_skip() == []
+        second.announce(layers)
