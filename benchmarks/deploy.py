@@ -125,7 +125,6 @@ class Platform:
 
     def start_client(self, *command: str, stderr: int = subprocess.STDOUT) -> subprocess.Popen[str]:
         environment = {**self.client.environment, **self.environment, **self.client_environment}
-        environment["PYTHONUNBUFFERED"] = "1"  # or the timeline gets the lines late
         return subprocess.Popen(
             self.client.argv(command), env=environment, stdout=subprocess.PIPE, stderr=stderr, text=True
         )
