@@ -10,8 +10,10 @@ from contextlib import closing
 import pytest
 
 from deployer.builds.submit import build_on
+from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.store import held_layers
 from pyswarm.api.node_commands import BuildImage, PrefetchLayers
+from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import Invalid
 from pyswarm.remote.node_client import ask
 from tests.integration.image_lab import AdvancedClock, another, built, link_to, serve_registry
@@ -151,3 +153,23 @@ async def test_concurrent_pulls_download_a_shared_layer_once(lab, images, tmp_pa
     log = (tmp_path / "registry.log").read_text()
     sizes = map(int, re.findall(r'"GET /v2/\S+/blobs/\S+ HTTP/1.1" 200 (\d+)', log))
     assert sum(size >= SIZE for size in sizes) == (4 if how == "tasks" else 2)
+
+
+async def test_builds_that_share_a_stage_all_report_its_layers(lab, images, monkeypatch):
+    monkeypatch.setattr("node_agent.images.builds.finished_layers.PERIOD", 0.05)
+    await built(lab, images)
+    library, reported = images.store.library, {"web": asyncio.Event(), "worker": asyncio.Event()}
+
+    async def build(name):
+        def on_layers(image_id):
+            if library.get(image_id).layer != library.get("demo:1").layer:
+                reported[name].set()
+
+        text = f"FROM demo:1 AS app\nCOPY Dockerfile /shared\nRUN sleep 3600\nFROM app\nCMD {name}"
+        request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=(name,))
+        await images.builds.builder.build(
+            request, print, files=ContextFiles(lab.context), on_layers=on_layers
+        )
+
+    async with run_concurrently(*map(build, reported)):
+        assert await within(DEADLINE, asyncio.gather(*(event.wait() for event in reported.values())))

@@ -11,6 +11,7 @@ from contextlib import asynccontextmanager, contextmanager, nullcontext, suppres
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
+from weakref import WeakSet
 
 from node_agent.images.builds import dockerfile
 from node_agent.images.builds.build_inputs import BuildInputs
@@ -99,6 +100,7 @@ class Builder:
         self._insecure = library.access.insecure
         self._steps = StepCache(library.buildah.conf / "steps.json", library.store)
         self._node = node
+        self._builds = WeakSet[FinishedLayers]()
 
     async def build(
         self,
@@ -130,7 +132,7 @@ class Builder:
             if own_context:
                 await asyncio.to_thread(_remove_ignored, Path(request.context), request.dockerfile)
                 files = ContextFiles(Path(request.context))
-            finished = FinishedLayers(self._store)
+            finished = FinishedLayers(self._store, self._builds)
             build = partial(self._build, progress, finished, files is None)
             stages = StageBuilder(self._library, self._steps, request, files, build, progress, finished)
             translation = await BuildInputs(self._library, self._steps, request, build, stages).translate(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from weakref import WeakSet
 
 from node_agent.images.store.image_store import ImageStore
 from node_agent.images.store.program import Progress
@@ -14,16 +15,19 @@ PERIOD = 1.0
 
 
 class FinishedLayers:
-    def __init__(self, store: ImageStore) -> None:
-        self._store = store
+    def __init__(self, store: ImageStore, builds: WeakSet[FinishedLayers]) -> None:
+        self._store, self._builds = store, builds
+        builds.add(self)
         self.newest = ""
         """The start of the id of the newest image that the result builds on."""
-        self.in_result = False
-        """Whether the result builds on the running steps, and does not only copy files from them."""
+        self.stage: object | None = None
+        """Identifies the current stage if the result builds on it, and does not only copy files from it."""
 
     def note_step(self, image_id: str) -> None:
-        if self.in_result:
-            self.newest = image_id
+        """Also tell the builds that wait for the same stage, because their images may run on other nodes."""
+        for build in self._builds:
+            if self.stage is not None and build.stage == self.stage:
+                build.newest = image_id
 
     async def report(self, on_layers: Progress) -> None:
         """Report new layers until cancelled."""

@@ -103,11 +103,13 @@ class StageBuilder:
         """`in_result` says that the last stage is this one, or builds on it."""
         steps = translation.stages[number]
         base = await self.image_of(translation, resume.base_of(steps), in_result=in_result)
-        self._finished.in_result = False
+        self._finished.stage = None
         if in_result:
             self._finished.newest = base
         reads = [resume.reads(step, self._request.additional_contexts) for step in steps[1:]]
         inputs = [await self._inputs(translation, steps[: n + 2], each) for n, each in enumerate(reads)]
+        if in_result:  # only the cache gives two builds the same layers
+            self._finished.stage = (base, inputs) if all(inputs) and not self._request.no_cache else object()
         async with AsyncExitStack() as running:
             images = self._cached(base, inputs)
             if len(images) <= len(inputs):
@@ -116,7 +118,6 @@ class StageBuilder:
             done = len(images) - 1
             complete = done == len(inputs) and not (final and images[-1] == "scratch")
             done = done if complete else min(done, resume.last_resumable(steps))
-            self._finished.in_result = in_result
             self._finished.note_step(images[done])
             self._report(resume.heading(translation, number), steps, images[: done + 1])
             if complete:

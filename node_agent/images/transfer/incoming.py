@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Generator, Mapping
+from collections.abc import Container, Generator, Mapping
 from contextlib import contextmanager
 
 from pyswarm.concurrency import within
@@ -39,12 +39,7 @@ class Transfer:
         if first is not self:
             await within(MAX_ANNOUNCEMENT_WAIT, first.announced.wait())
         self._others = list(self._running)
-        return [
-            digest
-            for other in self._others
-            for digest, size in other._sizes.items()
-            if other._is_worth_waiting(size)
-        ]
+        return [layer for other in self._others for layer in other._sizes if other._is_worth_waiting({layer})]
 
     def announce(self, sizes: Mapping[str, int]) -> None:
         """Take the sizes of the image's missing layers, by digest. May raise AlreadyIncoming."""
@@ -53,11 +48,12 @@ class Transfer:
             return
         # A transfer that has failed since the request counts too, because the sender skips its layers.
         for other in (*self._others, *self._running):
-            if other._is_worth_waiting(sum(size for digest, size in other._sizes.items() if digest in sizes)):
+            if other._is_worth_waiting(sizes):
                 raise AlreadyIncoming(other.ended)
         self._sizes, self._others = sizes, []
 
-    def _is_worth_waiting(self, shared: int) -> bool:
+    def _is_worth_waiting(self, needed: Container[str]) -> bool:
+        shared = sum(size for digest, size in self._sizes.items() if digest in needed)
         # A small image must not wait for a large one on the same base.
         return shared >= max(MIN_SHARED_SIZE, sum(self._sizes.values()) / 2)
 
