@@ -25,6 +25,7 @@ from deployer.loading import Stack
 from deployer.previews import conversion as previews
 from deployer.rollout import Rollout, continues
 from pyswarm.api import DeployRequest, DeployResponse, PreviewRequest, Release
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Disconnected, Invalid, PyswarmError
 from pyswarm.generated_values import refuse_placeholders
 from pyswarm.logs.bounded import BoundedLog
@@ -335,7 +336,12 @@ class Deployment:
 
     async def wait(self, response: DeployResponse) -> None:
         """Wait for the `pre_deploy` commands and the rollout. Raises NotConverged if either fails."""
-        async with reporting_left_data(self.client, self.warn, response.left_data, stack=self.stack.name):
+        has_ended = response.stack_revision is not None and response.stack_revision.state == "succeeded"
+        async with (
+            self.client.sharing_reads() as reader,
+            run_concurrently(*([reader.volumes()] if has_ended else [])),  # no rollout will change them
+            reporting_left_data(reader, self.warn, response.left_data, stack=self.stack.name),
+        ):
             await self._rollout.wait(self.request, response)
             changed = [
                 a.name for a in response.actions if a.kind == "service" and a.action in ("create", "update")

@@ -133,16 +133,17 @@ class Endpoint:
         self._tunnel = Tunnel(addresses, tls=self._tls, verify=self._verify)
         return self._tunnel.simple_client() if synchronous else await self._tunnel.client()
 
-    def _verify(self, address: Address, tunnel: Tunnel) -> None:
+    def _verify(self, address: Address, socket_id: str, tunnel: Tunnel) -> None:
         """Raise Unavailable if the SSH address leads to a different cluster than the one that the CLI context is for.
 
         The context stores the managers' IP addresses as the cluster reports them. On the client's network, such a
         private address may belong to an unrelated machine.
 
         A context without a cluster id stores the first one that it sees. The check is skipped with TLS, which already
-        verifies the cluster's root CA.
+        verifies the cluster's root CA, and for the socket that last passed it: a running manager keeps its cluster.
         """
-        if self._tls is not None or not self._context:
+        verified = None if address.path else f"{address} {socket_id}"  # another path may be a proxy's socket
+        if self._tls is not None or not self._context or (verified and verified == self._known.verified):
             return
 
         async def cluster_id() -> str:
@@ -163,9 +164,6 @@ class Endpoint:
                 raise Unavailable(
                     f"cannot tell whether {address} is in the cluster of context {self._context!r}"
                 )
-            if actual:
-                self._known = replace(self._known, cluster=actual)
-                known_nodes.save(self._context, self._known)
         elif actual != expected:
             accept = shlex.join(("pyswarm", "context", "update", self._context, "--host", self._host))
             raise Unavailable(
@@ -173,6 +171,10 @@ class Endpoint:
                 f"({expected}): check the address and your SSH configuration. If the cluster was created again, "
                 f"accept the new one with `{accept}`"
             )
+        if actual:
+            before, self._known = self._known, replace(self._known, cluster=actual, verified=verified)
+            if known_nodes.load(self._context) == before:  # a long command must not undo `context update`
+                known_nodes.save(self._context, self._known)
 
     def close(self) -> None:
         if self._tunnel is not None:

@@ -24,12 +24,15 @@ class KnownNodes:
     """Maps a node's id to an `ssh://` address at which the node has been reached."""
     preferred: str = ""
     """The `ssh://` address of the manager that answered most recently."""
+    verified: str | None = None
+    """The address and id of the socket that last reported `cluster`."""
 
 
 def load(context: str) -> KnownNodes:
     try:
         raw = json.loads((context_store.directory(context) / context_store.KNOWN_NODES).read_text())
-        return KnownNodes(raw["cluster"], tuple(raw["managers"]), dict(raw["logins"]), raw["preferred"])
+        managers, logins = tuple(raw["managers"]), dict(raw["logins"])
+        return KnownNodes(raw["cluster"], managers, logins, raw["preferred"], raw.get("verified"))
     except (OSError, ValueError, KeyError, TypeError):
         return KnownNodes()
 

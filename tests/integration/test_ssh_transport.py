@@ -38,6 +38,26 @@ def test_commands_share_one_connection_and_leave_no_socket(servers: Servers) -> 
     assert not list(servers.directory.glob("pyswarm-ssh-*/tunnel-*"))
 
 
+def test_a_context_checks_the_cluster_once_for_each_start_of_a_manager(servers: Servers) -> None:
+    sessions, config = servers.directory / "sessions", servers.directory / "config"
+    # `ssh` evaluates this whenever it starts, also on a shared connection.
+    config.write_text(f'{config.read_text()}Match exec "echo >>{sessions}"\n')
+
+    def count_ssh_runs(*flags: str) -> int:
+        sessions.write_text("")
+        servers.pyswarm(*flags, "service", "ls")
+        return len(sessions.read_text())
+
+    servers.start(1, nodes=NODES[:1])
+    servers.use_context()
+    assert servers.answering() == "m1"
+    unchecked = count_ssh_runs("-H", servers.url(1))
+    assert count_ssh_runs() == unchecked
+    servers.stop(1)
+    servers.start(1, nodes=NODES[:1])
+    assert [count_ssh_runs(), count_ssh_runs()] == [unchecked + 1, unchecked]
+
+
 def test_a_context_learns_of_a_manager_and_fails_over_to_it(servers: Servers) -> None:
     first = servers.start(1, nodes=(NODES[0], replace(NODES[1], role="worker", spec=NodeSpec())))
     servers.start(2)

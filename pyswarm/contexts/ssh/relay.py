@@ -11,7 +11,8 @@ import sys
 
 GREETING = b"\0pyswarm relay: "
 """Starts the line that reports the result of connecting. A login script may print other text before it."""
-READY = b"ready"
+READY = b"ready "
+"""Precedes the Unix socket's id, which changes whenever a manager starts, because it creates the socket again."""
 _CHUNK = 256 * 1024
 
 
@@ -50,8 +51,9 @@ def _copy(source: int, sink: int) -> None:
 if __name__ == "__main__":
     try:
         opened = connect(sys.argv[1])
+        file = None if sys.argv[1].isdecimal() else os.stat(sys.argv[1])  # noqa: PTH116 - pathlib loads slowly
     except OSError as error:
         os.write(1, GREETING + f"{sys.argv[1]}: {error.strerror or error}\n".encode())
     else:
-        os.write(1, GREETING + READY + b"\n")
+        os.write(1, GREETING + READY + (b"%d:%d\n" % (file.st_ino, file.st_ctime_ns) if file else b"\n"))
         relay(opened)

@@ -42,12 +42,11 @@ class Tunnel:
         addresses: Sequence[Address],
         *,
         tls: TLS | None = None,
-        verify: Callable[[Address, Tunnel], None] | None = None,
+        verify: Callable[[Address, str, Tunnel], None] | None = None,
     ) -> None:
         """With `tls`, the tunnel leads to a manager's API port instead of its local socket, and the client certificate
-        determines the permissions. `verify` is called before each new connection is used, and may reject it by raising
-        PyswarmError.
-        """
+        determines the permissions. `verify` is called with the socket's id before each new connection is used, and may
+        reject it by raising PyswarmError."""
         self.addresses = list(addresses)
         self._tls = tls
         self._verify = verify
@@ -82,7 +81,8 @@ class Tunnel:
             self._listener.close()
             self._listener = None
         while self._processes:
-            _terminate(self._processes.pop())
+            with self._processes.pop() as process:
+                process.terminate()
 
     def dial(self) -> socket.socket:
         """Return a new connection to a manager. Raises Unavailable with each manager's error."""
@@ -114,10 +114,10 @@ class Tunnel:
             greeting = _read_greeting(ours)
             if self._closed:
                 raise Unavailable(f"the SSH tunnel to {address} was closed while it was connecting")
-            if greeting != relay.READY:
+            if not greeting.startswith(relay.READY):
                 raise _relay_error(address, greeting, process)
             if self._verify is not None:
-                self._verify(address, Tunnel([address]))
+                self._verify(address, greeting.removeprefix(relay.READY).decode(), Tunnel([address]))
         except BaseException:
             ours.close()
             raise
@@ -179,8 +179,3 @@ def _copy(source: socket.socket, sink: socket.socket) -> None:
     for sock in (source, sink):
         with contextlib.suppress(OSError):
             sock.shutdown(socket.SHUT_RDWR)
-
-
-def _terminate(process: subprocess.Popen[bytes]) -> None:
-    with process:
-        process.terminate()

@@ -73,7 +73,7 @@ def trips(terminal: Terminal, monkeypatch: pytest.MonkeyPatch) -> dict[int, list
 
 @pytest.mark.parametrize(
     ("command", "expected"),
-    [("stack deploy", 6), ("stack plan", 3), ("status", 2), ("status shop", 2)],
+    [("stack deploy", 5), ("stack plan", 3), ("status", 2), ("status shop", 2)],
 )
 def test_round_trips_of_a_command(terminal: Terminal, trips: dict, command: str, expected: int) -> None:
     assert terminal.run(command).code == 0
