@@ -82,7 +82,7 @@ class Endpoint:
                 if self.login != self._tried_first:
                     warn(f"{self._tried_first} is unavailable; used {self.login}")
                 if not self._has_learned or self.login != self._tried_first:
-                    await self.learn(client)
+                    await self.learn(client, timeout=LEARN_TIMEOUT)
 
     def _check_expiry(self, warn: Callable[[str], None]) -> None:
         """Raise Unavailable if the certificate has expired, because the managers would hang up without saying why."""
@@ -180,13 +180,13 @@ class Endpoint:
         if self._tunnel is not None:
             self._tunnel.close()
 
-    async def learn(self, client: Client) -> None:
+    async def learn(self, client: Client, *, timeout: float | None = None) -> None:
         """Ask the cluster for its current managers, and save their addresses in the CLI context for later commands. If
         the request fails, the saved addresses stay unchanged."""
         if not self._context:
             return
         with contextlib.suppress(PyswarmError, NotUnderstood):
-            managers = await client.managers(timeout=LEARN_TIMEOUT)
+            managers = await client.managers(timeout=timeout)
             stored = known = known_nodes.load(self._context)
             if self.login is None:
                 known = replace(known, managers=tuple(api_addresses(managers)))
