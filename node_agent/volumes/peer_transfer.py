@@ -35,6 +35,7 @@ from pyswarm.concurrency import Background, run_concurrently, until_first, withi
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.transport import pki
 from pyswarm.transport.compression import ZSTD
+from pyswarm.transport.congestion import request_bbr
 
 log = logging.getLogger(__name__)
 
@@ -219,8 +220,7 @@ class PeerTransfers:
         context = self._context(ssl.PROTOCOL_TLS_CLIENT)
         with _call(*hostport.split(to.at)) as caller:
             caller.settimeout(CONNECT_TIMEOUT * 2)
-            with suppress(OSError):  # the kernel may lack BBR, which keeps its rate when packets are lost
-                caller.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"bbr")
+            request_bbr(caller)
             connection = context.wrap_socket(caller, server_hostname=to.node)
         try:
             connection.sendall(json.dumps({"name": name, "number": number}).encode() + b"\n")

@@ -58,8 +58,10 @@ from pyswarm.errors import (
     Unreachable,
     Untrusted,
 )
+from pyswarm.message import Message
 from pyswarm.transport import error_metadata, request_budget, wire
 from pyswarm.transport.call_observer import CALL_OBSERVER
+from pyswarm.transport.congestion import BulkSockets
 from pyswarm.transport.error_metadata import CLASS_KEY
 
 T = TypeVar("T")
@@ -316,7 +318,7 @@ def _unary(
         except Exception as error:
             return await _abort(context, error, method)
 
-    return grpc.unary_unary_rpc_method_handler(handle, _AS_BYTES, wire.to_bytes)
+    return grpc.unary_unary_rpc_method_handler(handle, _AS_BYTES, _encode)
 
 
 def _stream(
@@ -340,8 +342,8 @@ def _stream(
             await _abort(context, error, method)
 
     if method.client_stream:
-        return grpc.stream_stream_rpc_method_handler(handle, decode, wire.to_bytes)
-    return grpc.unary_stream_rpc_method_handler(handle, _AS_BYTES, wire.to_bytes)
+        return grpc.stream_stream_rpc_method_handler(handle, decode, _encode)
+    return grpc.unary_stream_rpc_method_handler(handle, _AS_BYTES, _encode)
 
 
 _AS_BYTES = None
@@ -364,6 +366,15 @@ async def decode_request(cls: type[T], data: bytes) -> T:
 @cache
 def _decoding_thread() -> concurrent.futures.Executor:
     return concurrent.futures.ThreadPoolExecutor(1, "decode")
+
+
+_bulk_sockets = BulkSockets()
+
+
+def _encode(message: Message) -> bytes:
+    data = wire.to_bytes(message)
+    _bulk_sockets.note_message(len(data))
+    return data
 
 
 def _decoder(cls: type[T], *, budgeted: bool) -> Callable[[bytes], T]:
@@ -516,7 +527,7 @@ class Stub:
             make = getattr(self._channel, kind)
             call = make(
                 method.path,
-                request_serializer=wire.to_bytes,
+                request_serializer=_encode,
                 response_deserializer=_decoder(method.response, budgeted=False),
             )
             self._calls[method.path] = call
