@@ -7,6 +7,7 @@ import os
 import shutil
 import stat
 import tarfile
+from contextlib import ExitStack
 from pathlib import Path, PurePosixPath
 
 from cli.app import warn
@@ -44,11 +45,15 @@ def extract(tar: tarfile.TarFile, name: str, destination: Path, *, keep: bool = 
                         original.name, path.name, src_dir_fd=source, dst_dir_fd=parent, follow_symlinks=False
                     )
             elif content := tar.extractfile(member):
-                descriptor = os.open(path.name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=parent)
-                with open(descriptor, "wb") as file:
+                aside = f".pyswarm-{os.urandom(8).hex()}"
+                descriptor = os.open(aside, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=parent)
+                with open(descriptor, "wb") as file, ExitStack() as on_failure:
+                    on_failure.callback(os.unlink, aside, dir_fd=parent)
                     shutil.copyfileobj(content, file)
                     file.flush()
                     _set_attributes(member, descriptor, keep)
+                    os.rename(aside, path.name, src_dir_fd=parent, dst_dir_fd=parent)
+                    on_failure.pop_all()
     for member, path in reversed(directories):  # last, because a directory may be read-only
         with listed_files.directory(path) as descriptor:
             _set_attributes(member, descriptor, keep)
@@ -72,7 +77,7 @@ def _make_directories(path: Path) -> None:
 
 
 def _make_room(member: tarfile.TarInfo, path: Path, parent: int) -> bool:
-    """Remove the file or link that the member replaces, and return whether the name is free: a directory stays.
+    """Remove what a link replaces, and return whether the member may take the name: a directory stays.
 
     `parent` is a descriptor of the path's directory. Raises Invalid if something of another kind is there."""
     try:
@@ -85,7 +90,8 @@ def _make_room(member: tarfile.TarInfo, path: Path, parent: int) -> bool:
         return False
     if kind not in (stat.S_IFLNK, stat.S_IFREG):
         raise Invalid(f"cannot overwrite {path} with the file {member.name}: it is not a regular file")
-    os.unlink(path.name, dir_fd=parent)
+    if member.issym() or member.islnk():  # a file takes the name only once it is complete
+        os.unlink(path.name, dir_fd=parent)
     return True
 
 

@@ -26,7 +26,7 @@ from pyswarm.api import (
 )
 from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
 from pyswarm.concurrency import Background, run_concurrently, until_cut, until_first, within
-from pyswarm.errors import Unavailable
+from pyswarm.errors import Outage, Unavailable
 from pyswarm.transport.leader_search import turn_to
 from pyswarm.transport.rpc import Peer, Servicer, Stub
 
@@ -36,6 +36,7 @@ NO_LEADER = (
     "the managers have no leader: more than half of them must be up and reach each other; if the others are "
     "permanently lost, run `pyswarm init --force-new-cluster` on a remaining manager"
 )
+LEADER_CHANGING = "the managers are changing their leader: try again"
 LEADER_GONE = (
     "the leader was lost before it responded, so the request may or may not have been applied: check, and "
     "retry if necessary"
@@ -77,7 +78,7 @@ READ_ONLY_REQUESTS = (RotateRequest(), UnlockKeyRequest())
 """Read-only requests to methods that can also write."""
 
 
-class _LeaderChanged(Unavailable):
+class _LeaderChanged(Outage):
     """Leadership moved to another manager during the call."""
 
 
@@ -174,9 +175,9 @@ class LeaderProxy:
         if self._handler is not None:
             return self._handler
         if self._address is None:
-            raise Unavailable(self._explain_no_leader())
+            raise Outage(self._explain_no_leader())
         if peer.forwarded:
-            raise _leader_changed_error()
+            raise Outage(LEADER_CHANGING)
         if self._stub is None or not forwardable(method):
             raise turn_to(self._address)
         return None
@@ -190,7 +191,7 @@ class LeaderProxy:
         """If this manager's etcd has failed recently, return `error` with that failure appended, as its probable cause.
         Otherwise return `error` unchanged."""
         failure = self._etcd_failure()
-        return Unavailable(f"{error} (this manager: {failure})") if failure else error
+        return Outage(f"{error} (this manager: {failure})") if failure else error
 
     async def unary(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
         while True:
@@ -209,7 +210,7 @@ class LeaderProxy:
                 elif await asyncio.to_thread(probe, address or "") is ProbeResult.ANSWERED:
                     raise
                 elif not _is_read_only(method, request) or not await within(ELECTION_WAIT, moved.wait()):
-                    raise Unavailable(
+                    raise Outage(
                         f"the last leader, manager {address}, is unreachable ({error}): {self._explain_no_leader()}"
                     ) from None
 
@@ -260,10 +261,10 @@ class LeaderProxy:
         """Yield the messages of the local or the forwarded stream, until the leader changes."""
         handler = await self._target(method, peer)
         if handler is not None:
-            stream = until_cut(serve(handler), self._streams, _leader_lost_error)
+            stream = until_cut(serve(handler), self._streams, lambda: Outage(NOT_LEADING))
         else:
             assert self._stub is not None
-            stream = until_cut(forward(self._stub), self._forwarded_streams, _leader_changed_error)
+            stream = until_cut(forward(self._stub), self._forwarded_streams, lambda: Outage(LEADER_CHANGING))
         async with contextlib.aclosing(stream) as messages:
             async for message in messages:
                 yield message
@@ -304,14 +305,6 @@ class LeaderProxy:
             state_dir=info.state_dir,
             run_dir=info.run_dir,
         )
-
-
-def _leader_lost_error() -> Unavailable:
-    return Unavailable(NOT_LEADING)
-
-
-def _leader_changed_error() -> Unavailable:
-    return Unavailable("the managers are changing their leader: try again")
 
 
 def _is_read_only(method: AnyMethod, request: object) -> bool:

@@ -108,7 +108,11 @@ class Unavailable(PyswarmError):
     """A component is unreachable or has no leader right now. The same request may succeed later."""
 
 
-class Disconnected(Unavailable):
+class Outage(Unavailable):
+    """The way to the leader or to a node broke at some hop, so the request itself is not at fault."""
+
+
+class Disconnected(Outage):
     """This process has no connection to the server. A request that was under way may have taken effect."""
 
     def __init__(self, text: str = "the connection to the manager was lost") -> None:
@@ -186,7 +190,8 @@ def reworded(error: PyswarmError, text: str) -> PyswarmError:
 _CLASSES = (Invalid, NotFound, Conflict, Locked, Unavailable, PermissionDenied, Removed, Fatal)
 """The error classes that every release of pyswarm knows. Older releases treat any other class name as a plain
 `PyswarmError`."""
-_KINDS = (NoSuchObject, NoSuchFile, AlreadyExists, InUse, Cloned, Contested, NotAdmitted, Taken, NoSpace)
+_NODE_REFUSALS = (Cloned, Contested, NotAdmitted, Taken)
+_KINDS = (NoSuchObject, NoSuchFile, AlreadyExists, InUse, NoSpace, Outage, *_NODE_REFUSALS)
 """The error subclasses that were added after those in `_CLASSES`. When such an error is sent to another process, its
 class name goes into a separate field, which older releases ignore."""
 _BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CLASSES, *_KINDS)} | {

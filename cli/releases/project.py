@@ -71,6 +71,7 @@ def run_with_stack(
     """Connect, load the stack or its preview, print what is used, and run `work`. Raises Invalid with all errors."""
     from deployer.fetching import reading_ahead
     from deployer.inputs import StackInputs
+    from pyswarm.remote.resuming import outlast_outages
 
     loader: Loader | None = None
     loaded: list[Stack] = []
@@ -79,7 +80,8 @@ def run_with_stack(
         with explained():
             reading = reading_ahead(client, loader.name()) if preview is None else client.sharing_reads()
         async with current_app().learning_managers(client), reading as reader:
-            loaded.append(await load(reader, loader, preview))
+            read = partial(load, reader, loader, preview)
+            loaded.append(await outlast_outages(client, read, warn, connected=False))
             show_loaded(loaded[0])
             return await work(reader, loaded[0])
 

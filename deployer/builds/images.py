@@ -18,7 +18,7 @@ from deployer.events import BuildFinished, BuildOutput, BuildStarted, Event, Lis
 from pyswarm.api.node_commands import PrefetchLayers
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background
-from pyswarm.errors import Disconnected, PyswarmError, reworded
+from pyswarm.errors import Outage, PyswarmError, reworded
 from pyswarm.images.references import tagged
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.transport.meter import TransferMeter
@@ -81,7 +81,7 @@ async def build_images(
         meter = TransferMeter(lambda amount: on_event(Uploading(amount, build.image)))
         try:
             built = await build_on(client, request, node, on_line, auths, listings, on_layers, meter)
-        except Disconnected:
+        except Outage:
             on_event(BuildOutput(build.image, "interrupted"))
             raise  # the build is not at fault
         except PyswarmError as error:

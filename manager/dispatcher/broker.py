@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 from pyswarm.api import AnswerInput, AnswerMessage, Demand
 from pyswarm.clock import IdSource
 from pyswarm.concurrency import first_result, run_concurrently
-from pyswarm.errors import NotFound, Unavailable
+from pyswarm.errors import NotFound, Outage, Unavailable
 
 log = logging.getLogger(__name__)
 
@@ -66,7 +66,7 @@ class Conversation:
             async with asyncio.timeout(ANSWER_TIMEOUT):
                 await self._unless_closed(self.answered.wait())
         if self.lost and not self.answered.is_set():
-            raise Unavailable(f"the connection to node {self.node_name} was lost")
+            raise Outage(f"the connection to node {self.node_name} was lost")
         if not self.answered.is_set():
             raise Unavailable(f"node {self.node_name} did not answer in {ANSWER_TIMEOUT:.0f} s")
         while (message := await self._get(self._answers)) is not None:
@@ -192,7 +192,7 @@ class LogBroker:
         return listener
 
     def not_connected(self, node_id: str) -> Unavailable:
-        return Unavailable(
+        return Outage(
             f"node {self.name_of(node_id)} is not connected to the leader: check it with `pyswarm node ls`"
         )
 

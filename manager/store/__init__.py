@@ -18,7 +18,7 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Protocol
 
-from pyswarm.errors import Conflict, Fatal, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Fatal, Outage, PyswarmError
 from pyswarm.objects import Kind, Object
 
 NOT_LEADING = "this manager is no longer the leader: try again"
@@ -80,7 +80,7 @@ class DamagedData(Fatal):
     """Raised when stored bytes are not those that were written."""
 
 
-class Deposed(Unavailable):
+class Deposed(Outage):
     """Raised when this manager is no longer the leader: another manager was elected, or its lease expired."""
 
 

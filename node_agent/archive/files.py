@@ -15,7 +15,7 @@ from typing import Any
 from node_agent.archive import archive_helper
 from node_agent.archive.container_rootfs import ContainerFiles, RootPaths, Target
 from node_agent.runtime import users
-from pyswarm.concurrency import filled
+from pyswarm.concurrency import filled, within
 from pyswarm.errors import Invalid, named
 from pyswarm.host.subprocesses import spawn
 
@@ -135,9 +135,11 @@ class Files:
                 async for piece in pieces:
                     process.stdin.write(piece)
                     await process.stdin.drain()
-                process.stdin.close()
             except ConnectionError:
                 pass  # the helper has failed; `_wait_for_helper` raises its error
+            finally:
+                process.stdin.close()
+                await within(1.0, process.wait())  # lets an interrupted helper remove its partial file
             await _wait_for_helper(process)
 
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 import io
 import os
 import posixpath
+import shutil
 import stat
 import tarfile
 from collections.abc import Generator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import BinaryIO, cast
 
@@ -95,6 +96,18 @@ def extract(tar: tarfile.TarFile, member: tarfile.TarInfo, destination: Path, *,
                     original.lstat()  # keep the existing file if the link cannot be made
                     _make_room(member, path, real, any_kind)
                     os.link(original, path, follow_symlinks=False)
+            elif member.isreg() and os.path.lexists(path) and os.access(path.parent, os.W_OK):
+                aside = path.with_name(f".pyswarm-{os.urandom(8).hex()}")
+                with confined.create_file(aside) as (file, created), ExitStack() as cleanup:
+                    cleanup.callback(aside.unlink, missing_ok=True)
+                    _fill(tar, member, file, created)  # the old file stays until all of the new one is here
+                    if _make_room(member, path, real, any_kind):
+                        aside.rename(path)
+                        return
+                    with confined.entry(path) as kept:
+                        with confined.open_regular(created) as new, confined.overwrite_regular(kept) as old:
+                            shutil.copyfileobj(new, old)
+                        _set_attributes(member, kept)
             else:
                 _create(tar, member, path, is_free=_make_room(member, path, real, any_kind))
 

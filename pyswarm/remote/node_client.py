@@ -15,7 +15,7 @@ from google.protobuf.message import DecodeError
 
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import Answer, AwaitRemoval, ForwardPort, NodeRequest
-from pyswarm.errors import Invalid, PyswarmError, Unavailable
+from pyswarm.errors import Invalid, Outage, PyswarmError
 from pyswarm.objects import Node, NodeState, Task
 from pyswarm.transport import wire
 from pyswarm.transport.call_observer import CALL_OBSERVER
@@ -250,7 +250,7 @@ async def _replies(
             yield reply
             if reply.kind == "result":
                 return
-    raise Unavailable(f"the node's agent closed the stream without responding to {command.verb}")
+    raise Outage(f"the node's agent closed the stream without responding to {command.verb}")
 
 
 def packed(container: Task) -> str:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, TypeVar, cast
 
 from pyswarm.api import EventMessage, LogMessage, LogsRequest
 from pyswarm.clock import SystemClock
-from pyswarm.errors import Disconnected, Unavailable, Unreachable
+from pyswarm.errors import Disconnected, Outage, Unavailable, reworded
 from pyswarm.logs.batches import unpacked
 from pyswarm.logs.position import Position
 
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 MAX_OUTAGE = 120.0
 """Seconds for which a command waits for a lost connection to return."""
+MAX_RESTARTS = 10
 RETRY_FOR = 30.0
 """Seconds without a leader after which a stream fails."""
 PAUSE = 0.2
@@ -76,21 +77,24 @@ async def outlast_outages(
     connected: bool = True,
     advice: str = "run the command again to continue",
 ) -> T:
-    """Run `work`, and run it again whenever a lost connection has returned. It must be safe to repeat.
+    """Run `work`, and run it again whenever an outage has ended. It must be safe to repeat.
 
-    Unless the client is known to have `connected`, a manager that cannot be reached is an error at once."""
-    retries = RetryWindow(MAX_OUTAGE)
+    Unless the client is known to have `connected`, a manager or node that cannot be reached is an error at once."""
+    retries, restarts = RetryWindow(MAX_OUTAGE), 0
     while True:
         try:
             return await work()
-        except Disconnected as error:
-            if isinstance(error, Unreachable) and not connected:
+        except Outage as error:
+            connected = connected or type(error) is Disconnected  # only a connection that existed can be lost
+            if not connected or (restarts := restarts + 1) > MAX_RESTARTS:
                 raise
             warn(f"{error}: waiting up to {MAX_OUTAGE:g} s to continue")
+            if not isinstance(error, Disconnected):
+                await asyncio.sleep(restarts - 1)  # a new leader answers before it knows which nodes are down
             try:
                 await retries.wait_for_leader(client, error)
             except Unavailable:
-                raise Disconnected(f"{error}: {advice}") from None
+                raise reworded(error, f"{error}: {advice}") from None
 
 
 async def log_lines(

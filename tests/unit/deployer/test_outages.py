@@ -7,9 +7,12 @@ import pytest
 
 from deployer.deployment import deploy
 from deployer.loading import load
+from manager.store import Deposed
+from pyswarm import errors
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Disconnected, Unreachable
 from pyswarm.objects import Volume, VolumeMove
+from pyswarm.remote import resuming
 from pyswarm.remote.volumes import arrived
 from pyswarm.specs import VolumeSpec
 from pyswarm.status.codes import Code
@@ -103,3 +106,21 @@ async def test_an_accepted_deploy_is_not_submitted_again(swarm, project, monkeyp
         with pytest.raises(Disconnected, match="The managers continue the deploy"):
             await deploy(client, load(project, project_name="shop"))
     assert len(accepted) == 1
+
+
+@pytest.mark.parametrize(
+    ("error", "attempts"),
+    [(Deposed("deposed"), 3), (Disconnected(), 3), (errors.Unavailable("cannot reach registry"), 1)],
+)
+async def test_only_an_outage_behind_the_manager_is_retried_and_not_forever(
+    swarm, monkeypatch, error, attempts
+):
+    async def fail():
+        raise errors.named(errors.class_name(error), str(error), errors.kind_name(error))
+
+    monkeypatch.setattr(resuming, "MAX_RESTARTS", 2)
+    warnings = []
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+        with pytest.raises(errors.Unavailable):
+            await resuming.outlast_outages(client, fail, warnings.append)
+    assert len(warnings) == attempts - 1

@@ -165,3 +165,15 @@ async def test_symlinks_of_a_running_container_resolve_inside_it(tmp_path: Path)
             await files.stat(Target(), path)
     with pytest.raises(Invalid, match="Not a directory"):
         await files.stat(Target(), "/etc/own/below")
+
+
+def test_a_file_is_replaced_only_by_a_complete_one(tmp_path: Path) -> None:
+    file, archive = tmp_path / "file", io.BytesIO()
+    file.write_bytes(b"new" * 9000)
+    archive_helper.read(str(file), archive)
+    file.write_bytes(b"old")
+    with pytest.raises(tarfile.ReadError):
+        archive_helper.write(str(tmp_path), io.BytesIO(archive.getvalue()[:9000]), keep=True)
+    assert [path.read_bytes() for path in tmp_path.iterdir()] == [b"old"]
+    archive_helper.write(str(tmp_path), io.BytesIO(archive.getvalue()), keep=True)
+    assert [path.read_bytes() for path in tmp_path.iterdir()] == [b"new" * 9000]
