@@ -168,10 +168,11 @@ class Buildah:
         buildah's progress bars, which show the number of bytes copied.
         """
         environment = environment or await in_thread(self.prepare)
+        building = command == "build"
         with self.commands, closing(_Terminal()) if bars else nullcontext() as terminal:
             async with (
                 self._refreshing_store(),
-                self._sync.syncing_layers() if command in _ADD_LAYERS else nullcontext(),
+                self._sync.syncing_layers(building=building) if command in _ADD_LAYERS else nullcontext(),
                 spawn(
                     *self._argv(command, arguments),
                     stderr=terminal.end if terminal is not None else asyncio.subprocess.PIPE,

@@ -38,17 +38,20 @@ class StoreSync:
         self._synced: set[tuple[Path, int, int]] = set()
         self._syncing_layers = threading.Lock()
 
-    def layers(self) -> None:
-        """Sync the content of the layers that have not been synced yet. Blocks."""
+    def layers(self, *, stop_at_large: bool = False) -> bool:
+        """Sync the layers that have not been synced yet. Returns False if it stopped at one of many files. Blocks."""
         with self._syncing_layers:
             for layer_id in complete_layers(self._root):
                 layer = self._root / "overlay" / layer_id
                 with suppress(FileNotFoundError):  # removed meanwhile
                     if not (layer / MARKER).exists() and is_recent(layer):
+                        if stop_at_large and _list_few_files(layer) is None:
+                            return False
                         sync_layer(self._root, layer_id)
+        return True
 
     @asynccontextmanager
-    async def syncing_layers(self) -> AsyncGenerator[None]:
+    async def syncing_layers(self, *, building: bool = False) -> AsyncGenerator[None]:
         """Sync each layer soon after it is complete, while buildah works on the next one in the block.
 
         An error is raised after the block. The kernel reports a failed write only once, so a later sync would pass."""
@@ -56,7 +59,9 @@ class StoreSync:
 
         async def keep_syncing() -> None:
             while not await within(_PAUSE, ended.wait()):
-                await asyncio.to_thread(self.layers)
+                # Syncing the file system would also write a build's working containers, which slows their removal.
+                if not await asyncio.to_thread(self.layers, stop_at_large=building):
+                    return
 
         async with run_concurrently(keep_syncing()) as (syncing,):
             yield
@@ -86,13 +91,18 @@ def is_recent(layer: Path) -> bool:
     return layer.stat().st_mtime > SystemClock().now() - _WRITTEN_BACK
 
 
+def _list_few_files(layer: Path) -> list[Path] | None:
+    """Return the paths in a layer, or None if it has many files."""
+    files = list(islice(durable.tree(layer / "diff"), MANY_FILES))
+    return files if len(files) < MANY_FILES else None
+
+
 def sync_layer(root: Path, layer_id: str) -> None:
     """Sync a layer and mark it as synced. A lost marker only causes a check at the next boot."""
     layer = root / "overlay" / layer_id
     if is_recent(layer):
         tar_split = root / "overlay-layers" / f"{layer_id}.tar-split.gz"
-        files = list(islice(durable.tree(layer / "diff"), MANY_FILES))
-        if len(files) < MANY_FILES:
+        if (files := _list_few_files(layer)) is not None:
             durable.sync_all((layer / "link", layer / "lower", tar_split, *files))
         else:
             mounts.sync_filesystem(layer)
