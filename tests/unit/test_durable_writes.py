@@ -28,6 +28,8 @@ EXCEPTIONS = {
     "node_agent/task_storage/task_files.py": "on a tmpfs",
     "node_agent/task/records.py": "on a tmpfs, six times per task start",
     "node_agent/network/attached_tasks.py": "on a tmpfs, at every task start",
+    "cli/extraction.py": "a user's copy, which cp does not sync",
+    "node_agent/archive/tar_files.py": "a user's copy, which cp does not sync",
     "cli/machine/lab_hardware.py": "a lab's throwaway disk",
     "manager/dispatcher/assignments.py": "replaces a table, not a file",
 }

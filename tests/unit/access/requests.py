@@ -15,7 +15,7 @@ from yarl import URL
 from pyswarm import api
 from pyswarm.api import methods
 from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unreachable
+from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, UnknownRequest, Unreachable
 from pyswarm.message import own_fields
 from tests.unit.access.cluster import NODE, REGISTRATION, until
 
@@ -115,7 +115,7 @@ async def _call(stub, method, request):
     except PermissionDenied as error:
         return REFUSED, str(error)
     except PyswarmError as error:
-        if "Method not found" in str(error):  # the port does not serve it
+        if isinstance(error, UnknownRequest):  # the port does not serve it
             return REFUSED, str(error)
         return NOT_FOUND if isinstance(error, NotFound) else ERROR, str(error)
 

@@ -26,7 +26,7 @@ from pyswarm.validation.address_pools import checked_pools
         (errors.NoSuchObject("image", "x"), errors.NotFound, errors.NoSuchObject),
         (errors.Locked("x"), errors.Locked, errors.Locked),
         (errors.invalid_field(("a",), "x"), errors.Invalid, errors.Invalid),
-        (errors.Untrusted("x"), errors.Unavailable, errors.Unavailable),
+        (errors.Untrusted("x"), errors.Unavailable, errors.Outage),
     ],
 )
 def test_older_releases_get_the_base_class_and_newer_ones_the_kind(error, known_to_all, received):

@@ -6,7 +6,7 @@ import grpc
 import pytest
 
 from pyswarm.api import DeployRequest, DeployResponse, methods
-from pyswarm.errors import Invalid, Unavailable
+from pyswarm.errors import Invalid, Unavailable, UnknownRequest
 from pyswarm.specs import ConfigSpec, ServiceSpec
 from pyswarm.transport import request_budget, rpc, wire
 from pyswarm.transport.handlers import Handlers, bind
@@ -57,5 +57,5 @@ async def test_a_request_that_is_too_large_is_told_the_limit(send):
 async def test_compressed_requests_are_refused(send):
     request = wire.to_bytes(DeployRequest(stack="s" * 100_000))
     assert await send(request) == 0
-    with pytest.raises(rpc.PyswarmError, match="disabled"):
+    with pytest.raises(UnknownRequest):
         await send(request, compression=grpc.Compression.Gzip)
