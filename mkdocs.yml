@@ -40,6 +40,7 @@ nav:
       - index.md
       - Overview: overview.md
       - getting-started/quickstart.md
+      - how-do-i.md
       - getting-started/examples.md
       - getting-started/mac.md
   - Guides:
