@@ -112,7 +112,7 @@ def with_own_domains(stack: Stack, preview: Preview) -> StackSpecs:
 
 
 def _own_route(route: Route, host: str, preview: Preview) -> Route:
-    """The leader adds the previews' `sign_in` too, but one that was rolled back to an older release would not."""
+    """Return the route with the preview's host and `sign_in`. An older leader would not add `sign_in` itself."""
     if preview.settings.sign_in:
         route = replace(route, basic_auth="", open_paths=()).with_sign_in(route.sign_in or (EVERYONE,))
     return replace(route, host=host)

@@ -75,7 +75,7 @@ def open_preview(tx: Transaction, access: Access, request: PreviewRequest) -> Pr
 
 
 def may_miss(access: Access, stack: str) -> bool:
-    """Return whether the caller may be told that `stack` is not a preview, which shows that a preview is absent."""
+    """Return whether the caller may learn that no preview is named `stack`. Others must not discover which exist."""
     return any(access.may("operator", name) for name in (stack, previewed_name(stack)))
 
 

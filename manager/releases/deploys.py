@@ -191,8 +191,8 @@ def _stage_keeping_later_scaling(
 def _note_repetition(
     tx: Transaction, live: StackRevision, repetition: StackRevision, before: Baseline
 ) -> StackRevision:
-    """Let the current revision stand for a deploy that repeats it. Returns that revision as the client should see it:
-    if it has ended, the services that are failing now are excused."""
+    """Record an unchanged deploy on the current revision, instead of creating a new one, and return that revision.
+    If it has finished, the returned copy excuses the services that were already failing before this deploy."""
     live = replace(
         live,
         declared_replicas=repetition.declared_replicas,

@@ -22,7 +22,7 @@ NAME_LENGTH, LABEL_LENGTH = 24, 45
 
 
 def slug(text: str, length: int) -> str:
-    """Return the text as part of a DNS label. If that cuts it or leaves nothing, a digest is added."""
+    """Convert `Fix/Login` to `fix-login`, for a DNS label. A truncated or empty result gets a hash to stay unique."""
     plain = "-".join(re.findall("[a-z0-9]+", text.lower()))
     if 0 < len(plain) <= length:
         return plain
