@@ -55,13 +55,13 @@ KEEPS_WRITABLE_LAYER = _rule("Its id and the files outside its volumes survive a
 
 KEEPS_ANONYMOUS_VOLUMES = _rule("Its anonymous volumes survive a restart and an update", STACK, COMPOSE, RUN)
 
-KEEPS_CHANGED_FILES = _rule("A bound configuration file that it has changed moves with it", STACK)
+KEEPS_CHANGED_FILES = _rule("Its edits to a bind-mounted configuration file move with it", STACK)
 
 STAYS_WITH_NODE_PATHS = _rule(
-    "With one replica, it waits for the node whose directory it has mounted writable", STACK
+    "With one replica, a writable bind of an absolute path keeps it on its node", STACK
 )
 
-WAITS_FOR_SHARED_TMPFS = _rule("It waits for room beside the services that share its tmpfs volume", STACK)
+WAITS_FOR_SHARED_TMPFS = _rule("It waits for the node where other services use its tmpfs volume", STACK)
 
 KEEPS_HOSTNAME = _rule("Its default host name survives a restart, an update and a move", STACK, RUN)
 
@@ -82,12 +82,12 @@ FINISHES_START_WITH_DATA = _rule(
 )
 
 OUTLIVES_FAILED_CHECKS = _rule(
-    "No health check stops it if it is a step, or if nothing would replace it", STACK, RUN
+    "No health check stops it if it runs to completion, or if nothing would replace it", STACK, RUN
 )
 
 FAILS_DEPLOY_WITHOUT_CHECK = _rule("A health check whose program is missing fails its deploy", STACK)
 
-REACHABLE_WHILE_STARTING = _rule("While no task is healthy, its name leads to the starting ones", STACK)
+REACHABLE_WHILE_STARTING = _rule("While no task is healthy, its DNS name reaches the starting ones", STACK)
 
 OWNS_SERVICE_NAME = _rule(
     "With one replica, it can listen on its service's name, and connects from that name's address", STACK
@@ -122,7 +122,7 @@ HAS_DOCKER_ID = _rule("It has a 64-digit container id, and finds it in its mount
 
 STAYS_STOPPED = _rule("After `docker stop`, it stays stopped until `docker start`", STACK, RUN)
 
-ANSWERS_TO_EARLIER_IDS = _rule("An id that was saved before a restart still addresses it", STACK, RUN)
+ANSWERS_TO_EARLIER_IDS = _rule("Its old container id still works after a restart", STACK, RUN)
 
 STOPS_AFTER_DEPENDENTS = _rule("`stack rm` stops it after the services that depend on it", STACK)
 

@@ -64,7 +64,7 @@ LABELS: Mapping[str, Label] = {
         ("service",), Setter.FREE_CONTAINER_NAME, "Holds `container_name`, a name on the Docker socket"
     ),
     "pyswarm.one-off-of": Label(
-        ("service",), Setter.OWN_OBJECT, "Gives a job this service's registry login and node"
+        ("service",), Setter.OWN_OBJECT, "Names the service whose registry login and node it uses"
     ),
     **_labels(
         ("service",),
@@ -98,7 +98,7 @@ LABELS: Mapping[str, Label] = {
         ("container",),
         Setter.CLUSTER_OPERATOR,
         {
-            f"com.docker.swarm.{field}": "Identifies a task to tools. A task always shows the true value"
+            f"com.docker.swarm.{field}": "Identifies a task; overwritten on real tasks"
             for field in ("node.id", "service.id", "service.name", "task", "task.id", "task.name")
         },
     ),
@@ -125,8 +125,8 @@ LABELS: Mapping[str, Label] = {
         ("volume",),
         Setter.OWN_OBJECT,
         {
-            "pyswarm.slot-of": "Makes a replica's volume follow this volume's settings",
-            "pyswarm.kept-of": "Marks it as this volume's earlier data",
+            "pyswarm.slot-of": "Names the volume whose settings this per-slot volume follows",
+            "pyswarm.kept-of": "Names the volume whose earlier data it holds",
         },
     ),
     **_labels(
@@ -142,10 +142,10 @@ LABELS: Mapping[str, Label] = {
             "pyswarm.bind.per-node-until-changed": "Gives it a home node once its file changes",
         },
     ),
-    "pyswarm.version-of": Label(("secret", "config"), Setter.OWN_OBJECT, "Makes it a version of this object"),
+    "pyswarm.version-of": Label(("secret", "config"), Setter.OWN_OBJECT, "Names what it is a version of"),
     "pyswarm.git-credentials": Label(("secret",), Setter.OPERATOR, "Lets the web UI remove a git login"),
     "pyswarm.dns-provider": Label(("secret",), Setter.ADMIN, "Marks it as created by `domain dns`"),
-    "pyswarm.container": Label(("config",), Setter.CLUSTER_OPERATOR, "Removes it with this container"),
+    "pyswarm.container": Label(("config",), Setter.CLUSTER_OPERATOR, "Removes it with the named container"),
     **_labels(
         ("node",),
         Setter.ADMIN,
