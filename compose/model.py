@@ -478,8 +478,8 @@ class Pyswarm(Part, extensions=False):
     keep_anonymous_volumes = maybe(BOOL)
     """`false` gives each task of a Compose-style stack new anonymous volumes, which suits a cache. Default: `true`."""
     shared_binds = maybe(BOOL)
-    """`true` says that the node directories that the service mounts writable are shared storage or may start empty, so
-    that it can move to any node that has them. Default: `false`.
+    """Lets a service with writable bind mounts move to any node that has those directories. Use it if they are shared
+    storage or may start empty. Default: `false`.
     """
     rebalance = Enum("off", "gentle")
     """Whether healthy tasks move to nodes that join or return. Default: the cluster's setting."""
@@ -518,7 +518,7 @@ class Generated(Part):
 
 class Previews(Part, extensions=False):
     domain = need(TEXT)
-    """The previews' hosts are one label below this name."""
+    """Each preview's hosts are direct subdomains of this name."""
     expire_after = maybe(Days())
     """The time after its last deploy at which a preview is removed, such as `3d` or `12h`. Default: `7d`."""
     limit = maybe(Int(low=1))
