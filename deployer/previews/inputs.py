@@ -94,7 +94,7 @@ async def _look_up(client: Client, request: PreviewRequest) -> Preview:
     try:
         return await client.open_preview(replace(request, dry_run=True))
     except Feature.PREVIEW_METHODS.refusal:
-        raise Invalid("previews need pyswarm 0.6.0 on the managers: run `pyswarm upgrade` first") from None
+        raise Invalid("the managers are too old for previews: run `pyswarm upgrade` first") from None
 
 
 def _variables(preview: Preview, hosts: Mapping[str, str]) -> dict[str, str]:

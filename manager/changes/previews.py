@@ -95,7 +95,7 @@ def open_preview(tx: Transaction, stack: str, name: str, fallback: PreviewSettin
 def _new(tx: Transaction, record: StackPreviews, name: str, settings: PreviewSettings) -> Preview:
     stack = record.id
     if manager_without(tx.view.nodes(), Feature.PREVIEWS):
-        raise Invalid("a manager older than 0.6.0 would not isolate previews: run `pyswarm upgrade` first")
+        raise Invalid("a manager is too old to isolate previews: run `pyswarm upgrade` first")
     if len(record.active) >= settings.limit:
         raise Conflict(
             f"stack {stack} has reached its limit of {settings.limit} previews: remove one with `pyswarm preview rm`, "

@@ -42,9 +42,7 @@ class StackKeyService:
                         f"all previews share one key: run `pyswarm stack key --previews {stack.owner}`"
                     )
                 if manager_without(tx.view.nodes(), Feature.STACK_KEYS):
-                    raise Invalid(
-                        "a manager older than 0.6.0 would lose the key: run `pyswarm upgrade` first"
-                    )
+                    raise Invalid("a manager is too old to keep the key: run `pyswarm upgrade` first")
                 record = replace(record, age_key=self.factory.seal(age.new_private_key().encode()))
                 tx.put(record)
                 access.check_quota(tx.view, tx.changes)

@@ -211,7 +211,7 @@ def _options(route: Route) -> _Found:
 def _sign_in(route: Route) -> _Found:
     if not route.sign_in:
         if route.basic_auth == SIGN_IN_GUARD:
-            yield ("sign_in",), "was dropped by a client older than 0.6.0: upgrade it"
+            yield ("sign_in",), "was dropped by an older client: upgrade that client"
         return
     if route.basic_auth != SIGN_IN_GUARD:
         yield ("sign_in",), "cannot be combined with `basic_auth`"
