@@ -1,6 +1,6 @@
 """A three-node cluster is destroyed, and one command restores its site on a fourth machine (`make test-recovery`).
 
-The test uses the restic in PATH, and prints the figures of docs/reference/benchmarks.md."""
+The test uses the restic in PATH, and prints how long the restore takes."""
 
 from __future__ import annotations
 
