@@ -286,11 +286,13 @@ def test_a_branch_is_served_apart_from_production_until_it_is_deleted(forge: str
             query = ("psql", "-qAtX", "-h", "db", "-U", "postgres", "-c", "SELECT to_regclass('t') IS NULL")
             answer = until(lambda: swarm.cli("exec", f"{preview}_db", *query, ok=False), "its database is up")
             assert answer == "t\n"
+            for name in ("shop_db", "tasks.shop_db"):  # production's names mean the preview's own services
+                assert swarm.cli("exec", f"{preview}_db", *query, "-h", name) == "t\n"
 
             targets = [
                 f"{address} {port}"
                 for service, port in (("shop_web", 80), ("shop_db", 5432))
-                for address in (service, f"tasks.{service}", *addresses(swarm, service))
+                for address in addresses(swarm, service)
             ]
             names = ["shop_web 80", "shop_db 5432"]
             assert reachable(swarm, "shop_queue", names) == set(names)
