@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 def entrance(info: InfoResponse) -> Entrance:
     """Return where the running command reached the cluster."""
     endpoint = current_app().endpoint
-    return Entrance(endpoint.server_host() if endpoint else "", info.node_id)
+    return Entrance(endpoint.server_host if endpoint else "", info.node_id)
 
 
 async def fetch_snapshot(

@@ -33,7 +33,7 @@ def route(domain: model.Domain, service: model.Service, secret_name: Callable[[s
         Route(
             host=host,
             path=path,
-            port=domain.port or _exposed(service),
+            port=domain.port or exposed_port(service),
             # Validated against the schema's enum.
             protocol=cast(Literal["http", "https", "h2c"], domain.protocol or "http"),
             strip_prefix=domain.strip_prefix,
@@ -60,7 +60,7 @@ def route(domain: model.Domain, service: model.Service, secret_name: Callable[[s
     )
 
 
-def _exposed(service: model.Service) -> int:
+def exposed_port(service: model.Service) -> int:
     """Return the first single TCP port under `expose` that may serve HTTP, or 0."""
     ports = (entry.removesuffix("/tcp") for entry in service.expose)
     return first_http(int(port) for port in ports if port.isdecimal())

@@ -5,9 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import TYPE_CHECKING
 
+from compose.convert_domains import exposed_port
 from compose.file_edits import Editor
+from compose.load import Passes, load_project
+from compose.start import MemoryDisk
 from pyswarm.api import RevisionContent, StackSources
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
@@ -15,6 +19,7 @@ from pyswarm.rules.change_sentences import STOP, is_implied, sentences
 from pyswarm.rules.outside_changes import changes
 from pyswarm.rules.revisions import files_revision, recorded_stack
 from pyswarm.specs import Route, ServiceSpec, UpdateConfig, overlapping_updates, update_config
+from pyswarm.stack_names import member_key
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -55,6 +60,27 @@ async def stack_files(client: Client, stack: str, *, secrets: bool = False) -> S
         return await asyncio.to_thread(_with_changes, files, stack, running, deployed)
     except Invalid:
         return _with_changes(files, stack, running, None)
+
+
+async def fetch_exposed_port(client: Client, spec: ServiceSpec) -> int:
+    """Return the port that the stack's files would give a domain without one. Only they have `expose`."""
+    stack = recorded_stack(spec)
+    if not stack or (sources := (await stack_files(client, stack)).deployed) is None:
+        return 0
+    try:
+        project = await asyncio.to_thread(
+            load_project,
+            [Path(sources.root, name) for name in sources.compose_files],
+            project_directory=Path(sources.root, sources.directory),
+            env_files=[Path(sources.root, name) for name in sources.env_files],
+            environ={"COMPOSE_PROJECT_NAME": stack, "COMPOSE_PROFILES": "*", **sources.variables},
+            passes=Passes(env_files=False, consistency=False),
+            disk=MemoryDisk({str(Path(sources.root, file.name)): file.data for file in sources.files}),
+        )
+    except Invalid:  # such as an encrypted `.env`; the cluster then chooses the port
+        return 0
+    service = project.services.get(member_key(stack, spec.name))
+    return exposed_port(service) if service else 0
 
 
 async def change_domains(

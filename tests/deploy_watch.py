@@ -16,9 +16,10 @@ def watching(environment, *arguments):
         command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     ) as process:
         lines = queue.Queue()
-        threading.Thread(
+        reader = threading.Thread(
             target=lambda: [*map(lines.put, process.stdout), lines.put(None)], daemon=True
-        ).start()
+        )
+        reader.start()
 
         def until(text):
             seen = ""
@@ -32,5 +33,6 @@ def watching(environment, *arguments):
             yield until
             process.send_signal(signal.SIGINT)
             assert process.wait(30) == 130
+            reader.join(30)
         finally:
             process.kill()

@@ -73,9 +73,12 @@ async def _change(
 
 
 async def add(call: Call) -> web.StreamResponse:
+    from deployer.outside_changes import fetch_exposed_port
+
     form, service = Form(await call.body()), await call.get_object(Service)
     host, path = split_address(form.text("address").strip().removeprefix("https://"))
-    route = specs.Route(host=host, path=path, port=int(form.number("port")))
+    port = int(form.number("port")) or await fetch_exposed_port(call.client, service.spec)
+    route = specs.Route(host=host, path=path, port=port)
     if any(each.address == route.address for each in service.spec.domains):
         raise Conflict(f"service {service.spec.name} already has the domain {route.address}")
     route = route.with_sign_in([specs.EVERYONE] if form.flag("sign_in") else [])

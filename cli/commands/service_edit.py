@@ -98,6 +98,12 @@ async def update(client: Client, name: str, **options: Any) -> None:
         changed = await client.rollback(found)
     else:
         spec = apply(found.spec, options, os.environ, await _network_ids(client, options))
+        if portless := [new for new in spec.domains if not new.port and new not in found.spec.domains]:
+            from deployer.outside_changes import fetch_exposed_port
+
+            port = await fetch_exposed_port(client, spec)
+            routes = (replace(route, port=port) if route in portless else route for route in spec.domains)
+            spec = replace(spec, domains=tuple(routes))
         if options["with_registry_auth"]:
             spec = with_login(spec)
         confirm_risks(await check_change(client, found.spec, spec), yes=options["yes"])

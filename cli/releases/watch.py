@@ -52,6 +52,8 @@ class _Round:
     applied: asyncio.Event = field(default_factory=asyncio.Event)
     running_after: float = 0.0
     """The seconds until all new tasks ran. The deploy then still watches that they keep running."""
+    interruption: str | None = None
+    """What became of the deploy, if it was cancelled."""
 
     @property
     def age(self) -> float:
@@ -79,6 +81,8 @@ class _Round:
                 self._show(f"running after {self.running_after:.1f} s; checking that it stays up")
             case events.Converging():
                 self.running_after = 0.0
+            case events.Interrupted(text):
+                self.interruption = text
             case _:
                 pass
 
@@ -106,6 +110,7 @@ class Watch:
         self._tree = new_tree(self._named, self._wants, lambda path: self._paths.enters(path))
         self._listings = KeptListings(watched_paths.is_unwatched)
         self._name = ""
+        self._round: _Round | None = None
         self._unshipped: set[str] = set()
         self._has_deployed = False
         self._is_loaded = True
@@ -136,6 +141,8 @@ class Watch:
                     await asyncio.sleep(RETRY_DELAY)
         finally:
             self._tree.close()
+            if self._round and self._round.interruption:  # only newer saves cancelled the earlier rounds
+                warn(f"\nInterrupted. {self._round.interruption}")
 
     async def _serve(self, client: Client) -> None:
         changed: set[str] = set()
@@ -143,7 +150,7 @@ class Watch:
         self._listings.forget()  # a lost connection may have taken some changes with it
         while True:
             self._listings.note(changed)
-            current = _Round(self._status, self._note_once, self._has_deployed, _names(changed))
+            current = self._round = _Round(self._status, self._note_once, self._has_deployed, _names(changed))
             async with run_concurrently(self._tree.batch(QUIET_PERIOD)) as (saved,):
                 async with run_concurrently(self._deploy(client, current)) as (deploying,):
                     await until_first(saved, deploying)

@@ -20,11 +20,11 @@ from pyswarm.api import Domain, DomainState
 from pyswarm.compatibility import Feature, supports
 from pyswarm.diagnosis.domains import utc
 from pyswarm.objects import Certificate, DnsName, ProxyReport, Reason, RouteTraffic, Service
-from pyswarm.rules import route_ports
+from pyswarm.rules import route_ports, startup
 from pyswarm.specs import ProxySettings, Route
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason
+from pyswarm.status.reasons import reason, task_error
 from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, UI_SERVICE_ID
 
 EXPIRY_WARNING = 21 * schedule.DAY
@@ -32,6 +32,7 @@ EXPIRY_WARNING = 21 * schedule.DAY
 shorter. Automatic renewal starts earlier, so the warning means either that renewal is failing, or that the certificate
 comes from a secret and is not renewed automatically."""
 _SEVERITY: tuple[DomainState, ...] = ("failed", "pending", "warning", "idle")
+_WRONG_PORT = (Code.LISTENS_ON_OTHER_PORT, Code.LISTENS_ON_OTHER_ADDRESS, Code.NOT_SERVING_TLS)
 _Finding = tuple[DomainState, Reason]
 
 
@@ -167,8 +168,10 @@ class _Proxies:
 def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: float) -> Domain:
     certified = certificate_sources.certified_name(view, service, route)
     record = view.get(Certificate, certified) if route.tls != "off" else None
-    tasks = sum(healthy(task) and view.is_ready(task.node_id) for task in view.tasks_of_service(service.id))
-    reach = proxies.reachability.of(service, route)
+    reach, own = proxies.reachability.of(service, route), view.tasks_of_service(service.id)
+    # A healthy task from before the service's first domain is no target of the proxies.
+    targets = (task for task in own if route.redirect or task.id in reach.tasks)
+    tasks = sum(healthy(task) and view.is_ready(task.node_id) for task in targets)
     previous = proxies.previous_owners.get(route.address)
     findings = [
         *(_certificate_findings(view, record, now) if record is not None else ()),
@@ -179,14 +182,16 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
     if name is not None and (finding := dns_status.finding(view, name)):
         findings.insert(0, finding)
     serving = previous or service
-    served = next((own for own in serving.outgoing_routes if own.address == route.address), route)
+    served = next((old for old in serving.outgoing_routes if old.address == route.address), route)
     if admitted := served_route(view, serving, served).sign_in:
         findings += ui_domain.sign_in_findings(view)
     if service.id == UI_SERVICE_ID:
         tasks = len(ui_domain.targets(view))
         findings += ui_domain.findings(view, proxies.reports)
     if not tasks and not route.redirect:
-        findings.append(("idle", reason(Code.NO_HEALTHY_TASK, service=service.spec.name)))
+        errors = (task_error(task.status) for task in own if startup.starting(task) and previous is None)
+        wrong: list[_Finding] = [("failed", error) for error in errors if error and error.code in _WRONG_PORT]
+        findings += wrong[:1] or [("idle", reason(Code.NO_HEALTHY_TASK, service=service.spec.name))]
     findings.sort(key=lambda each: _SEVERITY.index(each[0]))
     traffic = [t for t in proxies.traffic.get((route.host, route.path), ()) if t.service_id == service.id]
     domain = Domain(

@@ -8,6 +8,7 @@ import shlex
 import socket
 from collections.abc import AsyncGenerator, Callable, Sequence
 from dataclasses import replace
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -26,6 +27,7 @@ from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
 if TYPE_CHECKING:
     from pyswarm.contexts.ssh.tunnel import Tunnel
 
+PROBE_TIMEOUT = 1.0
 LEARN_TIMEOUT = 2.0
 """The maximum seconds to wait for the list of managers after a command has finished."""
 
@@ -57,9 +59,10 @@ class Endpoint:
         """The root CA of the context's certificate (PEM), or "" if the connection uses none."""
         return self._tls.ca.decode(errors="replace") if self._tls is not None else ""
 
+    @cached_property
     def server_host(self) -> str:
-        """Return the host name or IP address at which this machine reaches the server, with an SSH alias resolved.
-        Returns "" for a Unix socket, a jump host, or a list of which any address may have answered."""
+        """The host name or IP address at which this machine reaches the server, with an SSH alias resolved.
+        It is "" for a Unix socket, a jump host, or if another address may have answered."""
         if self.login is not None:
             from pyswarm.contexts.ssh.connection import direct_destination
 
@@ -67,7 +70,14 @@ class Endpoint:
             return destination[0] if destination else ""
         if self._over_ssh or self._host.startswith("unix://") or "," in self._host:
             return ""
-        return hostport.host_of(self._host.removeprefix("tcp://"))
+        host = hostport.host_of(self._host.removeprefix("tcp://"))
+        if any(hostport.host_of(address) != host for address in self._known.managers):
+            # gRPC falls back to the other managers, and does not tell which address it has used.
+            try:
+                socket.create_connection((host, int(self._host.rpartition(":")[2])), PROBE_TIMEOUT).close()
+            except (OSError, ValueError):
+                return ""
+        return host
 
     @contextlib.asynccontextmanager
     async def connection(

@@ -92,6 +92,13 @@ def test_every_save_is_deployed_and_no_failure_ends_the_watch(manager, project, 
     assert not any(each.from_watch for each in history(manager))
 
 
+def test_ctrl_c_says_that_an_accepted_round_continues(manager, project, until_followed):
+    save(project, 1, **{"x-pyswarm": {"pre_deploy": "HANG"}})
+    with watching({**os.environ, "PYSWARM_RUN_DIR": str(manager.run_dir)}) as until:
+        until_followed(1)
+    assert "pyswarm stack cancel shop" in until("Interrupted")
+
+
 def test_a_broken_file_that_compose_file_names_is_watched(manager, project):
     file = project / "stacks/shop.yml"
     file.parent.mkdir()

@@ -206,3 +206,18 @@ def test_why_names_a_deploy_that_failed_before_it_changed_anything(manager, proj
     )
     manager("deploy", code=1)
     assert "exited with code 3" in " ".join(manager("why", "shop").stdout.split())
+
+
+@pytest.mark.parametrize("by_form", [True, False])
+async def test_an_added_domain_gets_the_port_that_the_files_would_give_it(ui, project, by_form):
+    (project / ".env").write_text("PORT=8080\n")
+    (project / "compose.yml").write_text(
+        FILE.replace("  web:\n", "  web:\n    expose: [22, $PORT]\n    profiles: [a]\n")
+    )
+    await cli(ui, "deploy", "--profile", "a")
+    (project / ".env").unlink()
+    if by_form:
+        await ui("POST", "/api/services/shop_web/domains", {"address": "wiki.test"})
+    else:
+        await cli(ui, "service", "update", "-d", "--domain-add", "wiki.test", "shop_web")
+    assert [route.port for route in specs(ui.manager)["shop_web"].domains] == [8080]

@@ -14,9 +14,20 @@ from manager.orchestrator import drain
 from manager.orchestrator.handover import HandoverReconciler
 from manager.state import Plan
 from pyswarm.errors import Invalid, PermissionDenied
-from pyswarm.objects import Cluster, Grant, ProbeResult, ProxyReport, RouteTraffic, TaskState
+from pyswarm.objects import (
+    Cluster,
+    Grant,
+    ProbeResult,
+    ProxyReport,
+    RouteTraffic,
+    Task,
+    TaskState,
+    TaskStatus,
+)
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import UpdateConfig
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_error
 from tests.unit import rounds, stack_releases
 from tests.unit.manager.auth import rbac_cluster
 from tests.unit.manager.dispatcher.tracked_cluster import TrackedCluster
@@ -287,3 +298,19 @@ def test_why_and_logs_know_the_web_uis_domain(swarm):
     assert "workers serve this domain too" in swarm("swarm", "update", "--ui-domain", "ui.test").stderr
     swarm("domain", "logs", "ui.test")
     assert "ui.test: Pending" in swarm("why", "ui.test").stdout
+
+
+def test_a_task_from_before_the_first_domain_does_not_make_it_ready(swarm, release, held):
+    release(web=service())
+    held.add("shop_web")
+    release("--detach", web=service(**SITE))
+    new = swarm.wait_for(
+        lambda view: next((task for task in view.all(Task) if task.route_ports and task.node_id), None)
+    )
+    error = reason(Code.LISTENS_ON_OTHER_PORT, ports=8080, port=80)
+    waiting = with_error(TaskStatus(state=TaskState.STARTING, started_at=1.0), error, 1.0)
+    swarm._call(
+        lambda tx: tx.put(replace(tx.view.get(Task, new.id), status=waiting, desired_state=TaskState.RUNNING))
+    )
+    [domain] = swarm.objects(lambda view: status.domains(view, {}, 1.0, lambda _: True))
+    assert (domain.state, domain.tasks, domain.reasons[0].text) == ("failed", 0, "listens on 8080, not 80")
