@@ -160,13 +160,14 @@ coverage: .venv/installed-test .venv/installed-coverage ## Measure what the unit
 
 check: static test-fast ## Check formatting, lint, types, imports and generated files, then run `test-fast`
 
-# Check formatting, lint, types, import contracts, generated files and the table of promises
+# Check formatting, lint, types, import contracts, generated files, the manual's search and the table of promises
 static: .venv/installed-dev $(JS_TOOLS) site
 	$(BIN)/ruff format --check $(SOURCES)
 	$(BIN)/ruff check $(SOURCES)
 	$(BIN)/pyright
 	$(BIN)/lint-imports
 	scripts/javascript/check.sh
+	node tests/site_search.mjs
 	$(BIN)/python proto/generate.py --check
 	$(BIN)/python scripts/generate_docs.py --check
 	$(BIN)/python -m tests.promises

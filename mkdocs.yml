@@ -25,6 +25,11 @@ theme:
     - {media: "(prefers-color-scheme: light)", scheme: default}
     - {media: "(prefers-color-scheme: dark)", scheme: slate}
 
+plugins:
+  - search:
+      # Each word of a query is a prefix, and skips the stop-word filter: "a" would find "access". So these words separate.
+      separator: '[\s\-,?()]+|\b(?:[Hh]ow|[Ii]|a|an|and|can|do|for|in|is|it|my|of|on|or|the|to)\b'
+
 markdown_extensions:
   - toc:
       permalink: true

@@ -23,6 +23,8 @@ OUTSIDE_DOCS = {
 }
 # Search puts the pages for users before these.
 RANKED_LOW = ("adr/", "contributing/", "changelog.md")
+# Its answers are sections, which the theme ranks below pages.
+RANKED_HIGH = "how-do-i.md"
 TABLE_CELL = re.compile(r"<td.*?</td>")
 RELATIVE_LINK = re.compile(r"(?<=\]\()[^):#\s]+(?=[)#])")
 
@@ -35,6 +37,8 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
     if page.file.src_uri.startswith(RANKED_LOW):
         page.meta["search"] = {"boost": 0.1}
+    elif page.file.src_uri == RANKED_HIGH:
+        page.meta["search"] = {"boost": 2}
     return translate_links(markdown, page, config, files)
 
 
