@@ -83,6 +83,15 @@ class Site:
         for server in self.servers:
             server.run("sh", "-c", _START_SSHD)
 
+    def finish_reboot(self, number: int) -> None:
+        """Boot a server that was told to reboot, as its firmware would."""
+        server = self.servers[number - 1]
+        server.wait_until_off()
+        links = Path(f"/proc/{self._laptop.pid}/net/dev")
+        until(lambda: f"port{number}" not in links.read_text(), "the server's interface is gone")
+        server.boot(connect=partial(self._connect, number))
+        server.run("sh", "-c", _START_SSHD)
+
     def close(self) -> None:
         self.cut_connections()
         for server in self.servers:

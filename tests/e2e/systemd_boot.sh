@@ -55,6 +55,8 @@ if [ ! -e "$directory/booted" ]; then
     for unit in systemd-udevd-control systemd-udevd-kernel docker containerd; do
         ln -sfn /dev/null "$units/$unit.socket"
     done
+    # /dev is the host's, so a reboot must not arm its watchdog.
+    echo RebootWatchdogSec=0 >> "$root/etc/systemd/system.conf"
     : > "$root/etc/machine-id"
     : > "$directory/booted"
 fi

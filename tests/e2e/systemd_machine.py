@@ -70,8 +70,12 @@ class SystemdMachine:
 
     def shut_down(self) -> None:
         """Shut the machine down cleanly, and wait until it is off."""
-        assert self._unshare is not None, "the machine is already off"
         self.run("systemctl", "--no-block", "poweroff")
+        self.wait_until_off()
+
+    def wait_until_off(self) -> None:
+        """Wait for the end of a shutdown. A reboot ends there too, until `boot` is called."""
+        assert self._unshare is not None, "the machine is already off"
         self._unshare.wait(DEADLINE)
         self._unshare = None
 
