@@ -1,4 +1,4 @@
-"""Check, preview and deploy Compose files from the browser.
+"""Check, plan and deploy Compose files from the browser.
 
 Only the uploaded files are used. No file or environment variable of this machine is read, because the user of a
 manager's web UI works on a different machine.
@@ -65,7 +65,7 @@ class Submission:
     atomic: bool = False
     keep_changes: bool = False
     start: DeployStart | None = None
-    """When the user's preview was made. The managers refuse the deploy if the stack has changed since."""
+    """When the user's plan was made. The managers refuse the deploy if the stack has changed since."""
     origin: StackSources | None = None
     """Set if the upload is an edited copy of the files of an earlier deploy. It holds the directory, variables and
     profiles that the earlier deploy used.

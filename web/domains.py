@@ -1,4 +1,4 @@
-"""List domains with their certificates and traffic, add and remove them, and renew a certificate."""
+"""List domains with their certificates and traffic, add, edit and remove them, and renew a certificate."""
 
 from __future__ import annotations
 
@@ -72,24 +72,49 @@ async def _change(
     return warnings
 
 
-async def add(call: Call) -> web.StreamResponse:
+async def _read_route(call: Call, form: Form, service: Service, old: specs.Route) -> specs.Route:
+    """Return `old` with the form's address, port and sign-in. Its other options are kept."""
     from deployer.outside_changes import fetch_exposed_port
 
-    form, service = Form(await call.body()), await call.get_object(Service)
     host, path = split_address(form.text("address").strip().removeprefix("https://"))
     port = int(form.number("port")) or await fetch_exposed_port(call.client, service.spec)
-    route = specs.Route(host=host, path=path, port=port)
-    if any(each.address == route.address for each in service.spec.domains):
+    route = replace(old, host=host, path=path, port=port)
+    if any(other.address == route.address for other in service.spec.domains if other != old):
         raise Conflict(f"service {service.spec.name} already has the domain {route.address}")
-    route = route.with_sign_in([specs.EVERYONE] if form.flag("sign_in") else [])
+    if form.flag("sign_in"):
+        return route.with_sign_in(old.sign_in or [specs.EVERYONE])
+    return replace(route.without_guard(), sign_in=(), open_paths=()) if "sign_in" in form.fields else route
+
+
+async def add(call: Call) -> web.StreamResponse:
+    form, service = Form(await call.body()), await call.get_object(Service)
+    route = await _read_route(call, form, service, specs.Route(host=""))
     warnings = await _change(call, service, lambda routes: (*routes, route))
     return json_response({"url": route.url, "warnings": warnings})
 
 
+def _find_route(service: Service, address: str) -> specs.Route:
+    if route := next((route for route in service.spec.domains if route.address == address), None):
+        return route
+    raise NotFound(f"service {service.spec.name} has no domain {address}")
+
+
+async def edit(call: Call) -> web.StreamResponse:
+    form, service = Form(await call.body()), await call.get_object(Service)
+    old = _find_route(service, call.text("address"))
+    new = await _read_route(call, form, service, old)
+
+    def change(routes: Sequence[specs.Route]) -> list[specs.Route]:
+        if old not in routes:  # writing `new` would undo that change, which may have added a guard
+            raise Conflict(f"domain {old.address} was changed in the meantime: edit it again")
+        return [new if route == old else route for route in routes]
+
+    return json_response({"url": new.url, "warnings": await _change(call, service, change)})
+
+
 async def remove(call: Call) -> web.StreamResponse:
-    address, service = call.text("address"), await call.get_object(Service)
-    if all(route.address != address for route in service.spec.domains):
-        raise NotFound(f"service {service.spec.name} has no domain {address}")
+    service = await call.get_object(Service)
+    address = _find_route(service, call.text("address")).address
     await _change(call, service, lambda routes: [each for each in routes if each.address != address])
     return json_response({})
 
@@ -102,6 +127,7 @@ async def renew(call: Call) -> web.StreamResponse:
 ROUTES = (
     Route("GET", "/api/domains", domains),
     Route("POST", "/api/services/{id}/domains", add, needs="operator"),
+    Route("PUT", "/api/services/{id}/domains", edit, needs="operator"),
     Route("DELETE", "/api/services/{id}/domains", remove, needs="operator"),
     Route("POST", "/api/domains/{host}/renew", renew, needs="operator"),
 )

@@ -97,7 +97,7 @@ class RevisionService:
         inputs = inputs_of(view, self.factory, before.stack)
         return [
             f"variable {name} stays stored with its newer value, so the next deploy uses it again: to prevent that, "
-            f"change or remove it with `pyswarm stack env`"
+            f"change or remove it with `pyswarm stack env`, or under Variables in the web UI"
             for name in old.stored_variables
             if name in inputs.variables.keys() - inputs.generated
             and new.variables.get(name) != old.variables.get(name) == inputs.variables[name]

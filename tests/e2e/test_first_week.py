@@ -115,7 +115,7 @@ def paste_a_file(page: Page) -> None:
     with page.expect_event("dialog") as asked:
         page.evaluate("setTimeout(() => location.reload())")
     asked.value.dismiss()
-    press(page, "Preview changes")
+    press(page, "Show plan")
     press(page, "Deploy wiki")
     expect(page.get_by_role("heading", name="wiki is running")).to_be_visible(timeout=2 * TIMEOUT_MS)
     page.get_by_role("navigation").get_by_role("link", name="Deploy").click()
@@ -160,7 +160,7 @@ def edit_and_roll_back(page: Page, cluster: Cluster) -> None:
         re.compile("^# Our wiki.*replicas: 2  # enough for now.*wiki.test", re.DOTALL)
     )
     editor.fill(editor.input_value().replace("wiki.test", "docs.test"))
-    press(page, "Preview changes")
+    press(page, "Show plan")
     expect(page.locator(".sentence")).to_have_text(["add https://docs.test", "remove https://wiki.test"])
     expect(page.locator(".plan")).to_contain_text("this deploy undoes that: remove https://wiki.test")
     look(page, "plan")
@@ -250,7 +250,7 @@ def connect_a_repository(page: Page, cluster: Cluster, repository) -> None:
     assert spec_of(cluster, "blog_web").mode.replicas == 2
     repository.push("Sleep longer", {"compose.yml": BLOG.replace("1d", "2d")})
     expect(page.get_by_role("region", name="Changes outside the files")).to_be_visible()
-    press(card, "Deploy latest commit")
+    press(page, "Deploy latest commit")
     dialog.get_by_label("Keep the changes").uncheck()
     press(dialog, "Deploy")
     expect(card).to_contain_text("this deploy undoes that: scale from 2 to 1 replica")

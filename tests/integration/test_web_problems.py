@@ -287,7 +287,7 @@ def test_a_plan_that_the_cluster_rejects_cannot_be_deployed(page):
     def preview(port):
         page.get_by_label("compose.yml").fill(f"services: {{web: {{image: 'app:1', ports: ['{port}:80']}}}}")
         expect(page.locator(".plan .hint")).to_be_visible()
-        page.get_by_role("button", name="Preview changes").click()
+        page.get_by_role("button", name="Show plan").click()
 
     page.goto(urljoin(page.url, "/deploy"))
     page.get_by_label("Stack", exact=True).fill("blog")

@@ -17,7 +17,7 @@ from pyswarm.api import LogMessage, MachineStats
 from pyswarm.objects import Service
 from tests.e2e.browser import HEIGHT, WIDTH, accessibility_violations, open_web_ui
 from tests.integration.sample_cluster import CLUSTER, GIB, NODES
-from tests.integration.web_pages import visit
+from tests.integration.web_pages import press, visit
 from tests.unit.cli_manager import CliManager
 
 VIEWS = (
@@ -51,7 +51,7 @@ def test_problems_come_first(manager, page):
         )
     visit(page, "/")
     expect(page.get_by_role("region", name="Node atlas")).to_contain_text(
-        "CPU2.8 of 8Memory11 GiBDisk120 GiB"
+        re.compile(r"CPU2.8 of 8Memory11 GiB of \d+ GiBDisk120 GiB of 500 GiB")
     )
     wrong = page.get_by_role("region", name="Problems")
     expect(wrong.get_by_role("listitem")).to_have_count(2)
@@ -144,6 +144,25 @@ def test_a_service_is_found_by_typing_and_scaled(manager, page):
     expect(page.get_by_text("Scaling shop_web to 2 replicas")).to_be_visible()
     found = manager.objects(lambda view: view.service_named("shop_web"))
     assert found.spec.mode.replicas == 2
+
+
+def test_a_page_has_one_main_action_and_no_removal_beside_it(page):
+    for path, action in (("/stacks/shop", "Edit and deploy"), ("/services/shop_web", "Logs")):
+        visit(page, path)
+        expect(page.locator("main .primary")).to_have_text([action])
+        expect(page.locator("main .title")).not_to_contain_text("Remove")
+
+
+def test_escape_asks_before_it_discards_input(page):
+    visit(page, "/stacks/shop")
+    press(page, "Add variables")
+    page.get_by_role("textbox").fill("A=1")
+    page.keyboard.press("Escape")
+    press(page, "Keep editing")
+    expect(page.get_by_role("textbox")).to_have_value("A=1")
+    page.keyboard.press("Escape")
+    press(page, "Discard")
+    expect(page.get_by_role("dialog")).to_have_count(0)
 
 
 def test_a_refused_action_shows_its_reason(page):

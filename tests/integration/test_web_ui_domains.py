@@ -55,7 +55,7 @@ def test_dns_records_show_in_the_plan_and_the_table(tmp_path_factory) -> None:
             page.goto(urljoin(page.url, "/deploy"))
             page.get_by_label("Stack", exact=True).fill("shop")
             page.get_by_label("compose.yml").fill(json.dumps({"services": {"web": web}}))
-            page.get_by_role("button", name="Preview changes").click()
+            page.get_by_role("button", name="Show plan").click()
             planned = page.locator(".change").filter(has_text="create DNS records for shop.example.com")
             expect(planned).to_contain_text("203.0.113.1, 203.0.113.2")
             page.get_by_role("button", name="Deploy shop").click()

@@ -66,7 +66,7 @@ def test_a_release_is_compared_edited_and_rolled_back(swarm, project, tmp_path):
         page.get_by_role("button", name="key.txt", exact=True).click()
         expect(page.get_by_role("textbox", name="key.txt")).to_have_value(re.compile("^pyswarm-kept-secret:"))
         page.get_by_label("Roll the release back").check()
-        page.get_by_role("button", name="Preview changes").click()
+        page.get_by_role("button", name="Show plan").click()
         expect(page.locator(".plan .sentence")).to_contain_text(["change variable COLOUR"])
         check(page, "edit")
         page.get_by_role("button", name="Deploy shop").click()

@@ -44,6 +44,13 @@ def remove_domain(page):
     press(page.get_by_role("dialog"), "Remove")
 
 
+def edit_domain(page):
+    visit(page, "/domains")
+    press(page, f"Edit: {ADDRESS}")
+    page.get_by_role("textbox", name="Domain").fill(f"{HOST}/staff")
+    press(page, "Save")
+
+
 def remove_service(page):
     visit(page, "/services/admin_web")
     press(page, "Remove")
@@ -72,7 +79,7 @@ def deploy(page):
     visit(page, "/deploy")
     page.get_by_label("Stack", exact=True).fill("admin")
     page.get_by_label("compose.yml").fill(json.dumps({"services": build_services(ADDRESS)}))
-    press(page, "Preview changes")
+    press(page, "Show plan")
     expect_whole_warning(page.locator(".plan"))
     check_on_phone(page, "opening-plan")
     press(page, "Deploy admin")
@@ -84,6 +91,7 @@ def test_each_change_asks_before_it_opens_a_domain(manager, tmp_path_factory):
         question = page.get_by_role("dialog", name="Continue with this change?")
         for change in (
             remove_domain,
+            edit_domain,
             remove_service,
             remove_stack,
             roll_back_service,
@@ -95,6 +103,16 @@ def test_each_change_asks_before_it_opens_a_domain(manager, tmp_path_factory):
             page.keyboard.press("Enter")  # one key press too many must open nothing
             expect(page.get_by_text("You cancelled the change.")).to_be_visible()
             assert specs(manager) == before
+
+        visit(page, "/domains")
+        press(page, f"Edit: {ADDRESS}")
+        page.get_by_label("Container port").fill("81")
+        press(page, "Save")
+        manager.wait_for(lambda view: view.service_named("admin_web").spec.domains[0].port or None)
+        visit(page, "/services/admin_web")
+        press(page, f"Edit: {ADDRESS}")
+        expect(page.get_by_label("Container port")).to_have_value("81")
+        check_on_phone(page, "edit-domain")
 
         remove_domain(page)
         expect(question).to_be_visible()

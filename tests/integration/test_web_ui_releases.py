@@ -48,7 +48,7 @@ def drop(page: Page, path) -> None:
 
 def test_a_dropped_folder_is_deployed_and_edited_beside_other_releases(swarm, page, project):
     def deploy():
-        press(page, "Preview changes")
+        press(page, "Show plan")
         press(page, "Deploy shop")
         expect(page.get_by_role("heading", name="shop is running")).to_be_visible()
         (bundle,) = history(swarm)[-1].bundles
@@ -78,7 +78,7 @@ def test_a_dropped_folder_is_deployed_and_edited_beside_other_releases(swarm, pa
 
     editor.fill((project / "stack.yml").read_text())
     run(swarm, "service", "update", "-d", "--env-add", "HOTFIX=1", "shop_web")
-    press(page, "Preview changes")
+    press(page, "Show plan")
     expect(page.get_by_role("button", name="Overwrite revision 5")).to_be_visible()
     check(page, "outdated-edit")
     write(project, {"api": service()})
@@ -149,7 +149,7 @@ def test_a_private_repository_is_connected_changed_and_disconnected(swarm, page,
     swarm.played.answers["image.build"] = Invalid(f"no compiler {MARKUP}")
     files = {"compose.yml": "services: {web: {build: .}}", "Dockerfile": "FROM scratch"}
     broken = repository.push("Broken", files)[:7]
-    press(card, "Deploy latest commit")
+    press(page, "Deploy latest commit")
     expect(card).to_contain_text(f"Live commit{second} Newest commit{broken} failed")
     check(page, "stack")
     check_on_phone(page, "stack")

@@ -54,6 +54,7 @@ def test_a_stack_leads_with_its_addresses_and_reports_a_failed_update_once(swarm
                 page.wait_for_event("response", lambda response: response.url.endswith("/revisions"))
             assert len(re.findall(r"code 3|exit \(3\)", main.inner_text())) == 1, path
             expect(main).not_to_contain_text("0 of 2 running")
+            expect(main).not_to_contain_text("pyswarm stack rollback")  # the card has the button
             check_on_phone(page, f"failed-update{path.replace('/', '-')}")
 
         main.get_by_role("button", name="Roll back").click()

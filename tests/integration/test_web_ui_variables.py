@@ -29,7 +29,7 @@ def test_variables_are_entered_and_a_crash_takes_one_row(swarm, project, tmp_pat
         fields.get_by_label("MODE").fill("serve")
         fields.get_by_label("MOTD").fill("$5 'a' #\nb")
         page.get_by_label("Stack", exact=True).fill("shop")
-        press(page, "Preview changes")
+        press(page, "Show plan")
         expect(page.locator(".plan")).to_contain_text("Variables to store: MODE, MOTD")
         check(page, "variables")
         press(page, "Deploy shop")

@@ -14,7 +14,7 @@ export function summary(plan) {
 export function waves(plan) {
   const records = (plan.dns_records ?? []).map((each) => ({ ...each, kind: "DNS records for", sentences: [] }));
   const found = [...plan.waves, records].map((wave) => wave.filter((each) => each.action !== "unchanged")).filter((wave) => wave.length);
-  return h("ol", { class: "waves" }, found.map((wave, i) => h("li", { key: `wave ${i}` }, h("h3", {}, i ? "Then" : "First"), h("ul", {}, wave.map(change)))));
+  return h("ol", { class: "waves" }, found.map((wave, i) => h("li", { key: `wave ${i}` }, found.length > 1 && h("h3", {}, i ? "Then" : "First"), h("ul", {}, wave.map(change)))));
 }
 
 function change({ action, kind, name, reason, sentences, addresses = [] }) {
@@ -32,6 +32,6 @@ function change({ action, kind, name, reason, sentences, addresses = [] }) {
 /** One unified diff for each of the `{name, lines}`. */
 export function fileDiffs(files) {
   return files.map(({ name, lines }) =>
-    h("figure", { class: "file-diff", key: `file ${name}` }, h("figcaption", { class: "break" }, name), h("pre", {}, lines.map((line) => h("span", { class: LINES[line[0]] }, line)))),
+    h("figure", { class: "file-diff", key: `file ${name}` }, h("figcaption", { class: "break" }, name), h("pre", {}, lines.map((line) => h("span", { class: LINES[line[0]] }, line.replace(/^@@ \S+ \+(\d+).*/, "Line $1"))))),
   );
 }

@@ -1,4 +1,4 @@
-// The Deploy view: edit or drop a Compose file, see its errors, preview the changes, and follow the deploy.
+// The Deploy view: edit or drop a Compose file, see its errors, see the plan, and follow the deploy.
 
 import { act, fetchJson, socket } from "./api.js";
 import { summary, waves } from "./changes.js";
@@ -119,7 +119,7 @@ customElements.define(
       this.#changed();
     }
 
-    /** Discards the preview, and checks the file once the user pauses typing. */
+    /** Discards the plan, and checks the file once the user pauses typing. */
     #changed() {
       this.#plan = this.#done = this.#progress = null;
       this.#stream?.close();
@@ -199,7 +199,7 @@ customElements.define(
       return found;
     }
 
-    #preview = async (event) => {
+    #showPlan = async (event) => {
       event.preventDefault();
       this.#done = this.#progress = null;
       this.#plan = await this.#post("plan", "/api/compose/plan");
@@ -249,7 +249,7 @@ customElements.define(
         { class: "columns", ondragover: (event) => event.preventDefault(), ondrop: (event) => (event.preventDefault(), this.#addFiles(event.dataTransfer)) },
         h(
           "form",
-          { class: "stack", onsubmit: this.#preview },
+          { class: "stack", onsubmit: this.#showPlan },
           h(
             "div",
             { class: "row" },
@@ -287,7 +287,7 @@ customElements.define(
             { class: "row" },
             h("label", { class: "name" }, h("span", {}, "Stack"), h("input", { name: "stack", value: draft.stack, required: true, pattern: "[^'\\x22\\s]+", placeholder: "shop", autocomplete: "off", spellcheck: "false", oninput: (event) => this.#setStackName(event.target.value) })),
             h("span", { class: "grow" }),
-            h("button", { class: this.#plan ? "button preview" : "button preview primary", disabled: !text || problems.length > 0 || this.#checking || this.#busy !== "" }, this.#busy === "plan" ? "Planning …" : "Preview changes"),
+            h("button", { class: this.#plan ? "button show-plan" : "button show-plan primary", disabled: !text || problems.length > 0 || this.#checking || this.#busy !== "" }, this.#busy === "plan" ? "Planning …" : "Show plan"),
           ),
           this.#choice("prune", "Remove services that are no longer in the file (prune)"),
           this.#choice("resolve", "Resolve image tags to their latest digests"),
@@ -330,7 +330,7 @@ customElements.define(
       const onkeydown = (event) => {
         if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
         event.preventDefault();
-        event.target.form.querySelector("button.preview").click();
+        event.target.form.querySelector("button.show-plan").click();
       };
       const field = ({ name, required, hint }) =>
         h(
@@ -400,7 +400,7 @@ customElements.define(
 
     #planView() {
       const plan = this.#plan;
-      if (!plan) return h("p", { class: "muted hint" }, "The preview appears here: what the deploy would create, update and remove, in order. Nothing changes until you confirm.");
+      if (!plan) return h("p", { class: "muted hint" }, "The plan appears here: what the deploy would create, update and remove, in order. Nothing changes until you confirm.");
       const changes = summary(plan);
       const newer = draft.base?.stack === plan.stack && plan.replaces?.number > draft.base.number && plan.replaces;
       return [

@@ -17,6 +17,9 @@ const STATES = {
   warning: { tone: "busy", label: "Warning" },
   failed: { tone: "bad", label: "Failed" },
 };
+const ADDRESS = { name: "address", label: "Domain", required: true, placeholder: "shop.example.com", hint: "A host name, with a path if you need one. It gets a certificate once its DNS records point at your nodes." };
+const PORT = { name: "port", label: "Container port", type: "number", min: 1, max: 65535, placeholder: "The port that the service publishes or exposes" };
+const SIGN_IN = { name: "sign_in", label: "Only for users who sign in", type: "checkbox" };
 
 customElements.define(
   "view-domains",
@@ -30,7 +33,7 @@ customElements.define(
     render() {
       const found = domains();
       return [
-        h("div", { class: "row title" }, h("h1", { class: "grow" }, "Domains"), addButton(cluster.all("service").filter(serves))),
+        h("div", { class: "row title" }, h("h1", { class: "grow" }, "Domains"), addButton(cluster.all("service").filter(serves), "button primary")),
         cluster.synced && !hasDomains() && empty("No service has a domain yet.", h("p", { class: "muted" }, withCode("A domain is served over HTTPS from every node. Add one here, or write `x-pyswarm: {domains: [shop.example.com]}` in a service."))),
         h("div", { class: "stack" }, found.filter((each) => each.needs_attention).map(problem), found.length > 0 && h("section", { class: "card", key: "list", "aria-label": "Domains" }, list(found))),
       ];
@@ -47,6 +50,7 @@ function list(found) {
   return listTable(["Domain", "State", "Service", "DNS records", "Certificate", "Traffic"], found.map(row), { actions: true });
 }
 
+const pathOf = (service, address) => `/api/services/${encodeURIComponent(service)}/domains?${new URLSearchParams({ address })}`;
 const serves = (service) => !service.spec.mode?.kind?.endsWith("-job");
 
 /** The domains of one service, for its page. */
@@ -56,17 +60,12 @@ export function domainsCard(service) {
   return h("section", { class: "card", key: "domains", "aria-label": "Domains" }, h("div", { class: "row" }, h("h2", { class: "grow" }, "Domains"), addButton([service])), found.length > 0 && list(found));
 }
 
-function addButton(services) {
-  return may("operator") && services.length > 0 && h("button", { class: "button", onclick: () => add(services) }, icon("plus"), "Add domain");
+function addButton(services, style = "button") {
+  return may("operator") && services.length > 0 && h("button", { class: style, onclick: () => add(services) }, icon("plus"), "Add domain");
 }
 
 function add(services) {
-  const fields = [
-    { name: "address", label: "Domain", required: true, placeholder: "shop.example.com", hint: "A host name, with a path if you need one. It gets a certificate once its DNS records point at your nodes." },
-    services.length > 1 && { name: "service", label: "Service", required: true, options: services.map(({ id, spec }) => ({ value: id, label: spec.name })) },
-    { name: "port", label: "Container port", type: "number", min: 1, max: 65535, placeholder: "The port that the service publishes or exposes" },
-    session.cluster.ui_domain && { name: "sign_in", label: "Only for users who sign in", type: "checkbox" },
-  ];
+  const fields = [ADDRESS, services.length > 1 && { name: "service", label: "Service", required: true, options: services.map(({ id, spec }) => ({ value: id, label: spec.name })) }, PORT, session.cluster.ui_domain && SIGN_IN];
   const submit = async ({ service = services[0].id, port, ...values }) => {
     const { url } = await fetchJson("POST", `/api/services/${service}/domains`, { ...values, port: Number(port) });
     notify(`Added ${url}.`);
@@ -74,9 +73,20 @@ function add(services) {
   return form("Add a domain", fields.filter(Boolean), { yes: "Add", submit });
 }
 
+function edit({ address, service }) {
+  const route = cluster.named("service", service)?.spec.domains?.find(({ host, path = "/" }) => host + path.replace(/\/$/, "") === address);
+  const isPrivate = route?.sign_in?.length > 0;
+  const fields = [{ ...ADDRESS, value: address }, { ...PORT, value: route?.port }, (session.cluster.ui_domain || isPrivate) && { ...SIGN_IN, value: isPrivate }];
+  const submit = async ({ port, ...values }) => {
+    const { url } = await fetchJson("PUT", pathOf(service, address), { ...values, port: Number(port) });
+    notify(`Saved ${url}.`);
+  };
+  return form(`Edit ${address}`, fields.filter(Boolean), { text: "Its other options, such as passwords and allowed addresses, are kept.", submit });
+}
+
 async function remove({ address, service }) {
   if (!(await confirm(`Remove ${address}?`, { text: `${service} keeps running, but no longer gets the requests for it.`, yes: "Remove", danger: true }))) return;
-  await act("DELETE", `/api/services/${encodeURIComponent(service)}/domains?${new URLSearchParams({ address })}`, undefined, `Removed ${address}.`);
+  await act("DELETE", pathOf(service, address), undefined, `Removed ${address}.`);
 }
 
 /** A wildcard has no page of its own. */
@@ -97,7 +107,7 @@ function row(domain) {
     h("td", { "data-label": "DNS records", class: "break" }, h("div", {}, domain.dns_state || "Set these yourself", domain.dns_records.map(note))),
     h("td", { "data-label": "Certificate" }, h("div", {}, domain.certificate, note(domain.expires && `Expiry ${domain.expires}`))),
     h("td", { "data-label": "Traffic" }, h("div", {}, plural(domain.requests, "request"), note(domain.requests > 0 && `${plural(domain.errors, "server error")}, ${Math.round(domain.latency * 1000)} ms on average`))),
-    h("td", { class: "end" }, h("span", { class: "tools" }, renewable && tool("Renew certificate", "restart", renew), may("operator") && !domain.web_ui && tool("Remove", "remove", remove))),
+    h("td", { class: "end" }, h("span", { class: "tools" }, renewable && tool("Renew certificate", "restart", renew), may("operator") && !domain.web_ui && [tool("Edit", "edit", edit), tool("Remove", "remove", remove)])),
   );
 }
 

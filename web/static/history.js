@@ -135,7 +135,7 @@ customElements.define(
           { class: "row title" },
           h("h1", { class: "grow" }, `History of ${name}`),
           h("a", { class: "button", href: linkTo.stack(name) }, icon("stacks"), "Show stack"),
-          may("operator") && history?.target && h("a", { class: "button", href: this.#link(history.target, "?rollback") }, icon("back"), "Roll back"),
+          may("operator") && history?.target && h("a", { class: this.#rollingBack ? "button" : "button primary", href: this.#link(history.target, "?rollback") }, icon("back"), "Roll back"),
         ),
         this.#error && h("p", { class: "refused", role: "alert" }, this.#error),
         history && (history.revisions.length ? h("div", { class: "columns" }, this.#list(history), this.#details(history)) : empty(`The stack ${name} has no history.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))),

@@ -32,10 +32,11 @@ const PATHS = {
   minus: "M5 12h14",
   scale: "M8 9l4-4.5 4 4.5M8 15l4 4.5 4-4.5",
   image: "M4 5h16v14H4zM4 16l5-5 4 4 2.5-2.5L20 17M15 9h.01",
+  edit: "M4 20l1-5L16 4l4 4L9 19zM13.5 6.5l4 4",
   leave: "M14 4h6v16h-6M10 8l-4 4 4 4M6 12h10",
 };
 
 /** Returns a decorative icon, hidden from screen readers. */
 export function icon(name) {
-  return h("svg", { viewBox: "0 0 24 24", class: "icon", "aria-hidden": "true" }, h("path", { d: PATHS[name] ?? PATHS.more }));
+  return h("svg", { viewBox: "0 0 24 24", class: `icon icon-${name}`, "aria-hidden": "true" }, h("path", { d: PATHS[name] ?? PATHS.more }));
 }

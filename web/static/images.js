@@ -67,7 +67,7 @@ customElements.define(
             nodes.map((each) => h("option", { value: each.id, key: each.id }, nameOf(each))),
           ),
           may("operator") && [
-            h("button", { class: "button", onclick: () => this.#prune(node) }, icon("remove"), "Prune"),
+            h("button", { class: "button destructive", onclick: () => this.#prune(node) }, icon("remove"), "Prune"),
             h("button", { class: "button primary", disabled: this.#pull !== null, onclick: () => this.#startPull(node) }, icon("plus"), "Pull"),
           ],
         ),

@@ -54,9 +54,7 @@ async function initialize() {
 function showSignIn(reason, auth = "token") {
   cluster.stop();
   document.body.classList.remove("in");
-  render(document.getElementById("top"), []);
-  render(document.getElementById("menu"), []);
-  render(document.getElementById("rehearsal"), []);
+  for (const id of ["top", "menu", "rehearsal", "lost"]) render(document.getElementById(id), []);
   const main = document.getElementById("main");
   if (auth === "password") {
     import("./signin.js").then(({ signIn }) => render(main, signIn(reason, initialize)));
@@ -193,7 +191,7 @@ cluster.addEventListener("change", (event) => {
 
 /** Shows the connection warning, unless the connection comes back quickly. */
 function drawConnectionWarning() {
-  const visible = lostSince && Date.now() - lostSince >= WARNING_DELAY;
+  const visible = session.user && lostSince && Date.now() - lostSince >= WARNING_DELAY;
   render(document.getElementById("lost"), visible ? [icon("warn"), h("p", {}, h("strong", {}, "This view may be out of date. "), cluster.lost)] : []);
 }
 

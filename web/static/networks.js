@@ -40,7 +40,7 @@ customElements.define(
     #list() {
       const networks = cluster.all("network");
       return [
-        h("div", { class: "row title" }, h("h1", { class: "grow" }, "Networks"), may("operator") && h("button", { class: "button", onclick: create }, icon("plus"), "New network")),
+        h("div", { class: "row title" }, h("h1", { class: "grow" }, "Networks"), may("operator") && h("button", { class: "button primary", onclick: create }, icon("plus"), "New network")),
         networks.length === 0 && cluster.synced && empty("There are no networks. Deploying a stack creates its networks."),
         networks.length > 0 &&
           h(
@@ -68,7 +68,7 @@ customElements.define(
       const found = members(network).sort((a, b) => byName(nameOf(a.task), nameOf(b.task)));
       const vips = cluster.all("service").flatMap((service) => (service.endpoint?.virtual_ips ?? []).filter((vip) => vip.network_id === network.id).map((vip) => ({ service, addr: vip.addr.split("/")[0] })));
       return [
-        h("div", { class: "row title" }, h("h1", { class: "grow" }, network.spec.name), may("operator") && !network.spec.ingress && h("button", { class: "button", onclick: () => remove(network) }, icon("remove"), "Remove")),
+        h("div", { class: "row title" }, h("h1", { class: "grow" }, network.spec.name), may("operator") && !network.spec.ingress && h("button", { class: "button destructive", onclick: () => remove(network) }, icon("remove"), "Remove")),
         h(
           "div",
           { class: "stack" },

@@ -176,10 +176,10 @@ customElements.define(
           ? h("button", { key: "work", class: "button primary", onclick: () => activate(node) }, icon("start"), "Activate")
           : [
               h("button", { key: "pause", class: "button", onclick: () => act("POST", `${path}/availability`, { availability: "pause" }, `Paused ${name}.`), title: "Keep its tasks, but assign no new ones" }, icon("stop"), "Pause"),
-              h("button", { key: "drain", class: "button", onclick: () => drain(node) }, icon("leave"), "Drain"),
+              h("button", { key: "drain", class: "button destructive", onclick: () => drain(node) }, icon("leave"), "Drain"),
             ],
         h("button", { key: "role", class: "button", onclick: () => changeRole(node) }, icon("users"), roleOf(node) === "manager" ? "Demote" : "Promote"),
-        stateOfNode(node) !== "ready" && h("button", { key: "remove", class: "button", onclick: () => removeNode(node) }, icon("remove"), "Remove"),
+        stateOfNode(node) !== "ready" && h("button", { key: "remove", class: "button destructive", onclick: () => removeNode(node) }, icon("remove"), "Remove"),
       ];
     }
 
@@ -295,7 +295,7 @@ export async function join() {
     "Add a node",
     (close, draw) => [
       h("label", { class: "field" }, h("span", {}, "The new server's SSH login"), h("input", { placeholder: "root@server2", autocomplete: "off", spellcheck: "false", oninput: (event) => ((login = event.target.value.trim().replace("ssh://", "")), draw()) })),
-      h("p", { class: "above" }, "Run this on a manager, or where you created the cluster. It installs pyswarm on the server, which needs Debian 12 or Ubuntu 24.04 or newer, and joins it as a worker:"),
+      h("p", { class: "above" }, "Run this on a manager, or where you created the cluster. It installs pyswarm on the server, which needs Debian 12 or newer (Ubuntu 24.04 is untested), and joins it as a worker:"),
       copyable(`pyswarm node add ${quoted(`ssh://${login || "root@server2"}`)}`, "Copy the command that adds the server"),
       h("p", { class: "above" }, "If the server already has pyswarm, you can instead run one of these commands there as root:"),
       h("h3", { class: "above" }, "As a worker"),

@@ -74,6 +74,12 @@ export function dialog(title, content, { wide = false } = {}) {
       resolve(value);
     });
     box.addEventListener("click", (event) => event.target === box && !box.querySelector(UNSAVED) && close());
+    // A browser lets a page prevent the key every time, but the `cancel` event only once.
+    box.addEventListener("keydown", async (event) => {
+      if (event.key !== "Escape" || !box.querySelector(UNSAVED)) return;
+      event.preventDefault();
+      if (await confirm("Discard what you entered?", { yes: "Discard", no: "Keep editing", danger: true })) close();
+    });
     document.body.append(box);
     box.showModal();
     box.querySelector("[autofocus], input, textarea, select")?.focus();

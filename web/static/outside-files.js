@@ -19,7 +19,7 @@ export function outsideFilesCard(poll, stack, fromGit, service = "") {
     { class: "card stack", key: "outside", "aria-label": "Changes outside the files" },
     h("h2", {}, "Changes outside the files"),
     h("ul", {}, changes.map(line)),
-    h("p", { class: "muted" }, `${fromGit ? "A commit" : "A deploy of files"} without them undoes them. Saving a variable does not. `, files.length > 0 && lines),
-    fileDiffs(files),
+    h("p", { class: "muted" }, `${fromGit ? "A commit" : "A deploy of files"} without them undoes them. Saving a variable does not.`),
+    files.length > 0 && h("details", {}, h("summary", {}, "Lines for the Compose file"), h("p", { class: "above" }, lines), fileDiffs(files)),
   );
 }

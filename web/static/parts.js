@@ -171,12 +171,13 @@ export function size(bytes) {
   }
 }
 
+const sizeOutOf = (used, total) => (total ? `${size(used)} of ${size(total)}` : size(used));
 export const cores = (nano) => `${+(nano / 1e9).toFixed(2)} ${nano === 1e9 ? "core" : "cores"}`;
 /** Formats a count, as in `2,000 tasks`. It avoids toLocaleString, whose locale data is slow to load. */
 export const plural = (count, one, many = `${one}s`) => `${String(count).replace(/\B(?=(\d{3})+$)/g, ",")} ${count === 1 ? one : many}`;
 
 /** Quotes a word for a shell, if it needs that. */
-export const quoted = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'"'"'`)}'`);
+export const quoted = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : word.includes("'") && !/["$`\\!]/.test(word) ? `"${word}"` : `'${word.replaceAll("'", `'"'"'`)}'`);
 
 /** A labelled usage bar. `of` is 0 if the capacity is unknown. */
 export function meter(label, used, of, text) {
@@ -233,10 +234,20 @@ export function fixButtons(fixes = []) {
   });
 }
 
+/** Returns the advice with the name of each offered button in place of the command that does the same. */
+function referToButtons(advice, fixes = []) {
+  const offered = fixes.filter((fix) => fixButtons([fix])[0]).map(([action]) => knownFixes[action]);
+  return advice.replace(/([Rr]un | with )?`pyswarm ([^`]+)`/g, (code, lead, typed) => {
+    const fix = offered.find(({ command }) => command && typed.startsWith(`${command} `));
+    if (!fix) return code;
+    return lead === " with " ? "" : `${{ "Run ": "Use ", "run ": "use " }[lead] ?? ""}“${fix.label}”`;
+  });
+}
+
 /** A problem: its `description`, the failed task's last log lines and advice, then the buttons that fix it and `extraButton`. */
 export function withRemedies(description, { advice, fixes, logTask: task }, extraButton = null) {
   return [
-    h("div", { class: "grow", key: "text" }, description, task && lastLines(task), advice.map((text) => h("p", { class: "advice" }, withCode(text)))),
+    h("div", { class: "grow", key: "text" }, description, task && lastLines(task), advice.map((text) => h("p", { class: "advice" }, withCode(referToButtons(text, fixes))))),
     h("div", { class: "row fixes", key: "fixes" }, fixButtons(fixes), task && h("a", { class: "button", key: "logs", href: `/logs?of=${task}` }, icon("logs"), "Full log"), extraButton),
   ];
 }
@@ -260,8 +271,8 @@ export function nodeMeters(node, used, labelled = true) {
   const label = (text) => (labelled ? text : "");
   return [
     meter(label("CPU"), used.cpu, cpus / 1e9, `${used.cpu.toFixed(1)} of ${cpus / 1e9}`),
-    meter(label("Memory"), used.memory, memory, size(used.memory)),
-    used.containers ? h("p", { class: "muted small" }, "Containers only") : meter(label("Disk"), used.disk, used.disk_size, size(used.disk)),
+    meter(label("Memory"), used.memory, memory, sizeOutOf(used.memory, memory)),
+    used.containers ? h("p", { class: "muted small" }, "Containers only") : meter(label("Disk"), used.disk, used.disk_size, sizeOutOf(used.disk, used.disk_size)),
   ];
 }
 
@@ -287,6 +298,11 @@ export function facts(rows) {
     { class: "facts" },
     rows.filter(([, value]) => value !== null && value !== undefined && value !== "" && value !== false && value.length !== 0).map(([name, value]) => h("div", { key: name }, h("dt", {}, name), h("dd", {}, value))),
   );
+}
+
+/** The last card of a page, which keeps Remove away from the everyday buttons. */
+export function removalCard(heading, onclick) {
+  return may("operator") && h("section", { class: "card row", key: "removal" }, h("h2", { class: "grow" }, heading), h("button", { class: "button destructive", onclick }, icon("remove"), "Remove"));
 }
 
 export function empty(text, ...more) {

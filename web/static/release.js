@@ -45,6 +45,7 @@ export function releaseCard(poll, stack) {
       revision.going && cancelButton(stack, revision, () => poll.refresh()),
     ),
     error && h("p", { class: "bad-text break" }, withCode(error)),
+    error && revision.output && h("pre", { class: "error-text" }, revision.output),
     revision.warnings.map((warning) => h("p", { class: "break" }, "Warning: ", withCode(warning))),
   );
 }

@@ -28,8 +28,12 @@ async function deployLatest(stack, outsideChanges) {
   if (choice) await act("POST", `/api/stacks/${encodeURIComponent(stack)}/repository/deploy`, choice, `Deploying the latest commit to ${stack}.`);
 }
 
+export function deployButton({ stack }, changed, outsideChanges) {
+  return may("operator") && h("button", { class: "button primary", key: "deploy", onclick: () => deployLatest(stack, outsideChanges).then(changed) }, "Deploy latest commit");
+}
+
 /** `changed` is called after the user has pressed one of the buttons. */
-export function repositoryCard(repository, changed, outsideChanges) {
+export function repositoryCard(repository, changed) {
   const { stack, commit, revision, failure, error, outcome, live, preparing, trouble: checkError, follow, paused, poll } = repository;
   const button = (label, action, done) => h("button", { class: "button", key: action, onclick: () => act("POST", `/api/stacks/${encodeURIComponent(stack)}/repository/${action}`, {}, done).then(changed) }, label);
   return h(
@@ -45,9 +49,8 @@ export function repositoryCard(repository, changed, outsideChanges) {
       preparing && cancelButton(stack, { commit }, changed),
       may("operator") && [
         follow && (paused ? button("Resume", "resume", `New commits are deployed to ${stack} again.`) : button("Pause", "pause", `New commits are not deployed to ${stack} until you resume.`)),
-        h("button", { class: "button", key: "deploy", onclick: () => deployLatest(stack, outsideChanges).then(changed) }, "Deploy latest commit"),
         !repository.preview_of && h("button", { class: "button", key: "settings", onclick: () => changeRepository(repository).then(changed) }, "Settings"),
-        !repository.preview_of && h("button", { class: "button", key: "disconnect", onclick: () => disconnect(stack).then(changed) }, "Disconnect"),
+        !repository.preview_of && h("button", { class: "button destructive", key: "disconnect", onclick: () => disconnect(stack).then(changed) }, "Disconnect"),
       ],
     ),
     checkError && h("p", { class: "bad-text break", key: "error" }, "The last check failed: ", withCode(checkError)),

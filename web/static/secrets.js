@@ -35,7 +35,7 @@ customElements.define(
       return h(
         "section",
         { class: "card", key: kind, "aria-label": KINDS[kind].title },
-        h("div", { class: "row" }, h("h2", { class: "grow" }, KINDS[kind].title), may("operator") && h("button", { class: "button", onclick: () => create(kind) }, icon("plus"), kind === "secret" ? "New secret" : "New config")),
+        h("div", { class: "row" }, h("h2", { class: "grow" }, KINDS[kind].title), may("operator") && h("button", { class: kind === "secret" ? "button primary" : "button", onclick: () => create(kind) }, icon("plus"), kind === "secret" ? "New secret" : "New config")),
         all.length === 0
           ? h("p", { class: "muted" }, KINDS[kind].none)
           : listTable(["Name", "Stack", "Used by", "Created"], all.map((object) => this.#row(kind, object)), { actions: true }),

@@ -11,7 +11,7 @@ import { pollRepositories } from "./repository.js";
 import { follow, usageOf } from "./usage.js";
 import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, isLost, linkTo, listTable, nodeLink, plural, problemCard, quoted, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, isLost, linkTo, listTable, nodeLink, plural, problemCard, quoted, removalCard, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { addressList } from "./summary.js";
@@ -58,6 +58,7 @@ customElements.define(
       const stack = stackOf(service);
       this.#follow(service.id, stack);
       const outside = stack && outsideFilesCard(this.#outside, stack, this.#repositories.value.some((each) => each.stack === stack), service.spec.name);
+      const removal = removalCard("Remove this service", () => remove(service).then((done) => done && go(stack ? linkTo.stack(stack) : "/stacks")));
       const { summary, problem } = cluster.status("service", service.id);
       return [
         h(
@@ -66,17 +67,18 @@ customElements.define(
           h("div", { class: "grow" }, stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack)), h("div", { class: "row" }, h("h1", {}, shortName(service)), badge(conditionOfService(service))), summary?.addresses.length > 0 && h("div", { class: "lead" }, addressList(summary.addresses))),
           this.#actions(service),
         ),
-        h("div", { class: "stack" }, !(updateOf(service) && problem?.minor) && problemCard("service", service.id), this.#update(service), this.#tasks(service), domainsCard(service), outside || null, h("div", { class: "pair" }, this.#usage(service), this.#facts(service)), this.#configuration(service)),
+        h("div", { class: "stack" }, !(updateOf(service) && problem?.minor) && problemCard("service", service.id), this.#update(service), this.#tasks(service), domainsCard(service), outside || null, h("div", { class: "pair" }, this.#usage(service), this.#facts(service)), this.#configuration(service), removal),
       ];
     }
 
     #actions(service) {
       const kind = service.spec.mode?.kind ?? "replicated";
       const stopped = service.spec.stopped;
+      const awaitsUser = may("operator") && (stopped || service.in_canary || service.job_status?.paused_at);
       return h(
         "div",
         { class: "row" },
-        h("a", { class: "button", href: `/logs?of=${encodeURIComponent(service.spec.name)}` }, icon("logs"), "Logs"),
+        h("a", { class: awaitsUser ? "button" : "button primary", href: `/logs?of=${encodeURIComponent(service.spec.name)}` }, icon("logs"), "Logs"),
         may("operator") && [
           ["replicated", "replicated-job"].includes(kind) && !service.spec.cron && h("button", { key: "scale", class: "button", onclick: () => scale(service) }, icon("scale"), "Scale"),
           h("button", { key: "image", class: "button", onclick: () => updateImage(service) }, icon("image"), "Image"),
@@ -84,8 +86,7 @@ customElements.define(
           service.spec.cron && (service.job_status?.paused_at ? h("button", { key: "resume", class: "button primary", onclick: () => resume(service) }, icon("start"), "Resume") : h("button", { key: "pause", class: "button", onclick: () => pause(service) }, icon("stop"), "Pause")),
           service.in_canary && h("button", { key: "promote", class: "button primary", onclick: () => promote(service) }, icon("good"), "Promote"),
           service.previous_spec_version && h("button", { key: "back", class: "button", onclick: () => rollBack(service) }, icon("back"), "Roll back"),
-          kind === "replicated" && (stopped ? h("button", { key: "start", class: "button primary", onclick: () => start(service) }, icon("start"), "Start") : h("button", { key: "stop", class: "button", onclick: () => stop(service) }, icon("stop"), "Stop")),
-          h("button", { key: "remove", class: "button", onclick: () => remove(service).then((done) => done && go(stackOf(service) ? linkTo.stack(stackOf(service)) : "/stacks")) }, icon("remove"), "Remove"),
+          kind === "replicated" && (stopped ? h("button", { key: "start", class: "button primary", onclick: () => start(service) }, icon("start"), "Start") : h("button", { key: "stop", class: "button destructive", onclick: () => stop(service) }, icon("stop"), "Stop")),
         ],
       );
     }
@@ -136,7 +137,7 @@ customElements.define(
         "tr",
         { key: task.id },
         h("td", {}, h("a", { class: "strong", href: linkTo.task(task) }, task.slot ? `${task.service_name}.${task.slot}` : nameOf(task))),
-        h("td", { "data-label": "State" }, h("div", {}, badge(condition), condition.reason && h("p", { class: "small muted break" }, condition.reason, stateOf(task) === "preparing" && [" (", elapsed(task.status.timestamp), ")"]))),
+        h("td", { "data-label": "State" }, h("div", {}, badge(condition), condition.reason && h("p", { class: "break" }, condition.reason, stateOf(task) === "preparing" && [" (", elapsed(task.status.timestamp), ")"]))),
         h("td", { "data-label": "Node" }, nodeLink(task.node_id)),
         h("td", { "data-label": "Age", class: "muted nowrap" }, since(task.status?.timestamp)),
         h("td", { "data-label": "Usage", class: "muted nowrap" }, used && `${used.cpu.toFixed(2)} CPU, ${size(used.memory)}`),

@@ -9,10 +9,10 @@ import { follow, usageOf } from "./usage.js";
 import { graph } from "./graph.js";
 import { icon } from "./icons.js";
 import { outsideFilesCard, pollOutsideFiles } from "./outside-files.js";
-import { badge, conditionOfService, conditionOfSummary, empty, imageOf, linkTo, listTable, plural, problemBox, problemCard, shortName, since, size, stacks } from "./parts.js";
+import { badge, conditionOfService, conditionOfSummary, empty, imageOf, linkTo, listTable, plural, problemBox, problemCard, removalCard, shortName, since, size, stacks } from "./parts.js";
 import { previewList, previewText, removePreview } from "./previews.js";
 import { pollHistory, releaseCard } from "./release.js";
-import { pollRepositories, repositoryBadge, repositoryCard } from "./repository.js";
+import { deployButton, pollRepositories, repositoryBadge, repositoryCard } from "./repository.js";
 import { connectRepository } from "./repository-form.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
@@ -108,6 +108,8 @@ customElements.define(
 
     #detail({ name, services, summary, repository }) {
       const previews = previewList(name);
+      const gitCard = repository && repositoryCard(repository, () => this.#repositories.refresh());
+      const editable = may("operator") && name && !summary?.preview;
       const unhealthy = services.filter((service) => cluster.status("service", service.id).problem || cluster.status("service", service.id).notice);
       return [
         h(
@@ -117,12 +119,10 @@ customElements.define(
           h(
             "div",
             { class: "row" },
-            name && h("a", { class: "button", href: `/?stack=${encodeURIComponent(name)}` }, icon("overview"), "Show on nodes"),
+            repository && deployButton(repository, () => this.#repositories.refresh(), this.#stackPolls.outside.value.changes ?? []),
+            editable && h("a", { class: repository ? "button" : "button primary", key: "edit", href: `/deploy?stack=${encodeURIComponent(name)}` }, icon("edit"), repository ? "Edit" : "Edit and deploy"),
             h("a", { class: "button", href: `/logs?of=${encodeURIComponent(name)}` }, icon("logs"), "Logs"),
             name && h("a", { class: "button", href: linkTo.history(name) }, icon("back"), "History"),
-            may("operator") && name && !summary?.preview && h("a", { class: "button", href: `/deploy?stack=${encodeURIComponent(name)}` }, icon("deploy"), "Edit"),
-            name && !repository && !summary?.preview && this.#repositories.loaded && this.#connectButton(name),
-            may("operator") && name && h("button", { class: "button", onclick: () => (summary?.preview ? removePreview(summary) : removeStack(name, services.length)).then((done) => done && go("/stacks")) }, icon("remove"), "Remove"),
           ),
         ),
         h(
@@ -131,14 +131,17 @@ customElements.define(
           unhealthy.map((service) => h("div", { key: service.id }, h("h2", { class: "problem-heading" }, h("a", { href: linkTo.service(service) }, shortName(service))), problemCard("service", service.id))),
           summary?.problems.map(({ about, level, cause, remedy }) => h("div", { key: `${about} ${cause}` }, h("h2", { class: "problem-heading break" }, about), problemBox({ lines: [cause], advice: remedy ? [remedy] : [] }, level === "unhealthy"))),
           name && releaseCard(this.#stackPolls.history, name),
+          Boolean(repository?.failure) && gitCard,
           this.#builds.value.filter((build) => build.stack === name).map(buildCard),
-          services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "Dependencies"), graph(services)),
-          h("section", { class: "card", key: "services" }, h("h2", {}, "Services"), this.#table(services)),
+          h("section", { class: "card", key: "services" }, h("div", { class: "row" }, h("h2", { class: "grow" }, "Services"), name && h("a", { class: "small", href: `/?stack=${encodeURIComponent(name)}` }, "Show on nodes")), this.#table(services)),
+          name && variablesCard(this.#stackPolls.variables, name, repository, this.#stackPolls.outside.value.unused_variables),
           name && outsideFilesCard(this.#stackPolls.outside, name, Boolean(repository)),
           previews && h("section", { class: "card", key: "previews" }, h("h2", {}, "Previews"), previews),
-          repository && repositoryCard(repository, () => this.#repositories.refresh(), this.#stackPolls.outside.value.changes ?? []),
-          name && variablesCard(this.#stackPolls.variables, name, repository, this.#stackPolls.outside.value.unused_variables),
+          !repository?.failure && gitCard,
+          editable && !repository && this.#repositories.loaded && h("section", { class: "card row", key: "connect" }, h("h2", { class: "grow" }, "Git repository"), this.#connectButton(name)),
           !summary?.preview && channelsCard(this.#channels, name),
+          services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "Dependencies"), graph(services)),
+          name && removalCard("Remove this stack", () => (summary?.preview ? removePreview(summary) : removeStack(name, services.length)).then((done) => done && go("/stacks"))),
         ),
       ];
     }
@@ -157,7 +160,7 @@ customElements.define(
         { key: service.id },
         h("td", {}, h("div", {}, h("a", { class: "strong break", href: linkTo.service(service) }, shortName(service)), leftover && h("p", { class: "small bad-text" }, "Leftover: not in the Compose file"))),
         h("td", { "data-label": "State" }, badge(conditionOfService(service))),
-        h("td", { "data-label": "Image", class: "break muted" }, imageOf(service).written),
+        h("td", { "data-label": "Image", class: "break muted" }, imageOf(service).written.split("@")[0]),
         h("td", { "data-label": "Addresses" }, addressList(cluster.status("service", service.id).summary?.addresses, MAX_ADDRESSES)),
         h("td", { "data-label": "Usage", class: "muted nowrap" }, used && `${used.cpu.toFixed(1)} CPU, ${size(used.memory)}`),
         h(
@@ -167,7 +170,7 @@ customElements.define(
             h(
               "span",
               { class: "tools" },
-              ["replicated", undefined].includes(service.spec.mode?.kind) && tool("Scale", "scale", service, () => scale(service)),
+              ["replicated", undefined].includes(service.spec.mode?.kind) && h("button", { class: "button quiet", "aria-label": `Scale ${service.spec.name}`, onclick: () => scale(service) }, "Scale"),
               service.spec.cron ? tool("Run now", "start", service, () => runNow(service)) : tool("Restart", "restart", service, () => restart(service)),
               tool("Remove", "remove", service, () => remove(service)),
             ),

@@ -35,7 +35,7 @@ customElements.define(
 
     render() {
       return [
-        h("div", { class: "row title" }, h("h1", { class: "grow" }, "Users"), h("button", { class: "button", onclick: () => this.#create() }, icon("plus"), "New user")),
+        h("div", { class: "row title" }, h("h1", { class: "grow" }, "Users"), h("button", { class: "button primary", onclick: () => this.#create() }, icon("plus"), "New user")),
         this.#error && h("p", { class: "bad-text" }, this.#error),
         this.#users?.length === 0 && empty("There are no users yet.", h("p", { class: "muted" }, "The command line on a manager, and any context without a user, has full access.")),
         this.#users?.length > 0 && this.#list(),

@@ -25,12 +25,12 @@ export function variablesCard(poll, stack, fromGit, unused) {
       h("button", { class: "button quiet", "aria-label": `Change ${name}`, onclick: thenRefresh(change, name) }, "Change"),
       h("button", { class: "round", title: "Remove", "aria-label": `Remove ${name}`, onclick: thenRefresh(remove, name) }, icon("remove")),
     );
-  const howToDeploy = may("operator") ? `: use ${fromGit ? "Deploy latest commit" : "Edit"}` : "";
+  const howToDeploy = may("operator") ? `: use ${fromGit ? "Deploy latest commit" : "Edit and deploy"}` : "";
   return h(
     "section",
     { class: "card stack", key: "variables", "aria-label": "Variables" },
     h("div", { class: "row" }, h("h2", { class: "grow" }, "Variables"), may("operator") && h("button", { class: "button", onclick: thenRefresh(add) }, icon("plus"), "Add variables")),
-    poll.value.length > 0 && h("ul", { class: "stack" }, poll.value.map((name) => h("li", { class: "row", key: name }, h("span", { class: "grow mono break" }, name), unused?.includes(name) && h("span", { class: "small muted break" }, withCode(`Unused: no service gets it until the Compose file has \`\${${name}}\``)), may("operator") && tools(name)))),
+    poll.value.length > 0 && h("ul", { class: "stack" }, poll.value.map((name) => h("li", { class: "row", key: name }, h("div", { class: "grow break" }, h("p", { class: "mono" }, name), unused?.includes(name) && h("p", { class: "small muted" }, withCode(`Unused: no service gets it until the Compose file has \`\${${name}}\``))), may("operator") && tools(name)))),
     poll.loaded && h("p", { class: "muted" }, poll.value.length ? `Changes apply at the next deploy${howToDeploy}.` : "No variables are stored for the Compose file."),
   );
 }

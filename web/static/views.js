@@ -15,7 +15,7 @@ export const views = [
   { path: "/nodes", title: "Nodes", icon: "nodes", tag: "view-nodes", module: "./nodes.js", menu: true, key: "n" },
   { path: "/domains", title: "Domains", icon: "domains", tag: "view-domains", module: "./domains.js", menu: true, key: "m" },
   { path: "/networks", title: "Networks", icon: "networks", tag: "view-networks", module: "./networks.js", menu: true, key: "w" },
-  { path: "/volumes", title: "Volumes", icon: "volumes", tag: "view-volumes", module: "./volumes.js", menu: true, key: "v" },
+  { path: "/volumes", title: "Volumes and backups", icon: "volumes", tag: "view-volumes", module: "./volumes.js", menu: true, key: "v" },
   { path: "/images", title: "Images", icon: "image", tag: "view-images", module: "./images.js", menu: true, key: "i" },
   { path: "/secrets", title: "Secrets and configs", icon: "secrets", tag: "view-secrets", module: "./secrets.js", menu: true, key: "c" },
   { path: "/users", alias: "/people", title: "Users", icon: "users", tag: "view-users", module: "./users.js", menu: true, needs: "admin", key: "p" },

@@ -30,7 +30,7 @@ function neighbours(volume) {
 }
 
 function describeCopy(copy) {
-  const text = [copy.size !== null && size(copy.size), copy.use].filter(Boolean).join(", ") || "size unknown";
+  const text = [copy.size !== null && size(copy.size).replace(" ", "\u00a0"), copy.use].filter(Boolean).join(", ") || "size unknown";
   return copy.use && copy.copied_at ? [`${text} from `, since(copy.copied_at), " ago"] : text;
 }
 
@@ -40,8 +40,7 @@ const PROTECTION_TONES = { protected: "good", pending: "busy" };
 function describeProtection(entry) {
   return [
     h("p", { key: "status" }, badge({ tone: entry.problem ? "bad" : (PROTECTION_TONES[entry.status] ?? ""), label: entry.status })),
-    entry.backed_up_at > 0 && h("p", { key: "backup", class: "muted" }, "backed up ", since(entry.backed_up_at), " ago"),
-    entry.backed_up_at > 0 && h("p", { key: "verified", class: "muted" }, entry.verified_at ? ["verified ", since(entry.verified_at), " ago"] : "never verified"),
+    entry.backed_up_at > 0 && h("p", { key: "backup", class: "small muted" }, "backed up ", since(entry.backed_up_at), " ago, ", entry.verified_at ? ["verified ", since(entry.verified_at), " ago"] : "not verified yet"),
     entry.detail && h("p", { key: "detail", class: `small break ${entry.problem ? "bad-text" : "muted"}` }, entry.detail),
   ];
 }
@@ -50,7 +49,7 @@ function describeProtection(entry) {
 function backUpButton(volume) {
   const offered = cluster.status("volume", volume.id).problem?.fixes?.some(([action]) => action === "back_up_volume");
   if (offered || !volume.node_id || volume.move || homeIsLost(volume)) return null;
-  return h("div", { key: "back-up", class: "row fixes" }, fixButtons([["back_up_volume", volume.id]]));
+  return fixButtons([["back_up_volume", volume.id]]);
 }
 
 function titleOf({ kind, name }) {
@@ -120,10 +119,10 @@ customElements.define(
 
     #buttons(name) {
       const state = this.#protection.find((entry) => entry.kind === "state");
-      const button = (label, iconName, onclick) => h("button", { class: "button", key: label, onclick }, icon(iconName), label);
+      const button = (label, onclick) => h("button", { class: "button primary", key: label, onclick }, icon("volumes"), label);
       return [
-        may("admin") && state && (state.destination ? name === undefined && button("Back up everything", "volumes", backUpEverything) : button("Set up backups", "volumes", setUpBackups)),
-        name === undefined ? may("operator") && button("New volume", "plus", create) : h("a", { class: "button quiet", href: "/volumes" }, "All volumes"),
+        may("admin") && state && (state.destination ? name === undefined && button("Back up everything", backUpEverything) : button("Set up backups", setUpBackups)),
+        name === undefined ? may("operator") && h("button", { class: "button", onclick: create }, icon("plus"), "New volume") : h("a", { class: "button quiet", href: "/volumes" }, "All volumes"),
       ];
     }
 
@@ -144,13 +143,13 @@ customElements.define(
       this.#loadCopies();
       this.#loadProtection();
       const [name] = this.route.parts;
-      title(name ?? "Volumes");
+      title(name ?? "Volumes and backups");
       const volumes = cluster.all("volume").filter((each) => name === undefined || each.spec.name === name);
       if (name !== undefined && volumes.length === 0) return [h("h1", {}, name), cluster.synced && empty(`There is no volume named ${name}.`, h("p", {}, h("a", { href: "/volumes" }, "All volumes")))];
       const [volume] = volumes;
       const hasBackups = name !== undefined && may("operator") && this.#protection.some((entry) => entry.kind === "volume" && entry.name === name && entry.destination);
       return [
-        h("div", { class: "row title" }, h("h1", { class: "grow" }, name ?? "Volumes"), this.#buttons(name)),
+        h("div", { class: "row title" }, h("h1", { class: "grow" }, name ?? "Volumes and backups"), this.#buttons(name)),
         volumes.length === 0 && cluster.synced && empty("There are no volumes."),
         h("div", { class: "stack" }, volumes.length > 0 && this.#table(volumes), hasBackups && backupsCard(volume, displayName(volume), neighbours(volume).map(displayName), this.#backupsOf(volume)), name === undefined && this.#protection.length > 0 && otherBackups(this.#protection.filter((entry) => entry.kind !== "volume"))),
       ];
@@ -174,7 +173,7 @@ customElements.define(
         { key: volume.id },
         h("td", {}, h("a", { class: "strong break", href: linkTo.volume(volume) }, displayName(volume)), stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack))),
         h("td", { "data-label": "Data" }, h("div", {}, this.#location(volume, copies, protection))),
-        h("td", { "data-label": "Backup" }, h("div", {}, protection && describeProtection(protection), protection?.destination && backUpButton(volume))),
+        h("td", { "data-label": "Backup" }, h("div", { class: "row" }, protection && h("div", {}, describeProtection(protection)), protection?.destination && backUpButton(volume))),
         h("td", { "data-label": "Used by" }, h("div", {}, servicesUsing(volume).map((service) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name))))),
         h("td", { "data-label": "Last written", class: "muted" }, last?.open ? `by ${last.writer} (running)` : last?.written_at ? h("span", {}, since(last.written_at), ` ago by ${last.writer}`) : ""),
         h(
@@ -184,7 +183,7 @@ customElements.define(
             h(
               "span",
               { class: "tools" },
-              volume.node_id && !volume.move && !homeIsLost(volume) && h("button", { class: "round", title: "Move to another node", "aria-label": `Move ${displayName(volume)} to another node`, onclick: () => move(volume) }, icon("leave")),
+              volume.node_id && !volume.move && !homeIsLost(volume) && h("button", { class: "button quiet", title: "Move to another node", "aria-label": `Move ${displayName(volume)} to another node`, onclick: () => move(volume) }, "Move"),
               h("button", { class: "round", title: "Remove", "aria-label": `Remove ${displayName(volume)}`, onclick: () => remove(volume, copies) }, icon("remove")),
             ),
         ),

@@ -459,6 +459,7 @@ WEB = (
     Web("- + ? + + - -", "DELETE /api/services/$service"),
     Web("+ + 0 + + - -", "GET /api/domains"),
     Web("- + ? + + - -", "POST /api/services/$service/domains", {"address": "new.shop.test"}),
+    Web("- + ? + + - -", "PUT /api/services/$service/domains?address=shop.test", {"address": "new.shop.test"}),
     Web("- + ? + + - -", "DELETE /api/services/$service/domains?address=shop.test"),
     Web("- + ? + + - -", "POST /api/domains/shop.test/renew"),
     Web("+ + + + + - -", "GET /api/volumes/copies"),

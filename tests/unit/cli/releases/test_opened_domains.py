@@ -2,12 +2,14 @@
 
 import asyncio
 import json
+from dataclasses import replace
 from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 
-from pyswarm.objects import Channel
+from pyswarm.objects import Channel, Cluster
+from pyswarm.specs import ClusterSpec
 from tests.unit.previews import running_with_domains
 from tests.unit.rest_client import rest_over
 from tests.unit.stack_releases import service, specs, write
@@ -133,6 +135,25 @@ async def test_the_web_ui_asks(tmp_path):
             assert WARNING in (await ui(*request, status=409))["error"]
         await ui("DELETE", "/api/services/shop_admin/domains?address=a.test/admin&confirmed=true")
         assert not specs(ui.manager)["shop_admin"].domains
+
+
+async def test_an_edited_domain_keeps_its_options_and_asks_before_it_loses_a_guard(tmp_path):
+    domain = PRIVATE | {"sign_in": ["ann"], "open_paths": ["/admin/hook"], "compress": True}
+    files = {"compose.yml": json.dumps({"services": services(domain, PRIVATE | {"host": "b.test"})})}
+    path = "/api/services/shop_admin/domains?address=a.test/admin"
+    form = {"address": "a.test/admin", "port": 81}
+    async with web_client_over(tmp_path, Cluster(id="c", spec=ClusterSpec(ui_domain="ui.test"))) as ui:
+        await ui("POST", "/api/compose/deploy", {"stack": "shop", "files": files})
+        old, other = specs(ui.manager)["shop_admin"].domains
+        for body in (form, form | {"sign_in": True}):
+            await ui("PUT", path, body)
+            assert specs(ui.manager)["shop_admin"].domains == (replace(old, port=81), other)
+        await ui("PUT", f"{path}/missing", form, status=404)
+        assert "already has" in (await ui("PUT", path, {"address": "b.test/admin"}, status=409))["error"]
+        assert (await ui("PUT", path, form | {"sign_in": False}, status=409))["unconfirmed"]
+        await ui("PUT", f"{path}&confirmed=true", form | {"sign_in": False})
+        opened = replace(old, port=81, sign_in=(), basic_auth="", open_paths=())
+        assert specs(ui.manager)["shop_admin"].domains == (opened, other)
 
 
 async def test_the_web_ui_asks_before_it_removes_a_stack_with_a_private_path(tmp_path):
