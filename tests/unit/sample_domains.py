@@ -6,14 +6,25 @@ import time
 from dataclasses import replace
 
 from manager.certificates.schedule import DAY
-from pyswarm.objects import Certificate, CertificateSource, Cluster, ProxyReport, RouteTraffic, TaskState
+from pyswarm.objects import (
+    AllocatedPool,
+    Certificate,
+    CertificateSource,
+    Cluster,
+    NetworkAttachment,
+    ProxyReport,
+    RouteTraffic,
+    TaskState,
+)
 from pyswarm.specs import Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from tests.unit.certificate_leader import NODE, site
 from tests.unit.leader import task
+from tests.unit.rounds import network
 
 NOW = time.time()
+_PROXIED = (NetworkAttachment(network_id="ingress", addresses=("10.0.0.5/24",)),)
 _ACME = CertificateSource(kind="acme", directory="https://ca.internal/directory")
 _OWN = CertificateSource(kind="secret", secrets=("tls",))
 _ELSEWHERE = reason(Code.DOMAIN_RESOLVES_ELSEWHERE, host="blog.example.com", address="192.0.2.7")
@@ -36,6 +47,9 @@ def _issued(host: str, source: CertificateSource, days: float) -> Certificate:
 OBJECTS = (
     Cluster(id="c1"),
     NODE,
+    replace(
+        network("ingress", ingress=True), pools=(AllocatedPool(subnet="10.0.0.0/24", gateway="10.0.0.1"),)
+    ),
     site(
         "shop.example.com",
         Route(host="old.example.com", tls="secret", certificate="tls"),
@@ -43,8 +57,18 @@ OBJECTS = (
         stack="shop",
     ),
     site("blog.example.com", name="blog_web", stack="blog"),
-    replace(task("t1", NODE.id, TaskState.RUNNING, "shop_web"), service_name="shop_web", spec_version=1),
-    replace(task("t2", NODE.id, TaskState.RUNNING, "blog_web"), service_name="blog_web", spec_version=1),
+    replace(
+        task("t1", NODE.id, TaskState.RUNNING, "shop_web"),
+        service_name="shop_web",
+        spec_version=1,
+        networks=_PROXIED,
+    ),
+    replace(
+        task("t2", NODE.id, TaskState.RUNNING, "blog_web"),
+        service_name="blog_web",
+        spec_version=1,
+        networks=_PROXIED,
+    ),
     _issued("shop.example.com", _ACME, 80),
     _issued("old.example.com", _OWN, 5),
     Certificate(
