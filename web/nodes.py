@@ -12,7 +12,7 @@ from pyswarm.api.node_commands import DescribeProgram, DiskUse
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
-from pyswarm.operations.draining import drain_node
+from pyswarm.operations.draining import check_drain, drain_node
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.risks.data_loss import removal_warnings
@@ -37,6 +37,7 @@ async def set_availability(call: Call) -> web.StreamResponse:
     if wanted != "drain":
         return await _change(call, availability=wanted)
     node = await call.get_object(Node)
+    call.confirm(await check_drain(call.client, node))
     await drain_node(call.client, node)
     return json_response({"id": node.id})
 

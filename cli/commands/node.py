@@ -153,6 +153,7 @@ async def ps(
     multiple=True,
     help='Replace the IP addresses that NAT forwards to the node, also learned ones; "" removes all.',
 )
+@click.option("-y", "--yes", is_flag=True, help="Do not ask before draining the last available node.")
 @node_settings.options
 @connected
 async def update(
@@ -160,6 +161,7 @@ async def update(
     name: str,
     availability: str | None,
     wait: bool,
+    yes: bool,
     role: str | None,
     label_add: Sequence[str],
     label_rm: Sequence[str],
@@ -169,6 +171,8 @@ async def update(
     """Update a node. A changed setting may restart its daemons, but not its containers.
 
     The command returns when the daemons serve again."""
+    from pyswarm.operations.draining import check_drain, drain_node
+
     found = await client.get(Node, name)
     if wait and (availability or found.spec.availability) != "drain":
         raise Invalid("--wait waits for a drain: use it with `--availability drain`")
@@ -180,12 +184,12 @@ async def update(
     labels = {key: value for key, value in found.spec.labels.items() if key not in label_rm}
     spec = replace(found.spec, labels={**labels, **values.pairs(label_add)})
     spec = replace(spec, **{k: v for k, v in (("availability", availability), ("role", role)) if v})
+    if drains := spec.availability == "drain" != found.spec.availability:
+        confirm_loss(await check_drain(client, found), force=yes or not sys.stderr.isatty())
     await node_settings.change(client, replace(found, spec=spec), settings)
     addrs = [addr for addr in external_addr if addr] if external_addr else None
     drain = None
-    if spec.availability == "drain" != found.spec.availability:
-        from pyswarm.operations.draining import drain_node
-
+    if drains:
         drain = await drain_node(client, found, spec=spec, external_addrs=addrs)
     elif addrs is not None:
         await client.set_external_addrs(found, addrs, spec)

@@ -13,7 +13,8 @@ from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.diagnosis.health import Level
 from pyswarm.diagnosis.stacks import Problem, ServiceSummary, StackSummary, problem_of
 from pyswarm.docker import human
-from pyswarm.objects import Task
+from pyswarm.objects import Node, Task
+from pyswarm.rules.tasks import lost
 from pyswarm.stack_names import stack_of
 from pyswarm.workloads import ONE_OFF, RUN, workload_of
 
@@ -46,6 +47,7 @@ def summarize_cluster(cluster: Snapshot, backups: Iterable[Protection], entrance
     node_answers = (explanations.node(node, cluster) for node in nodes)
     problems = (
         *(problem_of(answer, "node") for answer in node_answers if not answer.well),
+        *(_inactive_node(node) for node in nodes if node.spec.availability != "active" and not lost(node)),
         # A volume's diagnosis already covers its backups.
         *(_backup_problem(backup) for backup in backups if backup.is_problem and backup.kind != "volume"),
         *(problem_of(answer, "domain") for answer in explanations.dns_provider(cluster)),
@@ -70,6 +72,13 @@ def _services_outside_stacks(cluster: Snapshot, entrance: Entrance) -> Iterator[
             summary = stacks.summarize_service(service, cluster, entrance)
             if workload is not RUN or summary.problem:
                 yield summary
+
+
+def _inactive_node(node: Node) -> Problem:
+    """Return a reminder. It leaves the cluster healthy, because managers are often drained permanently."""
+    name, cause = node.hostname_or_id, "Drained." if node.spec.availability == "drain" else "Paused."
+    remedy = f"To use it again, run `pyswarm node update --availability active {name}`."
+    return Problem(kind="node", about=name, level="healthy", cause=cause, remedy=remedy)
 
 
 def _backup_problem(backup: Protection) -> Problem:
