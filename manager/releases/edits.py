@@ -88,4 +88,5 @@ def _continues(last: StackRevision, new: StackRevision) -> bool:
 
 def _merged(last: StackRevision, new: StackRevision) -> StackRevision:
     merged = updated(new, RevisionScope.of(last).merged_with(RevisionScope.of(new)))
+    merged = replace(merged, headlines=tuple(dict.fromkeys(last.headlines + new.headlines)))
     return replace(merged, id=last.id, meta=last.meta, number=last.number, started_at=last.started_at)

@@ -11,8 +11,10 @@ from dataclasses import dataclass, replace
 from manager.releases.content import comparable_spec
 from manager.releases.views import RevisionScope, RevisionViews, updated, views
 from pyswarm.objects import InheritedChanges, Rescaling, StackRevision
-from pyswarm.rules.revisions import good_services
+from pyswarm.rules.change_sentences import summarize_service
+from pyswarm.rules.revisions import SHOWN_HEADLINES, good_services
 from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import member_key
 
 Specs = Mapping[str, ServiceSpec]
 """A stack's services by name."""
@@ -63,6 +65,13 @@ def rescalings(before: Specs, after: Specs) -> tuple[Rescaling, ...]:
     )
 
 
+def list_headlines(stack: str, before: Specs, after: Specs) -> tuple[str, ...]:
+    """Return one headline more than is shown, so that a description can say that there are more."""
+    names = sorted(changed_services(before, after)) if before else ()
+    texts = (summarize_service(member_key(stack, name), before.get(name), after.get(name)) for name in names)
+    return tuple(dict.fromkeys(text for own in texts for text in own))[: SHOWN_HEADLINES + 1]
+
+
 def closed(baseline: Baseline, now: float) -> StackRevision | None:
     """Return the current revision as the next change leaves it: with an outcome, and with the services that work."""
     revision = baseline.revision
@@ -96,6 +105,7 @@ def scoped(revision: StackRevision, baseline: Baseline, after: Specs) -> StackRe
         scope = scope.with_changes_of(RevisionScope.of(previous))
     still_good = good_services(previous) & same_versions(baseline.recorded, after)
     revision = updated(revision, scope, new.outcome.with_worked(still_good))
+    revision = replace(revision, headlines=list_headlines(revision.stack, before, after))
     return replace(revision, timeout=new.request.timeout or (previous.timeout if guard else 0.0))
 
 

@@ -22,7 +22,7 @@ class RevisionRequest:
     FIELDS: ClassVar = (
         *("author", "author_id", "trigger", "restores", "automatic", "from_watch"),
         *("atomic", "timeout", "min_wait", "start"),
-        *("commit", "commit_author", "message", "live_commit"),
+        *("commit", "commit_author", "message", "live_commit", "headlines"),
         *("content", "digest", "has_sources", "declared_replicas", "images", "files", "bundles"),
         "build_node",
     )

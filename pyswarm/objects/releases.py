@@ -169,6 +169,8 @@ class StackRevision(Message):
     """The id of the node that built the revision's images, and so has their build cache; "" if unknown."""
     from_watch: bool = False
     """Whether it is a round of `deploy --watch`, or the automatic rollback of one. It has its own retention."""
+    headlines: tuple[str, ...] = ()
+    """Its first changes, such as `Set GREETING`. Empty in a stack's first revision, and before 0.7.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

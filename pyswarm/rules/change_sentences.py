@@ -1,17 +1,17 @@
-"""Puts the differences between two specs into words, for plans and warnings. Does no I/O."""
+"""Puts the differences between two specs into words, for plans, warnings and the history. Does no I/O."""
 
 from __future__ import annotations
 
 import json
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any  # JSON
 
 from pyswarm.docker import human
-from pyswarm.rules.spec_diff import FieldChange
-from pyswarm.specs import IMAGE_LABEL
+from pyswarm.rules.spec_diff import FieldChange, diff
+from pyswarm.specs import IMAGE_LABEL, ServiceSpec
 
 STOP = "stop it"
 _IMAGE = "task.container.image"
@@ -65,6 +65,20 @@ def sentences(changes: Sequence[FieldChange], *, values: bool = True) -> list[st
         for each in changes
         if not is_implied(each, changes)
     ]
+
+
+def summarize_service(name: str, old: ServiceSpec | None, new: ServiceSpec | None) -> Iterator[str]:
+    """Yield a few words for each change. They hold no value, because they are stored unencrypted and sent to chats."""
+    if old is None or new is None:
+        yield f"{'Added' if new else 'Removed'} {name}"
+        return
+    changes = diff(old, new)
+    for change in (change for change in changes if not is_implied(change, changes)):
+        match _steps(change):
+            case ("env" | "domains" as kind, key):
+                yield f"{'Removed' if change.new is None else 'Set' if kind == 'env' else 'Added'} {key}"
+            case steps:
+                yield f"Changed {_name(steps[0], ())} of {name}"
 
 
 def _steps(change: FieldChange) -> tuple[str, ...]:

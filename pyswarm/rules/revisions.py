@@ -121,6 +121,7 @@ def with_broken_commits(
     return list(heapq.merge(history, broken, key=lambda each: each.started_at))
 
 
+SHOWN_HEADLINES = 3
 _TRIGGERS: Mapping[str, str] = {
     "deploy": "Deploy",
     "web": "Deploy from the web UI",
@@ -134,6 +135,9 @@ def description(revision: StackRevision) -> str:
     """Return the revision's one-line description, as `stack history` shows it."""
     if revision.restores:
         return f"Rollback to {revision.restores}"
+    if revision.headlines and not revision.message and revision.trigger in ("deploy", "web", "service"):
+        more = " and more" if revision.headlines[SHOWN_HEADLINES:] else ""
+        return "; ".join(revision.headlines[:SHOWN_HEADLINES]) + more
     if revision.trigger == "service":
         return "Changed " + ", ".join(member_key(revision.stack, name) for name in revision.changed)
     return revision.message or _TRIGGERS.get(revision.trigger, "Deploy")

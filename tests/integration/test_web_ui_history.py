@@ -70,9 +70,7 @@ def test_a_release_is_compared_edited_and_rolled_back(swarm, project, tmp_path):
         expect(page.locator(".plan .sentence")).to_contain_text(["change variable COLOUR"])
         check(page, "edit")
         page.get_by_role("button", name="Deploy shop").click()
-        expect(revisions.get_by_role("link").first).to_contain_text(
-            "Revision 4currentsucceededDeploy from the web UI"
-        )
+        expect(revisions.get_by_role("link").first).to_contain_text("Revision 4currentsucceededSet COLOUR")
         expect(changes.locator(".added")).to_have_text(["+    environment: [COLOUR=blue]"])
         page.set_viewport_size({"width": 390, "height": 800})
         check(page, "phone")

@@ -221,3 +221,16 @@ async def test_an_added_domain_gets_the_port_that_the_files_would_give_it(ui, pr
     else:
         await cli(ui, "service", "update", "-d", "--domain-add", "wiki.test", "shop_web")
     assert [route.port for route in specs(ui.manager)["shop_web"].domains] == [8080]
+
+
+async def test_the_history_names_changes_without_their_values(ui):
+    await ui("POST", "/api/services/shop_web/domains", {"address": "wiki.test"})
+    await save_variable(ui, "GREETING=hunter2")
+    await cli(ui, "service", "update", "-d", "--args", "hunter2", "shop_web")
+    await cli(ui, "service", "rm", "shop_db")
+    expected = ["Changed command of web; Removed db", "Set GREETING", "Added wiki.test", "Deploy"]
+    assert (
+        await cli(ui, "stack", "history", "--format", "{{.Description}}", "shop")
+    ).splitlines() == expected
+    revisions = (await ui("GET", "/api/stacks/shop/revisions"))["revisions"]
+    assert [revision["description"] for revision in revisions] == expected
