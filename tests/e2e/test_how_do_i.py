@@ -9,7 +9,7 @@ import re
 import shutil
 import subprocess
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Generator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -104,7 +104,7 @@ class Reader:
         write_program(site.home / "ssh", f'exec /usr/bin/ssh -F {site.home}/config "$@"')
 
     @contextmanager
-    def start(self, words: str) -> Iterator[subprocess.Popen[str]]:
+    def start(self, words: str) -> Generator[subprocess.Popen[str]]:
         command = self.commands.pop(0)
         print(f"$ {command}")
         assert words in command
