@@ -58,10 +58,11 @@ class DeployService:
         await self.supervisor.advance(request.stack)
 
         def deploy(tx: Transaction) -> DeployResponse:
-            preview = tx.view.stack(request.stack).preview
+            preview, access = tx.view.stack(request.stack).preview, self.permissions.access(tx.view, peer)
+            may_reopen = preview and preview.state == "active" and access.may("operator", preview.of)
             # This comes first, because the caller's roles extend to the preview.
-            if request.preview and (request.dry_run or (preview and preview.state == "active")):
-                preview_deploys.open_preview(tx, self.permissions.access(tx.view, peer), request.preview)
+            if request.preview and (request.dry_run or may_reopen):
+                preview_deploys.open_preview(tx, access, request.preview)
             response = self.permissions.authorized(peer, lambda tx: self._deploy(tx, request, peer))(tx)
             if response.kept_protection:
                 protection.report(tx, request.stack, "a domain stays private", response.kept_protection)
