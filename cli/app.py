@@ -232,7 +232,16 @@ class App:
         """Connect to the manager and run the coroutine function `work` with the client, in a new event loop."""
         import asyncio
 
-        return asyncio.run(self._with_client(work))
+        def report(loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
+            # gRPC fails to deliver the end of a call that an earlier loop cancelled. Nothing waits for it.
+            if str(context.get("exception")) != "Event loop is closed":
+                loop.default_exception_handler(context)
+
+        async def main() -> T:
+            asyncio.get_running_loop().set_exception_handler(report)
+            return await self._with_client(work)
+
+        return asyncio.run(main())
 
     def run_sync(self, work: Callable[[Client], Awaitable[T]]) -> T:
         """Like `run`, but skip the event loop if the connection has no TLS, because starting a loop takes longer than

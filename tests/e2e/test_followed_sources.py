@@ -29,7 +29,15 @@ def test_a_tag_in_a_registry_is_followed(shared: Cluster, registry, tmp_path) ->
 
     def history(*states: str) -> None:
         command = ("stack", "history", "--format", "{{.Trigger}}:{{.State}}", "app")
-        until(lambda: shared.cli(*command).split()[::-1] == [*states], f"the history is {states}", TIMEOUT)
+        try:
+            until(
+                lambda: shared.cli(*command).split()[::-1] == [*states], f"the history is {states}", TIMEOUT
+            )
+        except AssertionError as error:
+            error.add_note(
+                shared.cli("stack", "history", "app") + shared.cli("stack", "ps", "--no-trunc", "app")
+            )
+            raise
 
     web = {"image": tag, "init": True, "deploy": {"update_config": {"monitor": "2s"}}}
     (tmp_path / "compose.yml").write_text(
