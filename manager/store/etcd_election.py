@@ -40,6 +40,7 @@ _SIZE_CHECK = 60.0
 _DISTANT_ROUND_TRIP = 0.01
 """Beyond this round trip to a member, the lease has `DISTANT_TTL`."""
 _MISSED_RENEWALS = 5
+"""A silent, distant leader is evicted once it has missed this many renewals, which are a second apart."""
 _EVICT_TIMEOUT = 0.4
 """The timeout in seconds for one attempt to revoke another candidate's lease."""
 _RETRY = 0.2
@@ -211,18 +212,17 @@ class Election:
         if until_gone is None:
             await until_deleted
             return
+        address = predecessor.value.decode()
 
         async def until_dead() -> None:
-            while await until_gone(predecessor.value.decode()) and await self._keeps_renewing(
-                predecessor.key
-            ):
-                log.info("manager %s does not answer here, but renews its lease", predecessor.value.decode())
+            while await until_gone(address) and await self._keeps_renewing(predecessor.key):
+                log.info("manager %s does not answer here, but renews its lease", address)
 
         async with run_concurrently(until_deleted, until_dead()) as (deleted, gone):
             await until_first(deleted, gone)
             if not deleted.done():
                 gone.result()
-                log.warning("evicting manager %s: its process or machine is gone", predecessor.value.decode())
+                log.warning("evicting manager %s: its process or machine is gone", address)
                 async with run_concurrently(self._evict(predecessor.key)) as (evicted,):
                     await until_first(deleted, evicted)  # the watch may be connected to the dead machine
                     (deleted if deleted.done() else evicted).result()
@@ -235,7 +235,7 @@ class Election:
         return held.kvs[0].lease if held.kvs else None
 
     async def _keeps_renewing(self, key: bytes) -> bool:
-        """Watch a distant leader's lease for some seconds. On a local network, that would outlast the lease."""
+        """Return whether a distant leader still renews its lease. This takes too long to check for a nearby one."""
         if not await self._lease_for_distance():
             return False
         for _ in range(2 * _MISSED_RENEWALS):  # twice, because a Raft election restarts the countdown
