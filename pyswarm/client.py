@@ -15,88 +15,9 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Self, TypeVar, cast
 
+from pyswarm import api
 from pyswarm.api import (
-    AbandonDeployRequest,
-    AddChannelRequest,
-    AllowInPreviewsRequest,
-    CancelReleaseRequest,
-    ChangeGitRequest,
-    ChangeVariablesRequest,
-    ChannelRequest,
-    CheckRestoreRequest,
-    ConnectGitRequest,
-    CreateRequest,
-    DeployRequest,
-    DeployResponse,
-    DnsResponse,
-    Domain,
-    Empty,
     EventMessage,
-    EventsRequest,
-    ExecInputMessage,
-    ExecOutputMessage,
-    FailuresRequest,
-    FiguresRequest,
-    FiguresResponse,
-    Filter,
-    GenerateVariablesRequest,
-    GetRequest,
-    GetRevisionRequest,
-    GetRevisionResponse,
-    GitWebhookKeyRequest,
-    GitWebhookRequest,
-    InfoResponse,
-    IssueClientRequest,
-    IssueClientResponse,
-    JoinTokensResponse,
-    ListRequest,
-    ListResponse,
-    LogMessage,
-    LogsRequest,
-    NodeCommand,
-    NodeReply,
-    ObjectBox,
-    PastUsageRequest,
-    PathsRequest,
-    PathsResponse,
-    PlanGitRequest,
-    PlanReport,
-    PreviewRequest,
-    RedirectResponse,
-    ReleaseLog,
-    ReleaseLogRequest,
-    RemoveRequest,
-    RemoveStackRequest,
-    RemoveUserRequest,
-    RenewCertificateRequest,
-    RevisionsRequest,
-    RollbackStackRequest,
-    RotateCARequest,
-    RotateRequest,
-    RunningBuild,
-    SaveUserRequest,
-    SetPasswordRequest,
-    SetUpBackupsRequest,
-    SetUpBackupsResponse,
-    SetUpDnsRequest,
-    SetUpSsoRequest,
-    SignInRequest,
-    SignInResponse,
-    SpecBox,
-    SsoRequest,
-    StackKeyRequest,
-    StatsRequest,
-    TakeOverDnsNameRequest,
-    UnlockKeyRequest,
-    UnlockRequest,
-    UpdateRequest,
-    UploadBundleRequest,
-    UploadBundleResponse,
-    UsagePeriod,
-    UsersResponse,
-    VariableRecipe,
-    VariablesRequest,
-    VisitRequest,
     methods,
 )
 from pyswarm.compatibility import Feature, manager_without
@@ -171,12 +92,14 @@ _KIND: Mapping[type, Kind] = {
 }
 
 
-def box(spec: Spec) -> SpecBox:
+def box(spec: Spec) -> api.SpecBox:
     """Wrap a spec in a SpecBox message."""
-    return SpecBox(**{_BOX[type(spec)]: spec})  # pyright: ignore[reportArgumentType] - the table pairs them
+    return api.SpecBox(**{_BOX[type(spec)]: spec})  # pyright: ignore[reportArgumentType] - the table pairs them
 
 
-def _after_autoscaling(read: Object, now: Object, request: UpdateRequest) -> tuple[Object, UpdateRequest]:
+def _after_autoscaling(
+    read: Object, now: Object, request: api.UpdateRequest
+) -> tuple[Object, api.UpdateRequest]:
     """Return an object and its update as if the caller had read the autoscaler's latest count."""
     if not (isinstance(read, Service) and isinstance(now, Service) and read.spec.autoscale):
         return read, request
@@ -186,7 +109,7 @@ def _after_autoscaling(read: Object, now: Object, request: UpdateRequest) -> tup
     return replace(read, spec=with_replicas(read.spec, count)), request
 
 
-def unbox(answer: ObjectBox) -> Object:
+def unbox(answer: api.ObjectBox) -> Object:
     """Return the single object in an ObjectBox."""
     for name in _KIND.values():
         obj = getattr(answer, name)
@@ -290,14 +213,14 @@ class Client:
 
     # ------------------------------------------------------------------------------ objects
 
-    async def info(self) -> InfoResponse:
-        return await self._stub.unary(methods.INFO, Empty())
+    async def info(self) -> api.InfoResponse:
+        return await self._stub.unary(methods.INFO, api.Empty())
 
     async def cluster(self) -> Cluster:
         """Return the cluster's record. Raises Unavailable until the first leader has written it."""
         return (await self.info()).require_cluster()
 
-    async def list(self, kind: Kind, filters: Sequence[tuple[str, str]] = ()) -> ListResponse:
+    async def list(self, kind: Kind, filters: Sequence[tuple[str, str]] = ()) -> api.ListResponse:
         """List all objects of one kind, sorted by the manager. See ListRequest for the filters."""
         page = await self.page(kind, filters)
         if not page.next:
@@ -310,11 +233,11 @@ class Client:
 
     async def page(
         self, kind: Kind, filters: Sequence[tuple[str, str]] = (), after: str = "", *, counted: bool = False
-    ) -> ListResponse:
+    ) -> api.ListResponse:
         """Return one page of a kind's objects. `after` is "" for the first page, or the previous page's `next`
         cursor."""
-        pairs = tuple(Filter(key=k, value=v) for k, v in filters)
-        request = ListRequest(kind=kind, filters=pairs, after=after, counted=counted)
+        pairs = tuple(api.Filter(key=k, value=v) for k, v in filters)
+        request = api.ListRequest(kind=kind, filters=pairs, after=after, counted=counted)
         return await self._stub.unary(methods.LIST, request)
 
     async def counted(
@@ -344,7 +267,7 @@ class Client:
 
     async def managers(self, *, timeout: float | None = None) -> tuple[Node, ...]:
         """Return the nodes that have the manager role. `timeout` is in seconds."""
-        request = ListRequest(kind="node", filters=(Filter(key="role", value="manager"),))
+        request = api.ListRequest(kind="node", filters=(api.Filter(key="role", value="manager"),))
         return (await self._stub.unary(methods.LIST, request, timeout=timeout)).nodes
 
     async def networks(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Network, ...]:
@@ -362,18 +285,18 @@ class Client:
     async def get(self, cls: type[ObjectT], ref: str) -> ObjectT:
         """Get an object by id, name or unique id prefix. Raises NotFound (`no such service: x`)."""
         ref = task_reference(ref) if cls is Task else ref
-        answer = await self._stub.unary(methods.GET, GetRequest(kind=_KIND[cls], ref=ref))
+        answer = await self._stub.unary(methods.GET, api.GetRequest(kind=_KIND[cls], ref=ref))
         return cast("ObjectT", unbox(answer))
 
     async def with_last_run(self, ref: str) -> tuple[Service, Task | None]:
         """Get a service by name or id. If the service represents a standalone container, its latest task is returned
         with it (see `GetRequest.last_run`)."""
-        answer = await self._stub.unary(methods.GET, GetRequest(kind="service", ref=ref, last_run=True))
+        answer = await self._stub.unary(methods.GET, api.GetRequest(kind="service", ref=ref, last_run=True))
         return cast("Service", answer.service), answer.task
 
     async def create(self, spec: Spec, *, resolve_image: str = "always") -> Object:
         """Create an object and return it. Raises Conflict if the name is taken."""
-        request = CreateRequest(spec=box(spec), resolve_image=resolve_image)
+        request = api.CreateRequest(spec=box(spec), resolve_image=resolve_image)
         return unbox(await self._stub.unary(methods.CREATE, request, timeout=120))
 
     async def update(
@@ -386,7 +309,7 @@ class Client:
         previous_login: bool = False,
     ) -> Object:
         """Replace the spec of `obj`. Raises Conflict if the spec has changed since `obj` was read."""
-        request = UpdateRequest(
+        request = api.UpdateRequest(
             kind=_KIND[type(obj)],
             id=obj.id,
             spec=box(spec),
@@ -402,8 +325,8 @@ class Client:
         """Apply `change` to the service's latest spec, retrying after concurrent writes. The image stays pinned to its
         digest."""
 
-        def request(now: Service) -> UpdateRequest:
-            return UpdateRequest(
+        def request(now: Service) -> api.UpdateRequest:
+            return api.UpdateRequest(
                 kind="service",
                 id=now.id,
                 version=now.meta.version,
@@ -416,13 +339,13 @@ class Client:
 
     async def rollback(self, service: Service) -> Service:
         """Roll back to the previous spec. Raises Invalid if there is none."""
-        request = UpdateRequest(kind="service", id=service.id, rollback=True)
+        request = api.UpdateRequest(kind="service", id=service.id, rollback=True)
         return await self._update_unless_changed(service, request, "spec", "previous_spec")
 
     async def promote(self, service: Service) -> Service:
         """Promote a service's canary, so that its update continues with all tasks. Raises Invalid if the update is not
         in its canary phase."""
-        request = UpdateRequest(kind="service", id=service.id, promote=True)
+        request = api.UpdateRequest(kind="service", id=service.id, promote=True)
         return await self._update_unless_changed(service, request, "spec")
 
     async def pause_schedule(self, job: Service) -> Service:
@@ -434,22 +357,22 @@ class Client:
                 f"service {job.spec.name} cannot be paused, because manager {outdated.hostname_or_id} is older "
                 f"than {Feature.PAUSED_SCHEDULES.release}: run `pyswarm upgrade`"
             )
-        request = UpdateRequest(kind="service", id=job.id, schedule_paused=True)
+        request = api.UpdateRequest(kind="service", id=job.id, schedule_paused=True)
         return cast("Service", unbox(await self._stub.unary(methods.UPDATE, request)))
 
     async def resume_schedule(self, job: Service) -> Service:
         """Let a paused job run from its next scheduled time. Raises Invalid if the service has no schedule."""
-        request = UpdateRequest(kind="service", id=job.id, schedule_paused=False)
+        request = api.UpdateRequest(kind="service", id=job.id, schedule_paused=False)
         return cast("Service", unbox(await self._stub.unary(methods.UPDATE, request)))
 
     async def hold_replica(self, task: Task) -> Service:
         """Stop the replica that a task belongs to, until it is released, deployed or updated."""
-        request = UpdateRequest(kind="service", id=task.service_id, hold_task=task.id)
+        request = api.UpdateRequest(kind="service", id=task.service_id, hold_task=task.id)
         return cast("Service", unbox(await self._stub.unary(methods.UPDATE, request)))
 
     async def release_replica(self, task: Task) -> Service:
         """Start the replica that a task belongs to, if `hold_replica` has stopped it."""
-        request = UpdateRequest(kind="service", id=task.service_id, release_task=task.id)
+        request = api.UpdateRequest(kind="service", id=task.service_id, release_task=task.id)
         return cast("Service", unbox(await self._stub.unary(methods.UPDATE, request)))
 
     async def set_external_addrs(
@@ -457,30 +380,30 @@ class Client:
     ) -> Node:
         """Replace the addresses that a router forwards to the node, including those learned from joins. A `spec` is
         stored in the same transaction."""
-        request = UpdateRequest(
+        request = api.UpdateRequest(
             kind="node", id=node.id, spec=box(spec or node.spec), external_addrs=tuple(addrs)
         )
         return await self._update_unless_changed(node, request, "spec")
 
     async def move(self, volume: Volume, node: str) -> Volume:
         """Start moving the volume and its data to a node (name or id). `Volume.move` reports the progress."""
-        request = UpdateRequest(kind="volume", id=volume.id, node=node, move=True)
+        request = api.UpdateRequest(kind="volume", id=volume.id, node=node, move=True)
         return await self._update_unless_changed(volume, request, "node_id", "move")
 
     async def copy_volume(self, source: Volume, target: str) -> Volume:
         """Start replacing the data of the volume `target` with a copy, and return it with its `move`."""
-        request = UpdateRequest(kind="volume", id=source.id, copy_to=target)
+        request = api.UpdateRequest(kind="volume", id=source.id, copy_to=target)
         return cast("Volume", unbox(await self._stub.unary(methods.UPDATE, request)))
 
     async def bind(self, volume: Volume, node: str) -> Volume:
         """Make `node` (a name or id) the volume's home node, the node on which the cluster expects its data. No data is
         copied. The tasks that mount the volume then move to that node. If `node` is "", the volume has no home node,
         and its tasks may start on any node."""
-        request = UpdateRequest(kind="volume", id=volume.id, node=node)
+        request = api.UpdateRequest(kind="volume", id=volume.id, node=node)
         return await self._update_unless_changed(volume, request, "node_id", "move")
 
     async def _update_unless_changed(
-        self, read: ObjectT, request: UpdateRequest, *guarded_fields: str
+        self, read: ObjectT, request: api.UpdateRequest, *guarded_fields: str
     ) -> ObjectT:
         """Send an update request for an object. `read` is the object as the caller last read it. Raises Conflict only
         if one of the `guarded_fields` has changed since then.
@@ -489,14 +412,14 @@ class Client:
         status changes, such as a node's health, an update's progress or a volume's replicas, also increment an object's
         version."""
 
-        def over(now: ObjectT) -> UpdateRequest:
+        def over(now: ObjectT) -> api.UpdateRequest:
             base, rebased = _after_autoscaling(read, now, request)
             same = all(getattr(now, name) == getattr(base, name) for name in guarded_fields)
             return replace(rebased, version=(now if same else read).meta.version)
 
         return await self._write(read, over)
 
-    async def _write(self, obj: ObjectT, request: Callable[[ObjectT], UpdateRequest]) -> ObjectT:
+    async def _write(self, obj: ObjectT, request: Callable[[ObjectT], api.UpdateRequest]) -> ObjectT:
         """Send the update that `request(obj)` builds. If another writer has changed the object in the meantime, read
         the object again, rebuild the request and retry."""
         attempts_left = MAX_WRITE_ATTEMPTS
@@ -516,36 +439,36 @@ class Client:
         self, volume: Volume, *, take_over: bool = False, new_repository: bool = False
     ) -> Volume:
         """Request a backup of the volume. `Volume.backups` reports the result."""
-        request = UpdateRequest(
+        request = api.UpdateRequest(
             kind="volume", id=volume.id, back_up=True, take_over=take_over, new_repository=new_repository
         )
         return cast("Volume", unbox(await self._stub.unary(methods.UPDATE, request)))
 
-    async def set_up_backups(self, request: SetUpBackupsRequest) -> SetUpBackupsResponse:
+    async def set_up_backups(self, request: api.SetUpBackupsRequest) -> api.SetUpBackupsResponse:
         """Check a destination and make it the cluster's. If this raises, the settings are unchanged."""
         return await self._stub.unary(methods.SET_UP_BACKUPS, request, timeout=1800)
 
     async def back_up_images(self) -> None:
         """Have the backups of the services' images checked, and failed ones retried. Each image is missing from
         `Cluster.image_backups` until that is done."""
-        await self._stub.unary(methods.BACK_UP_IMAGES, Empty())
+        await self._stub.unary(methods.BACK_UP_IMAGES, api.Empty())
 
     async def send_state(self) -> None:
         """Back up the cluster's state to its destination, and wait for the result."""
-        await self._stub.unary(methods.SEND_STATE, Empty(), timeout=300)
+        await self._stub.unary(methods.SEND_STATE, api.Empty(), timeout=300)
 
     async def back_up_state(
         self, cluster_id: str, *, take_over: bool = False, new_repository: bool = False
     ) -> None:
         """Take over the backups of the cluster that this one was restored from, or allow a new repository for them."""
-        request = UpdateRequest(
+        request = api.UpdateRequest(
             kind="cluster", id=cluster_id, take_over=take_over, new_repository=new_repository
         )
         await self._stub.unary(methods.UPDATE, request)
 
     async def end_restore(self, cluster_id: str, service_ids: Sequence[str]) -> None:
         """Declare that a restored cluster has the images and volumes of these services, so that they start."""
-        request = UpdateRequest(kind="cluster", id=cluster_id, restored_services=tuple(service_ids))
+        request = api.UpdateRequest(kind="cluster", id=cluster_id, restored_services=tuple(service_ids))
         await self._stub.unary(methods.UPDATE, request)
 
     async def restore(self, volume: Volume, snapshot: str, node: str = "", *, only: bool = False) -> Volume:
@@ -553,15 +476,15 @@ class Client:
         consistency group are restored too, unless `only` is set. `Volume.move` shows the progress."""
         if not snapshot:  # without a snapshot, the same request would bind the volume to the node
             raise Invalid("no backup specified: give a backup id, or `latest`")
-        request = UpdateRequest(kind="volume", id=volume.id, snapshot=snapshot, node=node, only=only)
+        request = api.UpdateRequest(kind="volume", id=volume.id, snapshot=snapshot, node=node, only=only)
         return cast("Volume", unbox(await self._stub.unary(methods.UPDATE, request)))
 
     async def remove(self, kind: Kind, ref: str, *, force: bool = False) -> None:
-        await self._stub.unary(methods.REMOVE, RemoveRequest(kind=kind, ref=ref, force=force))
+        await self._stub.unary(methods.REMOVE, api.RemoveRequest(kind=kind, ref=ref, force=force))
 
     # ------------------------------------------------------------------------------ stacks, cluster
 
-    async def deploy(self, request: DeployRequest) -> DeployResponse:
+    async def deploy(self, request: api.DeployRequest) -> api.DeployResponse:
         from pyswarm.generated_values import refuse_placeholders
 
         if not request.dry_run:
@@ -570,100 +493,106 @@ class Client:
             )
         return await self._stub.unary(methods.DEPLOY, request, timeout=300)
 
-    async def remove_stack(self, stack: str, *, only_preview: bool = False) -> DeployResponse:
-        request = RemoveStackRequest(stack=stack, only_preview=only_preview)
+    async def remove_stack(self, stack: str, *, only_preview: bool = False) -> api.DeployResponse:
+        request = api.RemoveStackRequest(stack=stack, only_preview=only_preview)
         return await self._stub.unary(methods.REMOVE_STACK, request)
 
     async def previews(self) -> tuple[StackPreviews, ...]:
         """Return the previews, and the settings for them, of each stack that has either."""
         try:
-            return (await self._stub.unary(methods.PREVIEWS, Empty())).stacks
+            return (await self._stub.unary(methods.PREVIEWS, api.Empty())).stacks
         except Feature.PREVIEW_METHODS.refusal:
             return ()
 
-    async def open_preview(self, request: PreviewRequest) -> Preview:
+    async def open_preview(self, request: api.PreviewRequest) -> Preview:
         return await self._stub.unary(methods.OPEN_PREVIEW, request)
 
-    async def allow_in_previews(self, request: AllowInPreviewsRequest) -> None:
+    async def allow_in_previews(self, request: api.AllowInPreviewsRequest) -> None:
         await self._stub.unary(methods.ALLOW_IN_PREVIEWS, request)
 
     async def stacks(self) -> Mapping[str, int]:
         """Return the number of services of each stack."""
         key, value = IN_ANY_STACK
-        request = ListRequest(kind="service", filters=(Filter(key=key, value=value),), by_stack=True)
+        request = api.ListRequest(kind="service", filters=(api.Filter(key=key, value=value),), by_stack=True)
         answer = await self._stub.unary(methods.LIST, request)
         counted = Counter(stack_of(each) for each in answer.services)  # from an older manager
         return {**counted, **{each.name: each.services for each in answer.stacks}}
 
     async def revisions(self, stack: str = "") -> tuple[StackRevision, ...]:
         """Return a stack's revisions, oldest first. Without a stack name, return the newest revision of every stack."""
-        return (await self._stub.unary(methods.REVISIONS, RevisionsRequest(stack=stack))).revisions
+        return (await self._stub.unary(methods.REVISIONS, api.RevisionsRequest(stack=stack))).revisions
 
-    async def revision(self, stack: str, number: int = 0, *, secrets: bool = False) -> GetRevisionResponse:
+    async def revision(
+        self, stack: str, number: int = 0, *, secrets: bool = False
+    ) -> api.GetRevisionResponse:
         """Return one revision of a stack with its content. The number 0 returns the currently deployed state. See
         GetRevisionRequest."""
-        request = GetRevisionRequest(stack=stack, number=number, secrets=secrets)
+        request = api.GetRevisionRequest(stack=stack, number=number, secrets=secrets)
         return await self._stub.unary(methods.GET_REVISION, request)
 
-    async def release_log(self, stack: str, number: int = 0, *, commit: str = "") -> ReleaseLog:
+    async def release_log(self, stack: str, number: int = 0, *, commit: str = "") -> api.ReleaseLog:
         """Return the build and `pre_deploy` output of a revision or git commit, by default of the newest deploy."""
-        request = ReleaseLogRequest(stack=stack, number=number, commit=commit)
+        request = api.ReleaseLogRequest(stack=stack, number=number, commit=commit)
         return await self._stub.unary(methods.GET_RELEASE_LOG, request)
 
     async def deploy_start(self, stack: str) -> DeployStart | None:
         """Return the `Release.start` of a deploy that begins now."""
         try:
-            return (await self._stub.unary(methods.REVISIONS, RevisionsRequest(stack=stack))).start
+            return (await self._stub.unary(methods.REVISIONS, api.RevisionsRequest(stack=stack))).start
         except Feature.REVISIONS.refusal:
             return None
 
     async def abandon_deploy(self, stack: str) -> None:
         """Report that a deploy failed without a revision, so that a rollback does not undo the release before it."""
-        await self._stub.unary(methods.ABANDON_DEPLOY, AbandonDeployRequest(stack=stack))
+        await self._stub.unary(methods.ABANDON_DEPLOY, api.AbandonDeployRequest(stack=stack))
 
-    async def cancel_release(self, stack: str) -> DeployResponse:
+    async def cancel_release(self, stack: str) -> api.DeployResponse:
         """Fail the stack's revision in progress, and undo its changes. Raises NotFound if there is none."""
-        return await self._stub.unary(methods.CANCEL_RELEASE, CancelReleaseRequest(stack=stack), timeout=300)
+        return await self._stub.unary(
+            methods.CANCEL_RELEASE, api.CancelReleaseRequest(stack=stack), timeout=300
+        )
 
     async def rollback_stack(
         self, stack: str, number: int = 0, *, dry_run: bool = False, keep_secrets: bool = False
-    ) -> DeployResponse:
+    ) -> api.DeployResponse:
         """Roll a stack back to a revision, by default the last successful one. The rollback is recorded as a new
         revision."""
-        request = RollbackStackRequest(stack=stack, number=number, dry_run=dry_run, keep_secrets=keep_secrets)
+        request = api.RollbackStackRequest(
+            stack=stack, number=number, dry_run=dry_run, keep_secrets=keep_secrets
+        )
         return await self._stub.unary(methods.ROLLBACK_STACK, request, timeout=300)
 
-    async def builds(self) -> tuple[RunningBuild, ...]:
+    async def builds(self) -> tuple[api.RunningBuild, ...]:
         """Return the image builds that are running, with their current steps."""
-        return (await self._stub.unary(methods.BUILDS, Empty())).builds
+        return (await self._stub.unary(methods.BUILDS, api.Empty())).builds
 
-    async def upload_bundle(self, request: UploadBundleRequest) -> UploadBundleResponse:
+    async def upload_bundle(self, request: api.UploadBundleRequest) -> api.UploadBundleResponse:
         """Store chunks of a stack's project files, and report which ones the cluster has."""
         return await self._stub.unary(methods.UPLOAD_BUNDLE, request, timeout=300)
 
     async def variables(self, stack: str, *, reveal: bool = False) -> Mapping[str, str]:
         """Return the variables that are stored with a stack. Without `reveal`, their values are empty."""
-        request = VariablesRequest(stack=stack, reveal=reveal)
+        request = api.VariablesRequest(stack=stack, reveal=reveal)
         return (await self._stub.unary(methods.VARIABLES, request)).values
 
     async def stack_key(self, stack: str, *, create: bool = False) -> str:
         """Return the public age key for a stack's SOPS files, or "" if it has none and `create` is false."""
-        request = StackKeyRequest(stack=stack, create=create)
+        request = api.StackKeyRequest(stack=stack, create=create)
         return (await self._stub.unary(methods.STACK_KEY, request)).public_key
 
     async def data_key(self, stack: str, wrapped_key: str) -> bytes:
         """Return the data key of a SOPS file, or b"" if it is not encrypted to the stack's key."""
-        request = StackKeyRequest(stack=stack, wrapped_key=wrapped_key)
+        request = api.StackKeyRequest(stack=stack, wrapped_key=wrapped_key)
         return (await self._stub.unary(methods.STACK_KEY, request)).data_key
 
     async def generated_variables(self, stack: str) -> Mapping[str, str]:
         """Return the stored variables whose values the cluster made."""
-        stored = await self._stub.unary(methods.VARIABLES, VariablesRequest(stack=stack, reveal=True))
+        stored = await self._stub.unary(methods.VARIABLES, api.VariablesRequest(stack=stack, reveal=True))
         return {name: stored.values[name] for name in stored.generated}
 
-    async def generate_variables(self, stack: str, recipes: Sequence[VariableRecipe]) -> tuple[str, ...]:
+    async def generate_variables(self, stack: str, recipes: Sequence[api.VariableRecipe]) -> tuple[str, ...]:
         """Store a random value for each variable that has none, and return the names of those variables."""
-        request = GenerateVariablesRequest(stack=stack, recipes=tuple(recipes))
+        request = api.GenerateVariablesRequest(stack=stack, recipes=tuple(recipes))
         try:
             return (await self._stub.unary(methods.GENERATE_VARIABLES, request)).generated
         except Feature.GENERATED_VALUES.refusal:
@@ -674,7 +603,7 @@ class Client:
 
     async def variable_operators(self, stack: str) -> Mapping[str, str]:
         """Return the variables that other operators have set or removed, each with that operator's name."""
-        return (await self._stub.unary(methods.VARIABLES, VariablesRequest(stack=stack))).operators
+        return (await self._stub.unary(methods.VARIABLES, api.VariablesRequest(stack=stack))).operators
 
     async def change_variables(
         self, stack: str, values: Mapping[str, str] | None = None, *, unset: Sequence[str] = ()
@@ -696,38 +625,38 @@ class Client:
     ) -> tuple[str, ...]:
         """Return warnings about the passwords and migrations that differ for data from the volume `source`."""
         names = tuple(volume.spec.name for volume in volumes)
-        request = CheckRestoreRequest(volumes=names, source=source, written_at=written_at)
+        request = api.CheckRestoreRequest(volumes=names, source=source, written_at=written_at)
         with suppress(Feature.DATA_CHECKS.refusal):
             return (await self._stub.unary(methods.CHECK_RESTORE, request)).warnings
         return ()
 
     async def git_sources(self) -> tuple[GitSource, ...]:
         """Return the stacks' connections to git repositories."""
-        return (await self._stub.unary(methods.GIT_SOURCES, Empty())).sources
+        return (await self._stub.unary(methods.GIT_SOURCES, api.Empty())).sources
 
-    async def connect_git(self, request: ConnectGitRequest) -> None:
+    async def connect_git(self, request: api.ConnectGitRequest) -> None:
         """Have the managers deploy a stack from a repository. Raises Invalid if they cannot read it."""
         await self._stub.unary(methods.CONNECT_GIT, request, timeout=120)
 
-    async def plan_git(self, request: PlanGitRequest) -> PlanReport:
+    async def plan_git(self, request: api.PlanGitRequest) -> api.PlanReport:
         """Have the managers plan a deploy from a repository. Raises Invalid if they cannot load its project."""
         return await self._stub.unary(methods.PLAN_GIT, request, timeout=300)
 
-    async def change_git(self, request: ChangeGitRequest) -> None:
+    async def change_git(self, request: api.ChangeGitRequest) -> None:
         await self._stub.unary(methods.CHANGE_GIT, request)
 
     async def git_webhook_key(self, stack: str, *, rotate: bool = False) -> str:
         """Return the key with which a git server signs the stack's webhook."""
-        request = GitWebhookKeyRequest(stack=stack, rotate=rotate)
+        request = api.GitWebhookKeyRequest(stack=stack, rotate=rotate)
         return (await self._stub.unary(methods.GIT_WEBHOOK_KEY, request)).key
 
-    async def git_webhook(self, request: GitWebhookRequest) -> None:
+    async def git_webhook(self, request: api.GitWebhookRequest) -> None:
         """Pass on a git server's webhook. Raises PermissionDenied unless it is signed with the stack's key."""
         await self._stub.unary(methods.GIT_WEBHOOK, request)
 
-    async def join_tokens(self, rotate: RotateRequest | None = None) -> JoinTokensResponse:
+    async def join_tokens(self, rotate: api.RotateRequest | None = None) -> api.JoinTokensResponse:
         """Return the current join tokens, after rotating those that `rotate` selects."""
-        return await self._stub.unary(methods.JOIN_TOKENS, rotate or RotateRequest())
+        return await self._stub.unary(methods.JOIN_TOKENS, rotate or api.RotateRequest())
 
     async def rotate_ca(
         self,
@@ -738,140 +667,142 @@ class Client:
         external_cas: Sequence[ExternalCA] = (),
     ) -> None:
         """Start rotating the root CA. See RotateCARequest."""
-        request = RotateCARequest(
+        request = api.RotateCARequest(
             cert=cert, key=key, cert_expiry=cert_expiry, external_cas=tuple(external_cas)
         )
         await self._stub.unary(methods.ROTATE_CA, request)
 
     async def unlock_key(self, *, rotate: bool = False) -> str:
         """Return the managers' unlock key, or "" if autolock is disabled."""
-        return (await self._stub.unary(methods.UNLOCK_KEY, UnlockKeyRequest(rotate=rotate))).key
+        return (await self._stub.unary(methods.UNLOCK_KEY, api.UnlockKeyRequest(rotate=rotate))).key
 
     async def unlock(self, key: str) -> None:
         """Unlock this machine's manager with the autolock key. Raises Invalid if the key is malformed, PermissionDenied
         if it is wrong, and Conflict if the manager is not locked."""
-        await self._stub.unary(methods.UNLOCK, UnlockRequest(key=key))
+        await self._stub.unary(methods.UNLOCK, api.UnlockRequest(key=key))
 
     async def issue_client(
         self, name: str, csr: str, user: str = "", lifetime: float | None = None
-    ) -> IssueClientResponse:
+    ) -> api.IssueClientResponse:
         """Issue a client certificate for a context on another machine, for `user` or else for the caller."""
         return await self._stub.unary(
-            methods.ISSUE_CLIENT, IssueClientRequest(name=name, csr=csr, user=user, lifetime=lifetime)
+            methods.ISSUE_CLIENT, api.IssueClientRequest(name=name, csr=csr, user=user, lifetime=lifetime)
         )
 
-    async def paths(self, node_id: str = "") -> PathsResponse:
+    async def paths(self, node_id: str = "") -> api.PathsResponse:
         """Return the encryption mode and the tunnel paths between all nodes, or those from and to one node."""
-        return await self._stub.unary(methods.PATHS, PathsRequest(node_id=node_id))
+        return await self._stub.unary(methods.PATHS, api.PathsRequest(node_id=node_id))
 
     # ------------------------------------------------------------------------------ domains
 
-    async def domains(self) -> tuple[Domain, ...]:
+    async def domains(self) -> tuple[api.Domain, ...]:
         """Return the status of every domain route that the services declare."""
-        return (await self._stub.unary(methods.DOMAINS, Empty())).domains
+        return (await self._stub.unary(methods.DOMAINS, api.Empty())).domains
 
     async def domain_ca(self) -> str:
         """Return the root certificate (PEM) of the cluster's own CA for HTTPS. That CA issues the certificates for
         private host names such as `app.internal`."""
-        return (await self._stub.unary(methods.DOMAIN_CA, Empty())).root
+        return (await self._stub.unary(methods.DOMAIN_CA, api.Empty())).root
 
     async def renew_certificate(self, host: str) -> None:
         """Start getting a new certificate for a host, regardless of its renewal time and back-off."""
-        await self._stub.unary(methods.RENEW_CERTIFICATE, RenewCertificateRequest(host=host))
+        await self._stub.unary(methods.RENEW_CERTIFICATE, api.RenewCertificateRequest(host=host))
 
-    async def dns(self) -> DnsResponse:
+    async def dns(self) -> api.DnsResponse:
         """Return the DNS provider's settings, the nodes' addresses, and the records of the domains."""
-        return await self._stub.unary(methods.DNS, Empty())
+        return await self._stub.unary(methods.DNS, api.Empty())
 
-    async def set_up_dns(self, request: SetUpDnsRequest) -> DnsResponse:
+    async def set_up_dns(self, request: api.SetUpDnsRequest) -> api.DnsResponse:
         """Check and connect a DNS provider, or disconnect it."""
         return await self._stub.unary(methods.SET_UP_DNS, request, timeout=1800)
 
     async def take_over_dns_name(self, host: str) -> None:
         """Let the cluster replace a host's existing A and AAAA records."""
-        await self._stub.unary(methods.TAKE_OVER_DNS_NAME, TakeOverDnsNameRequest(host=host))
+        await self._stub.unary(methods.TAKE_OVER_DNS_NAME, api.TakeOverDnsNameRequest(host=host))
 
     # ------------------------------------------------------------------------------ notifications
 
     async def channels(self) -> tuple[Channel, ...]:
         """Return the notification channels, without their URLs."""
-        return (await self._stub.unary(methods.CHANNELS, Empty())).channels
+        return (await self._stub.unary(methods.CHANNELS, api.Empty())).channels
 
-    async def add_channel(self, request: AddChannelRequest) -> None:
+    async def add_channel(self, request: api.AddChannelRequest) -> None:
         await self._stub.unary(methods.ADD_CHANNEL, request, timeout=90)
 
     async def remove_channel(self, name: str) -> None:
-        await self._stub.unary(methods.REMOVE_CHANNEL, ChannelRequest(name=name))
+        await self._stub.unary(methods.REMOVE_CHANNEL, api.ChannelRequest(name=name))
 
     async def test_channel(self, name: str) -> None:
         """Have the leader send a test message to a notification channel. Raises an error if the delivery fails."""
-        await self._stub.unary(methods.TEST_CHANNEL, ChannelRequest(name=name), timeout=90)
+        await self._stub.unary(methods.TEST_CHANNEL, api.ChannelRequest(name=name), timeout=90)
 
     # ------------------------------------------------------------------------------ users
 
     async def users(self) -> tuple[User, ...]:
-        return (await self._stub.unary(methods.USERS, Empty())).users
+        return (await self._stub.unary(methods.USERS, api.Empty())).users
 
-    async def save_user(self, request: SaveUserRequest) -> User:
+    async def save_user(self, request: api.SaveUserRequest) -> User:
         """Create or update a user, and return the result."""
         return await self._stub.unary(methods.SAVE_USER, request)
 
     async def remove_user(self, name: str) -> None:
-        await self._stub.unary(methods.REMOVE_USER, RemoveUserRequest(name=name))
+        await self._stub.unary(methods.REMOVE_USER, api.RemoveUserRequest(name=name))
 
     async def set_password(self, password: str, *, name: str = "", current: str = "") -> None:
         """Set the password of the user `name`, or of the caller. `current` is required unless the caller is an
         administrator. See SetPasswordRequest."""
-        request = SetPasswordRequest(name=name, password=password, current=current)
+        request = api.SetPasswordRequest(name=name, password=password, current=current)
         await self._stub.unary(methods.SET_PASSWORD, request)
 
-    async def sign_in(self, name: str, password: str, source: str) -> SignInResponse:
+    async def sign_in(self, name: str, password: str, source: str) -> api.SignInResponse:
         """Sign a user in and return the new session. Raises PermissionDenied if the sign-in is refused.
 
         One of the manager's own processes, such as the web UI, calls this. That process then acts for the user with
         `speaking_for(Peer("user", session=...))`."""
         return await self._stub.unary(
-            methods.SIGN_IN, SignInRequest(name=name, password=password, source=source)
+            methods.SIGN_IN, api.SignInRequest(name=name, password=password, source=source)
         )
 
     async def sso(self) -> SsoSettings | None:
         """Return the settings of single sign-on, if it is on."""
-        return (await self._stub.unary(methods.USERS, Empty())).sso
+        return (await self._stub.unary(methods.USERS, api.Empty())).sso
 
-    async def set_up_sso(self, request: SetUpSsoRequest) -> UsersResponse:
+    async def set_up_sso(self, request: api.SetUpSsoRequest) -> api.UsersResponse:
         """Change single sign-on. Raises Invalid if a changed provider fails its check."""
         return await self._stub.unary(methods.SET_UP_SSO, request, timeout=120)
 
-    async def begin_sso(self, request: SsoRequest) -> str:
+    async def begin_sso(self, request: api.SsoRequest) -> str:
         """Return the provider's address at which a browser signs in. Only the web UI calls this."""
         return (await self._stub.unary(methods.BEGIN_SSO, request, timeout=120)).url
 
-    async def finish_sso(self, request: SsoRequest) -> SignInResponse:
+    async def finish_sso(self, request: api.SsoRequest) -> api.SignInResponse:
         """Exchange the provider's code for a session. Raises PermissionDenied."""
         return await self._stub.unary(methods.FINISH_SSO, request, timeout=120)
 
-    async def visit(self, request: VisitRequest) -> RedirectResponse:
+    async def visit(self, request: api.VisitRequest) -> api.RedirectResponse:
         """Return the address that signs this client's session in to a private domain."""
         return await self._stub.unary(methods.VISIT, request)
 
     async def renew_session(self) -> None:
         """Restart the idle timeout of the session that this client acts for."""
-        await self._stub.unary(methods.RENEW_SESSION, Empty())
+        await self._stub.unary(methods.RENEW_SESSION, api.Empty())
 
     async def sign_out(self) -> None:
         """End the session that makes this call."""
-        await self._stub.unary(methods.SIGN_OUT, Empty())
+        await self._stub.unary(methods.SIGN_OUT, api.Empty())
 
     async def failures(self, *, service: str = "", task: str = "") -> tuple[Task, ...]:
         """Return the failed tasks of the last 30 days. See FailuresRequest."""
-        return (await self._stub.unary(methods.FAILURES, FailuresRequest(service=service, task=task))).tasks
+        return (
+            await self._stub.unary(methods.FAILURES, api.FailuresRequest(service=service, task=task))
+        ).tasks
 
-    async def past_usage(self, id: str, since: float = 0.0) -> tuple[UsagePeriod, ...]:
+    async def past_usage(self, id: str, since: float = 0.0) -> tuple[api.UsagePeriod, ...]:
         """Return the stored resource usage of a service or node."""
-        return (await self._stub.unary(methods.PAST_USAGE, PastUsageRequest(id=id, since=since))).periods
+        return (await self._stub.unary(methods.PAST_USAGE, api.PastUsageRequest(id=id, since=since))).periods
 
     async def stats(self, tasks: Sequence[str] = ()) -> tuple[ContainerStats, ...]:
-        return (await self._stub.unary(methods.STATS, StatsRequest(tasks=tuple(tasks)))).stats
+        return (await self._stub.unary(methods.STATS, api.StatsRequest(tasks=tuple(tasks)))).stats
 
     # ------------------------------------------------------------------------------ streams
 
@@ -886,11 +817,11 @@ class Client:
         since: float = 0.0,
         until: float = 0.0,
         records: bool = False,
-    ) -> AsyncIterator[EventMessage]:
+    ) -> AsyncIterator[api.EventMessage]:
         """Stream changes to objects as they are committed. With `snapshot`, the stream starts with the existing
         objects, followed by a `synced` event. See EventsRequest for the other arguments."""
-        pairs = tuple(Filter(key=k, value=v) for k, v in filters)
-        request = EventsRequest(
+        pairs = tuple(api.Filter(key=k, value=v) for k, v in filters)
+        request = api.EventsRequest(
             filters=pairs,
             after=after,
             snapshot=snapshot,
@@ -913,29 +844,29 @@ class Client:
     news = wait_for_change
     """The name of `wait_for_change` in release 0.2.0."""
 
-    def figures(self, services: Sequence[str] = ()) -> AsyncIterator[FiguresResponse]:
+    def figures(self, services: Sequence[str] = ()) -> AsyncIterator[api.FiguresResponse]:
         """Stream the tasks' resource usage every few seconds, starting with the last hour's history. See
         FiguresRequest."""
-        return self._stub.stream(methods.FIGURES, FiguresRequest(services=tuple(services)))
+        return self._stub.stream(methods.FIGURES, api.FiguresRequest(services=tuple(services)))
 
-    def logs(self, request: LogsRequest) -> AsyncIterator[LogMessage]:
+    def logs(self, request: api.LogsRequest) -> AsyncIterator[api.LogMessage]:
         """Stream whole log lines. Each ends with a newline, except a task's unterminated last line and lines over 1
         MiB."""
         from pyswarm.logs.batches import unpacked  # imported lazily: most commands do not need it
 
         return whole_lines(unpacked(self.log_batches(request)))
 
-    def log_batches(self, request: LogsRequest) -> AsyncIterator[LogMessage]:
+    def log_batches(self, request: api.LogsRequest) -> AsyncIterator[api.LogMessage]:
         """Stream logs with many lines per message (`LogMessage.lines`), which is faster than one line per message.
         Managers of older versions ignore this and send single lines."""
         return self._stub.stream(methods.LOGS, replace(request, batches=True))
 
-    def exec(self, inputs: AsyncIterator[ExecInputMessage]) -> AsyncGenerator[ExecOutputMessage]:
+    def exec(self, inputs: AsyncIterator[api.ExecInputMessage]) -> AsyncGenerator[api.ExecOutputMessage]:
         """Run a command in a task. The first input message must set the field `start`, and the output stream ends with
         an `exit` message. A caller that stops reading before then must close the returned generator."""
         return self._stub.duplex(methods.EXEC, inputs)
 
-    def command(self, inputs: AsyncIterator[NodeCommand]) -> AsyncGenerator[NodeReply]:
+    def command(self, inputs: AsyncIterator[api.NodeCommand]) -> AsyncGenerator[api.NodeReply]:
         """Send a request to one node's agent (see NodeCommand). The stream of replies ends with a `result` or an
         `error` reply. A caller that stops reading before then must close the returned generator."""
         return self._stub.duplex(methods.COMMAND, inputs)
@@ -952,14 +883,14 @@ send `replayed`. A client that has not asked for that event uses the timeout `QU
 
 
 async def ending(
-    events: AsyncIterator[EventMessage],
+    events: AsyncIterator[api.EventMessage],
     end: float,
     now: Callable[[], float],
     *,
     past: bool,
     marked: bool = False,
     on_replayed: Callable[[], object] | None = None,
-) -> AsyncGenerator[EventMessage]:
+) -> AsyncGenerator[api.EventMessage]:
     """Yield from `events` until the Unix time `end`, or indefinitely if `end` is 0.
 
     Set `past` if the stream begins with a replay of past events. The whole replay is yielded, even if `end` has already
@@ -991,10 +922,10 @@ LONGEST_LINE = 1 << 20
 """Maximum number of bytes buffered while waiting for the end of a line."""
 
 
-async def whole_lines(messages: AsyncIterator[LogMessage]) -> AsyncIterator[LogMessage]:
+async def whole_lines(messages: AsyncIterator[api.LogMessage]) -> AsyncIterator[api.LogMessage]:
     """Reassemble log lines from fragments, because a container's output is logged in the pieces in which it was read. A
     line gets the timestamp of its first fragment."""
-    fragments: dict[tuple[str, str], LogMessage] = {}
+    fragments: dict[tuple[str, str], api.LogMessage] = {}
     async for message in messages:
         if message.warning:
             yield message
@@ -1015,8 +946,8 @@ Connect = Callable[[], Client]
 
 def _build_variable_change(
     stack: str, values: Mapping[str, str] | None, unset: Sequence[str]
-) -> ChangeVariablesRequest:
+) -> api.ChangeVariablesRequest:
     for name, value in (*(values or {}).items(), *((name, "") for name in unset)):
         if (name + value).encode(errors="replace").decode() != name + value:
             raise Invalid(f"variable {name!r} is not UTF-8 text: use a secret for binary data")
-    return ChangeVariablesRequest(stack=stack, values=values or {}, unset=tuple(unset))
+    return api.ChangeVariablesRequest(stack=stack, values=values or {}, unset=tuple(unset))
