@@ -10,7 +10,7 @@ import socket
 import stat
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -42,22 +42,15 @@ def _set_fields(message: Message) -> dict[str, object]:
     return {name: value for name, value in values.items() if value is not None}
 
 
+@dataclass(eq=False, repr=False)
 class Containers:
     """The containers on this node."""
 
-    def __init__(
-        self,
-        container_files: ContainerFiles,
-        worker: Worker,
-        runtime: Conmon,
-        images: ImagePort,
-        builder: Builder,
-    ) -> None:
-        self._container_files = container_files
-        self._worker = worker
-        self._runtime = runtime
-        self._images = images
-        self._builder = builder
+    _container_files: ContainerFiles
+    _worker: Worker
+    _runtime: Conmon
+    _images: ImagePort
+    _builder: Builder
 
     async def pause(self, task: str, paused: bool) -> None:
         """Pause or unpause the container. Raises NotFound or Conflict."""

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from dataclasses import dataclass
 
 from node_agent.commands.run import Commands
 from node_agent.interfaces import ExecInput, ExecRequest, LogPort, LogSelection, RuntimePort
@@ -34,21 +35,15 @@ HANG_UP_GRACE = 3.0
 """Seconds from SIGHUP to SIGKILL for a container that has lost its terminal."""
 
 
+@dataclass(eq=False, repr=False)
 class StreamHandlers:
     """Serves the managers' requests for task logs, exec and node commands on this node."""
 
-    def __init__(
-        self,
-        runtime: RuntimePort,
-        logs: LogPort,
-        commands: Commands,
-        added_groups: Callable[[str], tuple[str, ...]] = lambda task_id: (),
-    ) -> None:
-        """Create the handlers. `added_groups` returns the supplementary groups in a task's spec."""
-        self._added_groups = added_groups
-        self._runtime = runtime
-        self._logs = logs
-        self._commands = commands
+    _runtime: RuntimePort
+    _logs: LogPort
+    _commands: Commands
+    _added_groups: Callable[[str], tuple[str, ...]] = lambda task_id: ()
+    """Returns the supplementary groups in a task's spec."""
 
     async def answer(
         self, demand: Demand, inputs: AsyncIterator[AnswerInput]

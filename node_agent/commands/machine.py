@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from node_agent.command_exchange import Exchange, Handlers, on
@@ -14,21 +15,14 @@ from node_agent.task_storage.storage import Storage
 from pyswarm.api import node_commands as ask
 
 
+@dataclass(eq=False, repr=False)
 class MachineCommands:
-    def __init__(
-        self,
-        library: Library,
-        listing: Listing,
-        cleaner: Cleaner,
-        storage: Storage,
-        examine: Callable[[ask.Examine], Sequence[Mapping[str, Any]]],
-    ) -> None:
-        """Create the handlers. `examine` checks the machine's health (see `node_agent.health`)."""
-        self._library = library
-        self._listing = listing
-        self._cleaner = cleaner
-        self._storage = storage
-        self._run_checks = examine
+    _library: Library
+    _listing: Listing
+    _cleaner: Cleaner
+    _storage: Storage
+    _run_checks: Callable[[ask.Examine], Sequence[Mapping[str, Any]]]
+    """Checks the machine's health (see `node_agent.health`)."""
 
     def handlers(self) -> Handlers:
         return {**on(ask.DiskUse, self._disk_use), **on(ask.Examine, self._examine)}

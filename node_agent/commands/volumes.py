@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import aclosing
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from node_agent.command_exchange import Exchange, Handlers, on
@@ -29,23 +29,14 @@ from pyswarm.rules.generations import from_json
 from pyswarm.rules.tasks import running
 
 
+@dataclass(eq=False, repr=False)
 class VolumeCommands:
-    def __init__(
-        self,
-        storage: Storage,
-        moves: VolumeMoves,
-        removal: Callable[[Collection[str]], Awaitable[None]],
-        tasks: Callable[[], Mapping[str, Task]],
-    ) -> None:
-        """Create the handlers of the volume commands.
-
-        `removal` waits until the given removed tasks or standalone containers have been cleaned up. `tasks` returns
-        the node's tasks by id. The `Worker` provides both functions.
-        """
-        self._tasks = tasks
-        self._storage = storage
-        self._moves = moves
-        self._removal = removal
+    _storage: Storage
+    _moves: VolumeMoves
+    _removal: Callable[[Collection[str]], Awaitable[None]]
+    """Waits until the `Worker` has cleaned up the given removed tasks or standalone containers."""
+    _tasks: Callable[[], Mapping[str, Task]]
+    """Returns the `Worker`'s tasks by id."""
 
     def handlers(self) -> Handlers:
         return {

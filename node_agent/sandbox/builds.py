@@ -10,7 +10,7 @@ import shutil
 import sys
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -63,31 +63,22 @@ _ENVIRONMENT = {
 }
 
 
+@dataclass(eq=False, repr=False)
 class SandboxedBuilds:
-    def __init__(
-        self,
-        paths: Paths,
-        library: Library,
-        archives: Archives,
-        budget: DiskBudget,
-        caches: CacheDirectories,
-        network: NetworkPort,
-        cgroups: BuildCgroups,
-        limits: Limits,
-        node: BuildNode,
-        clock: Clock,
-    ) -> None:
-        self._paths = paths
-        self._directory = paths.state / "sandboxes"
-        self._library = library
-        self._archives = archives
-        self._budget = budget
-        self._caches = caches
-        self._network = network
-        self._cgroups = cgroups
-        self._limits = limits
-        self._node = node
-        self._clock = clock
+    _paths: Paths
+    _library: Library
+    _archives: Archives
+    _budget: DiskBudget
+    _caches: CacheDirectories
+    _network: NetworkPort
+    _cgroups: BuildCgroups
+    _limits: Limits
+    _node: BuildNode
+    _clock: Clock
+
+    @property
+    def _directory(self) -> Path:
+        return self._paths.state / "sandboxes"
 
     def handlers(self) -> Handlers:
         return on(BuildInSandbox, self._build)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 from contextlib import aclosing
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
@@ -26,15 +27,13 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.images.references import parse
 
 
+@dataclass(eq=False, repr=False)
 class BackupCommands:
-    def __init__(
-        self, library: Library, copies: Copies, pulls: Pulls, budget: DiskBudget, cache: Path
-    ) -> None:
-        self._library = library
-        self._copies = copies
-        self._pulls = pulls
-        self._budget = budget
-        self._cache = cache
+    _library: Library
+    _copies: Copies
+    _pulls: Pulls
+    _budget: DiskBudget
+    _cache: Path
 
     def handlers(self) -> Handlers:
         return {**on(ask.BackUpImage, self._back_up), **on(ask.RestoreImage, self._restore)}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -28,26 +28,17 @@ from pyswarm.images.context_listing import MAIN
 from pyswarm.images.dockerfiles import PACKED
 
 
+@dataclass(eq=False, repr=False)
 class BuildCommands:
-    def __init__(
-        self,
-        library: Library,
-        builder: Builder,
-        mirrors: Mirrors,
-        budget: DiskBudget,
-        scratch: Path,
-        netns: Callable[[str], Path],
-        host_address: Callable[[], str],
-    ) -> None:
-        """`netns` returns the path of a task's network namespace. `host_address` returns the address at which
-        containers reach this machine."""
-        self._library = library
-        self._builder = builder
-        self._mirrors = mirrors
-        self._budget = budget
-        self._scratch = scratch
-        self._netns = netns
-        self._host_address = host_address
+    _library: Library
+    _builder: Builder
+    _mirrors: Mirrors
+    _budget: DiskBudget
+    _scratch: Path
+    _netns: Callable[[str], Path]
+    """Returns the path of a task's network namespace."""
+    _host_address: Callable[[], str]
+    """Returns the address at which containers reach this machine."""
 
     def handlers(self) -> Handlers:
         return {

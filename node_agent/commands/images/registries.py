@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.store.library import Library
 from node_agent.images.store.mounts import Holders
@@ -14,15 +16,13 @@ from pyswarm.errors import NotFound
 from pyswarm.images.references import tagged
 
 
+@dataclass(eq=False, repr=False)
 class RegistryCommands:
-    def __init__(
-        self, library: Library, lookups: Lookups, pulls: Pulls, pushes: Pushes, holders: Holders
-    ) -> None:
-        self._library = library
-        self._holders = holders
-        self._lookups = lookups
-        self._pulls = pulls
-        self._pushes = pushes
+    _library: Library
+    _lookups: Lookups
+    _pulls: Pulls
+    _pushes: Pushes
+    _holders: Holders
 
     def handlers(self) -> Handlers:
         return {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from node_agent.command_exchange import Exchange, Handlers, on
@@ -13,23 +14,15 @@ from node_agent.images.store.listing import ImageSummary, Listing
 from pyswarm.api import node_commands as ask
 
 
+@dataclass(eq=False, repr=False)
 class StoreCommands:
-    def __init__(
-        self,
-        library: Library,
-        listing: Listing,
-        cleaner: Cleaner,
-        collector: Collector,
-        users: ImageUsers,
-        tasks_per_image: Callable[[], Mapping[str, int]],
-    ) -> None:
-        """`tasks_per_image` returns the number of tasks that use each image id."""
-        self._library = library
-        self._listing = listing
-        self._cleaner = cleaner
-        self._collector = collector
-        self._users = users
-        self._tasks_per_image = tasks_per_image
+    _library: Library
+    _listing: Listing
+    _cleaner: Cleaner
+    _collector: Collector
+    _users: ImageUsers
+    _tasks_per_image: Callable[[], Mapping[str, int]]
+    """Returns the number of tasks that use each image id."""
 
     def handlers(self) -> Handlers:
         return {

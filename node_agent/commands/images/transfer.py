@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import aclosing
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
@@ -27,24 +28,15 @@ whose connections are already open.
 """
 
 
+@dataclass(eq=False, repr=False)
 class TransferCommands:
-    def __init__(
-        self,
-        library: Library,
-        pulls: Pulls,
-        copies: Copies,
-        direct: DirectImages,
-        archives: Archives,
-        budget: DiskBudget,
-        scratch: Path,
-    ) -> None:
-        self._library = library
-        self._pulls = pulls
-        self._copies = copies
-        self._direct = direct
-        self._archives = archives
-        self._budget = budget
-        self._scratch = scratch
+    _library: Library
+    _pulls: Pulls
+    _copies: Copies
+    _direct: DirectImages
+    _archives: Archives
+    _budget: DiskBudget
+    _scratch: Path
 
     def handlers(self) -> Handlers:
         return {

@@ -10,7 +10,7 @@ import asyncio
 import hashlib
 import os
 import stat
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from node_agent.images.builds.dockerfile import (
@@ -38,19 +38,17 @@ from pyswarm.images.references import image_id, parse
 _ID_LENGTH = 64
 
 
+@dataclass(eq=False, repr=False)
 class BuildInputs:
     """Translates one build's Dockerfile into a Dockerfile for buildah, and fetches each input that the translator
     needs, such as a base image.
     """
 
-    def __init__(
-        self, library: Library, cache: StepCache, request: BuildImage, build: Build, stages: StageBuilder
-    ) -> None:
-        self._cache = cache
-        self._stages = stages
-        self._library = library
-        self._request = request
-        self._build = build
+    _library: Library
+    _cache: StepCache
+    _request: BuildImage
+    _build: Build
+    _stages: StageBuilder
 
     async def translate(self, text: str) -> Translation:
         """Translate the Dockerfile `text` for buildah. Whenever the translator lacks an input, such as a base image,
