@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import shlex
-import shutil
 import socket
 import stat
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
@@ -26,8 +25,8 @@ from node_agent.task.replaced_binds import replaced_sources
 from node_agent.worker import Worker
 from pyswarm.api import node_commands
 from pyswarm.clock import rfc3339
-from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound
-from pyswarm.host.subprocesses import spawn
+from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.host.subprocesses import require_program, spawn
 from pyswarm.message import Message, own_fields
 
 MODIFIED, ADDED, DELETED = 0, 1, 2
@@ -178,9 +177,7 @@ class Containers:
 
 async def ps_table(arguments: str, pids: Collection[int]) -> Mapping[str, Any]:
     """Run `ps` with these arguments and return its `table` for `pids`. Raises Invalid or MissingProgram."""
-    program = shutil.which("ps")
-    if program is None:
-        raise MissingProgram("ps", "procps", "needed to list a container's processes")
+    program = require_program("ps", "procps", "needed to list a container's processes")
     try:
         ps_args = shlex.split(arguments)
     except ValueError as error:

@@ -16,6 +16,7 @@ from cli.lazy import GoCommand, option_set
 from cli.output.address_pools import pool_hint
 from cli.output.table import executed, inspected, parsed
 from cli.parsing import values
+from cli.parsing.external_ca import external_ca_option
 from cli.parsing.parameters import DURATION
 from cli.ssh.options import given_flags, ssh_options, sudo_password
 from cli.ssh.remote_command import on_selected_machine
@@ -115,11 +116,7 @@ init_options = option_set(
         is_flag=True,
         help="Create a new cluster from this manager's current state, with it as the only manager.",
     ),
-    click.option(
-        "--external-ca",
-        multiple=True,
-        help="External CA that signs certificates: protocol=cfssl,url=https://...,cacert=FILE.",
-    ),
+    external_ca_option,
     click.option(
         "--max-snapshots", type=int, default=0, help="Number of additional Raft snapshots to retain."
     ),

@@ -12,7 +12,7 @@ from cli.app import connected, show_warning
 from cli.commands.leader_version import require_new_leader
 from cli.lazy import Entry, LazyGroup
 from cli.output.autolock import UNLOCK_HINT
-from cli.parsing.external_ca import external_cas
+from cli.parsing.external_ca import external_ca_option, external_cas
 from cli.parsing.parameters import DURATION
 from cli.pruning import confirm_loss
 from pyswarm.rules.sign_in import CALLBACK_PATH
@@ -75,11 +75,7 @@ def swarm() -> None:
     help="Encrypt traffic between nodes; auto does so over public or translated addresses.",
 )
 @click.option("--dispatcher-heartbeat", type=DURATION, help="Dispatcher heartbeat period.")
-@click.option(
-    "--external-ca",
-    multiple=True,
-    help="External CA that signs certificates: protocol=cfssl,url=https://...,cacert=FILE.",
-)
+@external_ca_option
 @click.option("--max-snapshots", type=int, help="Number of additional Raft snapshots to retain.")
 @click.option(
     "--snapshot-interval",

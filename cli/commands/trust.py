@@ -14,7 +14,7 @@ from cli.app import App, connected, current_app, is_terminal, warn
 from cli.lazy import GoCommand
 from cli.output.autolock import UNLOCK_HINT
 from cli.output.terminal import control
-from cli.parsing.external_ca import external_cas
+from cli.parsing.external_ca import external_ca_option, external_cas
 from cli.parsing.parameters import DURATION
 from pyswarm.errors import Conflict, Invalid, Locked, Unavailable
 
@@ -113,11 +113,7 @@ def format_rotation(rotation: Rotation) -> str:
 @click.option("--ca-cert", type=click.Path(path_type=Path), help="PEM file of the new root CA certificate.")
 @click.option("--ca-key", type=click.Path(path_type=Path), help="PEM file of the new root CA's private key.")
 @click.option("--cert-expiry", type=DURATION, default=None, help="Validity period for new node certificates.")
-@click.option(
-    "--external-ca",
-    multiple=True,
-    help="External CA that signs certificates: protocol=cfssl,url=https://...,cacert=FILE.",
-)
+@external_ca_option
 @click.option("-d", "--detach", is_flag=True, help="Do not wait for the rotation to complete on all nodes.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @connected

@@ -6,10 +6,18 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import click
+
 from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
     from pyswarm.specs import ExternalCA
+
+external_ca_option = click.option(
+    "--external-ca",
+    multiple=True,
+    help="External CA that signs certificates: protocol=cfssl,url=https://...,cacert=FILE.",
+)
 
 
 def parse(text: str) -> ExternalCA:

@@ -27,11 +27,11 @@ from manager.raft.versions import Version, check_data, check_version, parse_vers
 from manager.raft.write_ahead_log import impossible_record
 from manager.store.etcd_client import EtcdClient
 from pyswarm.concurrency import unbroken, within
-from pyswarm.errors import Fatal, MissingProgram, Unavailable
+from pyswarm.errors import Fatal, Unavailable
 from pyswarm.host import full_disk
 from pyswarm.host.deadline import IdleDeadline, any_busy
 from pyswarm.host.nodeconfig import write_private
-from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
+from pyswarm.host.subprocesses import DIE_WITH_PARENT, require_program, spawn
 from pyswarm.transport.pki import KeyPair, revocation_list
 from pyswarm.transport.rpc import TLS
 
@@ -54,11 +54,8 @@ _RESTART_WAIT = 30.0
 
 async def find_etcd() -> tuple[str, Version]:
     """Return the path and version of the installed etcd. Raises MissingProgram or Fatal."""
-    path = shutil.which("etcd")
-    if path is None:
-        raise MissingProgram("etcd", "etcd-server", "the managers store the cluster's state in etcd")
-    if shutil.which("setpriv") is None:
-        raise MissingProgram("setpriv", "util-linux", "it is needed to stop etcd when the manager exits")
+    path = require_program("etcd", "etcd-server", "the managers store the cluster's state in etcd")
+    require_program("setpriv", "util-linux", "it is needed to stop etcd when the manager exits")
     async with spawn(path, "--version", stderr=asyncio.subprocess.STDOUT) as process:
         output, _ = await process.communicate()
     version = parse_version(output.decode(errors="replace"))

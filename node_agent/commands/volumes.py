@@ -221,13 +221,7 @@ class VolumeCommands:
         volumes = [ask.read(ask.BackUpVolume, each) for each in request.volumes]
         jobs = [
             BackupJob(
-                repository=Repository(
-                    to=volume.to,
-                    secret=volume.secret,
-                    volume=volume.name,
-                    series=volume.series,
-                    stack=volume.stack,
-                ),
+                repository=_repository_of(volume, volume.name),
                 data=await in_thread(self._moves.data, volume.name),
                 keep=volume.keep,
                 provisional=volume.provisional,
@@ -251,13 +245,7 @@ class VolumeCommands:
         return {"snapshots": snapshots, "freeze": sum(freezes), "prune_error": next(iter(errors), "")}
 
     async def _list_backups(self, request: ask.ListBackups, exchange: Exchange) -> Sequence[ask.Backup]:
-        repository = Repository(
-            to=request.to,
-            secret=request.secret,
-            volume=request.name,
-            series=request.series,
-            stack=request.stack,
-        )
+        repository = _repository_of(request, request.name)
         try:
             return await self._moves.backups.list(repository)
         except Invalid as error:
@@ -274,36 +262,27 @@ class VolumeCommands:
         return self._moves.backups.progress(request.name)
 
     async def _verify(self, request: ask.VerifyBackup, exchange: Exchange) -> ask.Verified:
-        repository = Repository(
-            to=request.to,
-            secret=request.secret,
-            volume=request.name,
-            series=request.series,
-            stack=request.stack,
-        )
+        repository = _repository_of(request, request.name)
         return await self._moves.backups.verify(repository, request.snapshot)
 
     async def _extract(self, request: ask.ExtractBackup, exchange: Exchange) -> ask.Extracted:
-        repository = Repository(
-            to=request.to,
-            secret=request.secret,
-            volume=request.name,
-            series=request.series,
-            stack=request.stack,
-        )
+        repository = _repository_of(request, request.name)
         return await self._moves.backups.extract(repository, request.snapshot, request.path, exchange.send)
 
     async def _restore(self, request: ask.RestoreVolume, exchange: Exchange) -> ask.Restored:
-        repository = Repository(
-            to=request.to,
-            secret=request.secret,
-            volume=request.source or request.name,
-            series=request.series,
-            stack=request.stack,
-        )
+        repository = _repository_of(request, request.source or request.name)
         return {
             "series": await self._moves.restore(request.name, repository, request.snapshot, request.number)
         }
+
+
+def _repository_of(
+    request: ask.BackUpVolume | ask.ListBackups | ask.VerifyBackup | ask.ExtractBackup | ask.RestoreVolume,
+    volume: str,
+) -> Repository:
+    return Repository(
+        to=request.to, secret=request.secret, volume=volume, series=request.series, stack=request.stack
+    )
 
 
 def _freeze_hooks(freeze: ask.Still) -> FreezeHooks:

@@ -7,7 +7,6 @@ import json
 import logging
 import os
 import re
-import shutil
 import signal
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
@@ -19,8 +18,8 @@ from typing import TypeVar
 from pyswarm.backups.meter import Meter, io_counters
 from pyswarm.backups.secret_file import assignments, without_exports
 from pyswarm.concurrency import both, first_result, run_concurrently, unbroken, within
-from pyswarm.errors import Invalid, MissingProgram
-from pyswarm.host.subprocesses import spawn
+from pyswarm.errors import Invalid
+from pyswarm.host.subprocesses import require_program, spawn
 from pyswarm.transport import node_proxy
 
 log = logging.getLogger(__name__)
@@ -245,9 +244,7 @@ async def read_snapshot(repository: Repository, snapshot: str) -> None:
 async def _spawn(
     repository: Repository, cache: Path, directory: Path, arguments: Sequence[str], metered: bool = False
 ) -> AsyncGenerator[asyncio.subprocess.Process]:
-    program = shutil.which("restic")
-    if program is None:
-        raise MissingProgram("restic", "restic", "pyswarm needs it for backups")
+    program = require_program("restic", "restic", "pyswarm needs it for backups")
     environment = repository.environment(cache)
     if metered:  # status lines in spite of --quiet
         environment = {**environment, "RESTIC_PROGRESS_FPS": "1"}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 import signal
 from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import AsyncGenerator, Mapping, Sequence
@@ -12,6 +13,7 @@ from pathlib import Path
 from typing import IO
 
 from pyswarm.concurrency import both, within
+from pyswarm.errors import MissingProgram
 from pyswarm.host import oom_score
 
 Stream = IO[bytes] | int | None
@@ -98,3 +100,10 @@ async def _reap(process: Process) -> None:
 async def _discard(stream: asyncio.StreamReader | None) -> None:
     while stream is not None and await stream.read(_BUFFER):
         pass
+
+
+def require_program(name: str, package: str, purpose: str) -> str:
+    """Return the path of a program on the PATH. Raises MissingProgram, which names the package."""
+    if path := shutil.which(name):
+        return path
+    raise MissingProgram(name, package, purpose)

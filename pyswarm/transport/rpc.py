@@ -17,7 +17,6 @@ from collections.abc import (
     AsyncIterator,
     Awaitable,
     Callable,
-    Coroutine,
     Generator,
     Mapping,
     Sequence,
@@ -63,6 +62,7 @@ from pyswarm.transport import error_metadata, request_budget, wire
 from pyswarm.transport.call_observer import CALL_OBSERVER
 from pyswarm.transport.congestion import BulkSockets
 from pyswarm.transport.error_metadata import CLASS_KEY
+from pyswarm.transport.sync_grpc import without_loop
 
 T = TypeVar("T")
 log = logging.getLogger(__name__)
@@ -633,9 +633,9 @@ class _End:
     def _note(self, call: Any) -> None:
         """Record the status of a finished gRPC call. A client-side send error is ignored, because it is not the
         server's status."""
-        code, details = _run_sync(call.code()), _run_sync(call.details())
+        code, details = without_loop(call.code()), without_loop(call.details())
         if details != _NOT_SENT:
-            trailing = _run_sync(call.trailing_metadata()) or grpc.aio.Metadata()
+            trailing = without_loop(call.trailing_metadata()) or grpc.aio.Metadata()
             self._status = grpc.aio.AioRpcError(code, grpc.aio.Metadata(), trailing, details, "")
             self._ended.set()
 
@@ -654,15 +654,6 @@ class _End:
 
 
 _NOT_SENT = "Internal error from Core"
-
-
-def _run_sync(coroutine: Coroutine[Any, Any, Any]) -> Any:
-    """Return the result of a coroutine that never suspends."""
-    try:
-        coroutine.send(None)
-    except StopIteration as done:
-        return done.value
-    raise AssertionError("a coroutine tried to suspend, but it is running without an event loop")
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,8 +16,8 @@ from http.client import HTTPException
 from pathlib import Path
 
 from node_agent.threads import in_thread
-from pyswarm.errors import Invalid, MissingProgram, Unavailable
-from pyswarm.host.subprocesses import spawn
+from pyswarm.errors import Invalid, Unavailable
+from pyswarm.host.subprocesses import require_program, spawn
 from pyswarm.host.unpacking import unpack
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.registry_http import USER_AGENT, proxy_handler
@@ -109,9 +109,7 @@ async def _check_out(repository: str, ref: str, git: Callable[..., Awaitable[Non
 
 
 async def _git(directory: Path, access: RegistryAccess, *arguments: str) -> None:
-    program = shutil.which("git")
-    if program is None:
-        raise MissingProgram("git", "git", "needed to fetch the build context")
+    program = require_program("git", "git", "needed to fetch the build context")
     environment = {**os.environ, **access.environment(), "GIT_TERMINAL_PROMPT": "0"}
     async with spawn(program, *arguments, cwd=directory, env=environment, umask=0o022, group=True) as process:
         _, errors = await process.communicate()

@@ -24,9 +24,9 @@ from node_agent.interfaces import Paths
 from node_agent.threads import in_thread
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import both, unbroken, within
-from pyswarm.errors import Fatal, Invalid, MissingProgram, PyswarmError
+from pyswarm.errors import Fatal, Invalid, PyswarmError
 from pyswarm.host import oom_score
-from pyswarm.host.subprocesses import spawn
+from pyswarm.host.subprocesses import require_program, spawn
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import insecure as is_insecure
 
@@ -128,9 +128,7 @@ class Buildah:
         return {**self.prepare(), "CONTAINERS_REGISTRIES_CONF": str(registries)}
 
     def _argv(self, command: str, arguments: Sequence[str]) -> Sequence[str]:
-        program = shutil.which("buildah")
-        if program is None:
-            raise MissingProgram("buildah", "buildah", "pyswarm needs it to store images")
+        program = require_program("buildah", "buildah", "pyswarm needs it to store images")
         flags = [f"--root={self.root}", f"--runroot={self.runroot}", "--storage-driver=overlay"]
         policy = self._policy() if command in ("pull", "push", "build", "from") else ()
         runtime = self._runtime() if "--isolation=oci" in arguments else ()
@@ -141,9 +139,7 @@ class Buildah:
     def _runtime(self) -> Sequence[str]:
         """Return the buildah flag that selects runc as the container runtime. The default runtime is avoided because it
         may not work with the machine's cgroup setup."""
-        runc = shutil.which("runc")
-        if runc is None:
-            raise MissingProgram("runc", "runc", "pyswarm needs it to run the steps of this build")
+        runc = require_program("runc", "runc", "pyswarm needs it to run the steps of this build")
         return (f"--runtime={runc}",)
 
     def _policy(self) -> Sequence[str]:
