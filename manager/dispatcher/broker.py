@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
 from dataclasses import replace
 from typing import Any, TypeVar
@@ -17,8 +16,6 @@ from pyswarm.api import AnswerInput, AnswerMessage, Demand
 from pyswarm.clock import IdSource
 from pyswarm.concurrency import first_result, run_concurrently
 from pyswarm.errors import NotFound, Outage, Unavailable
-
-log = logging.getLogger(__name__)
 
 QUEUE_SIZE = 256
 """The number of messages buffered per direction before the faster end waits."""

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from pathlib import Path
 
@@ -20,8 +19,6 @@ from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.objects import Node, alive
 from pyswarm.transport.calling_task import socket_for
 from pyswarm.validation import docker_socket
-
-log = logging.getLogger(__name__)
 
 CHUNK_SIZE = 64 * 1024
 MAX_CONNECTIONS = 100

@@ -1,31 +1,21 @@
 """Reads a stored `StackRevision` as four views: its request, scope, progress and outcome. Does no I/O.
 
-Each field of the record belongs to one view, which lists it in `FIELDS`, or to `IDENTITY`. A view has attributes only
+Each field of the record identifies it or belongs to one view, which a test checks. A view has attributes only
 for the fields that decisions use. `updated` writes changed views back to the record."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Set
 from dataclasses import dataclass, replace
-from typing import ClassVar, Self
+from typing import Self
 
 from pyswarm.objects import InheritedChanges, Reason, Rescaling, RevisionState, RevisionTrigger, StackRevision
 from pyswarm.status.codes import Code
-
-IDENTITY = ("id", "meta", "stack", "number")
 
 
 @dataclass(frozen=True, slots=True)
 class RevisionRequest:
     """Who asked for which specs, and with which options."""
-
-    FIELDS: ClassVar = (
-        *("author", "author_id", "trigger", "restores", "automatic", "from_watch"),
-        *("atomic", "timeout", "min_wait", "start"),
-        *("commit", "commit_author", "message", "live_commit", "headlines"),
-        *("content", "digest", "has_sources", "declared_replicas", "images", "files", "bundles"),
-        "build_node",
-    )
 
     trigger: RevisionTrigger
     is_rollback: bool
@@ -50,8 +40,6 @@ class RevisionRequest:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RevisionScope:
     """The services that a revision answers for. Each service that it leaves in the stack is awaited or excused."""
-
-    FIELDS: ClassVar = ("services", "excused", "changed", "created", "rescaled", "guard")
 
     awaited: frozenset[str] = frozenset()
     """The services that must converge. The record calls them `services`."""
@@ -132,11 +120,6 @@ class RevisionScope:
 class RevisionProgress:
     """How far a revision has got. Its methods are the transitions between states."""
 
-    FIELDS: ClassVar = (
-        *("state", "started_at", "applied_at", "finished_at"),
-        *("pre_deploy", "job", "started_early", "not_started", "log"),
-    )
-
     state: RevisionState
     applied_at: float
     finished_at: float
@@ -196,8 +179,6 @@ class RevisionProgress:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RevisionOutcome:
     """What came of a revision: why it failed, whether that was undone, and which of its services worked."""
-
-    FIELDS: ClassVar = ("reason", "output", "rolled_back_by", "rollback_refusal", "worked", "reported")
 
     failure: Reason | None
     """The record calls it `reason`."""

@@ -57,7 +57,6 @@ class Call(Generic[RequestT, ResponseT]):
 
 
 RANGE = Call("/etcdserverpb.KV/Range", pb.RangeRequest, pb.RangeResponse)
-PUT = Call("/etcdserverpb.KV/Put", pb.PutRequest, pb.PutResponse)
 TXN = Call("/etcdserverpb.KV/Txn", pb.TxnRequest, pb.TxnResponse)
 COMPACT = Call("/etcdserverpb.KV/Compact", pb.CompactionRequest, pb.CompactionResponse)
 WATCH = Call("/etcdserverpb.Watch/Watch", pb.WatchRequest, pb.WatchResponse)

@@ -29,7 +29,6 @@ class StartupWatch:
     nor disk. Daemons that stay busy get longer, up to a limit."""
 
     def __init__(self, state: Path, run: Path, seconds: float, *, systemd: bool) -> None:
-        self._state = state
         self._run = run
         self._systemd = systemd
         self.deadline = IdleDeadline(seconds, lambda: daemons_busy(state))

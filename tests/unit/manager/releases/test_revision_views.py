@@ -4,19 +4,32 @@ from types import SimpleNamespace
 
 import pytest
 
-from manager.releases.views import IDENTITY, RevisionOutcome, RevisionProgress, RevisionRequest, RevisionScope
+from manager.releases.views import RevisionOutcome, RevisionProgress, RevisionRequest, RevisionScope
 from pyswarm.message import own_fields
 from pyswarm.objects import StackRevision
 
-VIEWS = (RevisionRequest, RevisionScope, RevisionProgress, RevisionOutcome)
+IDENTITY = ("id", "meta", "stack", "number")
+FIELDS = {
+    RevisionRequest: (
+        *("author", "author_id", "trigger", "restores", "automatic", "from_watch"),
+        *("atomic", "timeout", "min_wait", "start"),
+        *("commit", "commit_author", "message", "live_commit", "headlines"),
+        *("content", "digest", "has_sources", "declared_replicas", "images", "files", "bundles"),
+        "build_node",
+    ),
+    RevisionScope: ("services", "excused", "changed", "created", "rescaled", "guard"),
+    RevisionProgress: (
+        *("state", "started_at", "applied_at", "finished_at"),
+        *("pre_deploy", "job", "started_early", "not_started", "log"),
+    ),
+    RevisionOutcome: ("reason", "output", "rolled_back_by", "rollback_refusal", "worked", "reported"),
+}
 NAMES = [field.name for field in own_fields(StackRevision)]
 
 
 def test_each_field_is_identity_or_belongs_to_exactly_one_view():
-    placed = [*IDENTITY, *(name for view in VIEWS for name in view.FIELDS)]
-    assert sorted(placed) == sorted(NAMES), (
-        "add a new field to one view's FIELDS in manager/releases/views.py"
-    )
+    placed = [*IDENTITY, *(name for view in FIELDS for name in FIELDS[view])]
+    assert sorted(placed) == sorted(NAMES), "add a new field to one view in FIELDS"
 
 
 def marked(mark):
@@ -24,10 +37,10 @@ def marked(mark):
     return StackRevision(**{name: (f"{mark} {name}",) for name in NAMES})
 
 
-@pytest.mark.parametrize("view", VIEWS)
+@pytest.mark.parametrize("view", FIELDS)
 def test_a_view_reads_only_its_own_fields(view):
     revision = marked("a")
-    own = SimpleNamespace(**{name: getattr(revision, name) for name in view.FIELDS})
+    own = SimpleNamespace(**{name: getattr(revision, name) for name in FIELDS[view]})
     assert view.of(own) == view.of(revision)
 
 
@@ -36,5 +49,5 @@ def test_a_view_writes_each_attribute_back_to_its_own_field(view):
     source, target = marked("a"), marked("b")
     stored = view.of(source).stored_in(target)
     written = [name for name in NAMES if getattr(stored, name) != getattr(target, name)]
-    assert set(written) <= set(view.FIELDS)
+    assert set(written) <= set(FIELDS[view])
     assert view.of(stored) == view.of(source)
