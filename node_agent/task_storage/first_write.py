@@ -11,7 +11,7 @@ from stat import S_ISDIR
 from node_agent.logs import inotify
 from node_agent.storage import confined
 from node_agent.threads import in_thread
-from node_agent.volumes import VolumeStore
+from node_agent.volumes.store import VolumeStore
 from pyswarm.errors import Unavailable
 
 MAX_DIRECTORIES = 512

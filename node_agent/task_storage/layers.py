@@ -19,8 +19,7 @@ from weakref import WeakValueDictionary
 
 from node_agent.interfaces import Paths
 from node_agent.storage import confined, mounts
-from node_agent.volumes import tree_size
-from node_agent.volumes.store import remove_tree
+from node_agent.volumes.store import remove_tree, tree_size
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
 from pyswarm.objects import Task

@@ -22,8 +22,8 @@ from node_agent.task_storage.project.project_mounts import ProjectMounts
 from node_agent.task_storage.task_files import TaskFiles
 from node_agent.task_storage.task_mounts import TaskMounts, refuse_duplicates
 from node_agent.threads import in_thread
-from node_agent.volumes import VolumeStore
 from node_agent.volumes.copies import VolumeCopies
+from node_agent.volumes.store import VolumeStore
 from node_agent.volumes.trash import Trash
 from node_agent.volumes.uses import VolumeUses
 from pyswarm.clock import Clock, SystemClock

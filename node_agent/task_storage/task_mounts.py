@@ -14,8 +14,8 @@ from node_agent.interfaces import BindMount, BindSourceMissing, ImageConfig, Pat
 from node_agent.runtime.oci_spec.mounts import DEFAULT_SHM
 from node_agent.storage import confined, mounts
 from node_agent.threads import in_thread
-from node_agent.volumes import LocalVolume, VolumeStore, check_name, from_spec
 from node_agent.volumes.copies import VolumeCopies
+from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, from_spec
 from node_agent.volumes.uses import VolumeUses
 from pyswarm.bundles import is_project_mount
 from pyswarm.clock import Clock

@@ -41,16 +41,16 @@ from node_agent.interfaces import BindMount, Paths
 from node_agent.runtime import users
 from node_agent.sandbox.result import copy_image
 from node_agent.storage import confined
-from node_agent.storage.tree_copy import copy_into, link_tree
+from node_agent.storage.tree_copy import copy_into, copy_tree, link_tree
 from node_agent.task_storage.database_files import holds_database
 from node_agent.task_storage.layers import Layers
 from node_agent.task_storage.project.volume import ProjectVolume
-from node_agent.volumes import LocalVolume, VolumeStore, copy_tree, empty_directory, tree_size
 from node_agent.volumes.backup import BackupJob
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender
 from node_agent.volumes.disk import usage
 from node_agent.volumes.docker_volumes import DockerVolumes
 from node_agent.volumes.programs import jailed, wait_for_success
+from node_agent.volumes.store import LocalVolume, VolumeStore, empty_directory, tree_size
 from node_agent.volumes.trash import Trash
 from pyswarm.api import node_commands as ask
 from pyswarm.backups.restic import Repository, run_restic

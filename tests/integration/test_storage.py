@@ -20,13 +20,14 @@ from node_agent.archive.container_rootfs import mount_points
 from node_agent.docker_socket.engine_socket import renew
 from node_agent.interfaces import BindMount, ImageConfig, Paths
 from node_agent.storage import mounts
+from node_agent.storage.tree_copy import copy_tree
 from node_agent.task import written_volumes
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.records import Records
 from node_agent.task_storage import task_mounts as module
 from node_agent.task_storage.layers import Layers
 from node_agent.task_storage.storage import Storage
-from node_agent.volumes import LocalVolume, VolumeStore, copy_tree
+from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound

@@ -15,9 +15,10 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.volumes import LocalVolume, VolumeStore, disk
+from node_agent.volumes import disk
 from node_agent.volumes.copy import MIRROR, VolumeReceiver, VolumeSender, mirror
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
+from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.errors import Conflict, Invalid
 from tests.integration.volume_trees import CAPABILITY, change_tree, describe_tree, fill_tree
 from tests.integration.volume_worker import Worker

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from node_agent.interfaces import VolumeDataMissing
-from node_agent.volumes import LocalVolume, VolumeStore
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
+from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
 from pyswarm.objects import Generation, Task, Volume

@@ -12,7 +12,7 @@ from compose.convert import convert_stack
 from compose.deployment import request_of
 from compose.load import load_project
 from manager import query
-from node_agent.volumes import LocalVolume, VolumeStore
+from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.api.node_commands import PathStatus, ProbePaths
 from pyswarm.backups.unsaved_data import unsaved_data
 from pyswarm.client import Client

@@ -18,7 +18,7 @@ from node_agent.reserve import Reserve
 from node_agent.task.controls import TaskControls
 from node_agent.task.leftovers import Leftovers
 from node_agent.task_storage.storage import Storage
-from node_agent.volumes import LocalVolume
+from node_agent.volumes.store import LocalVolume
 from node_agent.worker import Worker
 from pyswarm.api.local_agent import RemoveContainer
 from pyswarm.api.node_commands import ListVolumes, PruneVolumes

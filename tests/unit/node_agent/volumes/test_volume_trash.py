@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from cli.machine.leaving import leave
-from node_agent.volumes import LocalVolume, VolumeStore
+from node_agent.volumes.store import LocalVolume, VolumeStore
 from node_agent.volumes.trash import MAX_AGE, MAX_ENTRIES, Trash, TrashEntry, over_limits
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound
