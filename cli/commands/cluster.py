@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import App, connected, current_app, warn
+from cli.app import App, connected, current_app, inspect_format_option, warn
 from cli.lazy import GoCommand, option_set
 from cli.output.address_pools import pool_hint
 from cli.output.table import executed, inspected, parsed
 from cli.parsing import values
-from cli.parsing.external_ca import external_ca_option
+from cli.parsing.external_ca import external_ca_option, external_cas
 from cli.parsing.parameters import DURATION
 from cli.ssh.options import given_flags, ssh_options, sudo_password
 from cli.ssh.remote_command import on_selected_machine
@@ -49,14 +49,21 @@ def join_hint(role: str, token: str, address: str) -> str:
     return JOIN_HINT.format(role=role, token=token, address=address, install_command=source.install_command())
 
 
+cgroup_parent_option = click.option(
+    "--cgroup-parent",
+    envvar="PYSWARM_CGROUP_PARENT",
+    default="/pyswarm",
+    show_default=True,
+    help="Parent cgroup of all containers.",
+)
+insecure_registry_option = click.option(
+    "--insecure-registry",
+    "insecure_registries",
+    multiple=True,
+    help="Registry to use without TLS (host[:port]).",
+)
 _agent_options = option_set(
-    click.option(
-        "--cgroup-parent",
-        envvar="PYSWARM_CGROUP_PARENT",
-        default="/pyswarm",
-        show_default=True,
-        help="Parent cgroup of all containers.",
-    ),
+    cgroup_parent_option,
     click.option(
         "--cgroup-driver",
         envvar="PYSWARM_CGROUP_DRIVER",
@@ -66,12 +73,7 @@ _agent_options = option_set(
         help="Cgroup driver for containers.",
     ),
     click.option("--link-prefix", envvar="PYSWARM_LINK_PREFIX", default="ps", hidden=True),
-    click.option(
-        "--insecure-registry",
-        "insecure_registries",
-        multiple=True,
-        help="Registry to use without TLS (host[:port]).",
-    ),
+    insecure_registry_option,
     click.option(
         "--generic-resource",
         "generic_resources",
@@ -259,7 +261,6 @@ def _init_here(
     from cli.machine import initializing
     from cli.machine.init import init as init_machine
     from cli.output.autolock import UNLOCK_HINT
-    from cli.parsing.external_ca import external_cas
     from pyswarm.host.nodeconfig import Ports
     from pyswarm.specs import RaftSettings
 
@@ -428,9 +429,7 @@ async def join_token(client: Client, role: str, quiet: bool, rotate: bool) -> No
 
 
 @click.command(cls=GoCommand)
-@click.option(
-    "-f", "--format", default="", metavar="FORMAT", help="Output format: json, yaml or a Go template."
-)
+@inspect_format_option
 def info(format: str) -> None:
     """Display information about the cluster and the connected manager. On a machine without a manager, display its
     membership status."""
@@ -585,9 +584,7 @@ Server:
 
 
 @click.command(cls=GoCommand)
-@click.option(
-    "-f", "--format", default="", metavar="FORMAT", help="Output format: json, yaml or a Go template."
-)
+@inspect_format_option
 def version(format: str) -> None:
     """Show the versions of the client and the manager."""
     from pyswarm.contexts import context_store

@@ -13,6 +13,7 @@ import click
 from cli.app import current_app, show_warning
 from cli.backups.selection import at_option, parse_time
 from cli.commands.backup import PASSPHRASE, read_passphrase
+from cli.commands.cluster import cgroup_parent_option, insecure_registry_option
 from cli.lazy import GoCommand
 from cli.machine.unlock_key import read_unlock_key
 from cli.parsing.parameters import DURATION
@@ -61,20 +62,9 @@ from pyswarm.errors import Invalid
 @click.option("--api-port", type=click.IntRange(1, 65535), default=2378, show_default=True)
 @click.option("--etcd-client-port", type=click.IntRange(1, 65535), default=2379, show_default=True)
 @click.option("--etcd-peer-port", type=click.IntRange(1, 65535), default=2380, show_default=True)
-@click.option(
-    "--cgroup-parent",
-    envvar="PYSWARM_CGROUP_PARENT",
-    default="/pyswarm",
-    show_default=True,
-    help="Parent cgroup of all containers.",
-)
+@cgroup_parent_option
 @click.option("--link-prefix", envvar="PYSWARM_LINK_PREFIX", default="ps", hidden=True)
-@click.option(
-    "--insecure-registry",
-    "insecure_registries",
-    multiple=True,
-    help="Registry to use without TLS (host[:port]).",
-)
+@insecure_registry_option
 def restore(
     file: Path | None,
     source: str,

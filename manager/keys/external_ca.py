@@ -11,7 +11,7 @@ import json
 import ssl
 import urllib.error
 import urllib.request
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Protocol
 
@@ -25,12 +25,6 @@ TIMEOUT = 5.0
 MAX_RESPONSE_BYTES = 1024 * 1024
 CROSS_SIGN_PROFILE = "CA"
 """The profile that a CA uses to cross-sign another root during a rotation."""
-_UNITS: Mapping[pki.Role, str] = {
-    "manager": "swarm-manager",
-    "worker": "swarm-worker",
-    "client": "swarm-client",
-    "user": "swarm-user",
-}
 
 
 class ExternalSigner(Protocol):
@@ -59,7 +53,7 @@ class Cfssl:
             "certificate_request": csr,
             "subject": {
                 "CN": subject.node_id,
-                "names": [{"OU": _UNITS[subject.role], "O": subject.cluster_id}],
+                "names": [{"OU": pki.UNITS[subject.role], "O": subject.cluster_id}],
             },
             "profile": "",
             "crl_override": "",

@@ -55,7 +55,7 @@ WORKER_NAME = "swarm-worker"
 ETCD_NAME = "pyswarm-etcd"
 """A name only in managers' certificates. etcd refuses clients and peers without it."""
 
-_UNITS: Mapping[Role, str] = {
+UNITS: Mapping[Role, str] = {
     "manager": "swarm-manager",
     "worker": "swarm-worker",
     "client": "swarm-client",
@@ -63,7 +63,7 @@ _UNITS: Mapping[Role, str] = {
 }
 PEOPLE: frozenset[Role] = frozenset({"client", "user"})
 """The certificate roles for command-line clients. Their certificates are never used by a server."""
-_ROLES: Mapping[str, Role] = {unit: role for role, unit in _UNITS.items()}
+_ROLES: Mapping[str, Role] = {unit: role for role, unit in UNITS.items()}
 _TOKEN_PREFIX = "SWMTKN"
 _TOKEN_VERSION = "1"
 _DIGEST_LENGTH = 50
@@ -373,7 +373,7 @@ def sign(
     end = min(_time(now + life), issuer.not_valid_after_utc)
     builder = (
         x509.CertificateBuilder()
-        .subject_name(_subject(subject.node_id, _UNITS[subject.role], subject.cluster_id))
+        .subject_name(_subject(subject.node_id, UNITS[subject.role], subject.cluster_id))
         .issuer_name(issuer.subject)
         .public_key(public)
         .serial_number(x509.random_serial_number())
