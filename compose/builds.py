@@ -50,7 +50,7 @@ class Build:
 
 def image_name(stack: str, service: str) -> str:
     """Return the tag for a service with `build` but no `image`. As in Docker Compose, it is `stack-service`."""
-    return f"{stack}-{service}:latest"
+    return f"{stack}-{service}:latest".lower()
 
 
 def in_order(builds: Sequence[Build]) -> list[Build]:
@@ -85,7 +85,14 @@ class Builds:
             self._builds[name] = None
             service = self._project.services.get(name) or self._project.disabled.get(name)
             if service is not None and service.build is not None:
-                self._builds[name] = self._build(name, service.build, service)
+                build = self._builds[name] = self._build(name, service.build, service)
+                first = next(other for other in self._builds.values() if other and other.image == build.image)
+                if replace(first, service=name) != build:
+                    self._report.warn(
+                        f'service "{first.service}" builds {build.image} differently, and only one build is used: '
+                        'give each service its own "image"',
+                        *self._project.place("services", name, "build"),
+                    )
         return self._builds[name]
 
     def _contexts(self, name: str, build: model.Build) -> tuple[Mapping[str, str], tuple[Build, ...]]:

@@ -87,6 +87,11 @@ class Images:
         warnings += [
             reason(Code.ERROR, detail=text) for answer in found.values() if (text := answer.get("warning"))
         ]
+        always = {_key(spec) for spec in specs if spec.task.container.pull_policy == "always"}
+        for image, _ in sorted(always.intersection(needed, found)):
+            if not isinstance(await self._last_build(image), PyswarmError):
+                text = f"image {image} is not pulled, because it was built or loaded here: use `image pull`"
+                warnings.append(reason(Code.ERROR, detail=text))
         results: list[ServiceSpec] = []
         for spec in specs:
             answer = found.get(_key(spec))

@@ -187,3 +187,28 @@ async def test_a_deploy_builds_on_its_own_image_after_another_took_the_name(
     ]
     await deploy_images.build_images(link_to(images, lab.paths).client, builds, print, logins={})
     assert [await _file(images, name) for name in ("target", "copied")] == ["live\n", "live\n"]
+
+
+async def test_buildahs_cache_does_not_undo_a_build_without_cache(lab: Lab, images: Images) -> None:
+    run = "RUN read v </proc/sys/kernel/random/uuid; echo $v >/out"
+    await build_from_client(lab, images, _request(lab, SHELL, "base"))
+    text, results = f'FROM base\nCMD ["x"]\n{run}\nCOPY app /\nENTRYPOINT ["y"]\n', list[str]()
+    for content, no_cache in (("1", False), ("1", True), ("22", False)):
+        (lab.context / "app").write_text(content)
+        await build_from_client(lab, images, _request(lab, text, no_cache=no_cache))
+        results.append(await _file(images, "out"))
+    assert results[0] not in results[1:]
+
+
+async def test_a_wildcard_copies_names_with_brackets(lab: Lab, images: Images) -> None:
+    for name in ("[id].js", "index.js"):
+        (lab.context / name).write_text(name)
+    await build_from_client(lab, images, _request(lab, "FROM scratch\nCOPY *.js /w/\n"))
+    assert await _file(images, "w/[id].js") == "[id].js"
+
+
+async def test_pull_warns_of_a_base_that_was_built_here(lab: Lab, images: Images) -> None:
+    lines: list[str] = []
+    await build_from_client(lab, images, _request(lab, SHELL, "base"))
+    await build_from_client(lab, images, _request(lab, "FROM base\n", pull=True), lines.append)
+    assert any("base is not pulled" in line for line in lines)

@@ -30,6 +30,7 @@ from node_agent.images.store.image_store import StoredImage
 from node_agent.images.store.library import Library
 from node_agent.images.store.naming import made_here
 from node_agent.images.store.platforms import node_platform
+from node_agent.images.store.program import Progress
 from node_agent.images.store.stripping import stripped, triggers
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
@@ -49,6 +50,7 @@ class BuildInputs:
     _request: BuildImage
     _build: Build
     _stages: StageBuilder
+    _progress: Progress
 
     async def translate(self, text: str) -> Translation:
         """Translate the Dockerfile `text` for buildah. Whenever the translator lacks an input, such as a base image,
@@ -126,6 +128,8 @@ class BuildInputs:
             return pinned
         image, architecture = store.find(name), (wanted.platform or node_platform()).split("/")[1]
         if image is not None and (image_id(name) or made_here(image, parse(name))):
+            if request.pull and not image_id(name):
+                self._progress(f"Warning: {name} is not pulled, because it was built or loaded here")
             return image
         if image is not None and not request.pull and store.config(image).architecture == architecture:
             return image

@@ -135,9 +135,8 @@ class Builder:
             finished = FinishedLayers(self._store, self._builds)
             build = partial(self._build, progress, finished, files is None)
             stages = StageBuilder(self._library, self._steps, request, files, build, progress, finished)
-            translation = await BuildInputs(self._library, self._steps, request, build, stages).translate(
-                text
-            )
+            inputs = BuildInputs(self._library, self._steps, request, build, stages, progress)
+            translation = await inputs.translate(text)
             for warning in (*translation.warnings, *self._node.warnings(request)):
                 progress(f"Warning: {warning}")
             async with run_concurrently(finished.report(on_layers)) if on_layers else nullcontext():

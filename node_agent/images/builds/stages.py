@@ -12,7 +12,6 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from itertools import pairwise
-from pathlib import Path
 
 from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.builds.dockerfile import (
@@ -130,6 +129,8 @@ class StageBuilder:
             for start, end in pairwise((done, *stops, len(inputs))):
                 stages = {name: self._built[name] for each in reads[start:end] for name in each.stages}
                 rest = resume.resumed(translation, number, start, end, image_id, stages)
+                if not all(inputs) or resume.last_resumable(steps) < len(inputs):
+                    rest = await self._mark_generations(rest, base)
                 if mounting:
                     rest = await self._preserve_targets(rest)
                 if start in bare:
@@ -138,6 +139,17 @@ class StageBuilder:
                 parent, image_id = image_id, await self._run(request, rest)
                 await self._record(parent, image_id, len(rest.stages[-1]) - 1, inputs[start:end])
             return image_id
+
+    async def _mark_generations(self, rest: Translation, base: str) -> Translation:
+        """Keep buildah's own cache from undoing `--no-cache`: of two results of one text, it takes the older."""
+        steps = list(rest.stages[-1])
+        for number, step in enumerate(steps):
+            if step.text.startswith("RUN ") and (
+                mark := await self._cache.generation(_key(base, step.original), renew=self._request.no_cache)
+            ):
+                text = step.text.replace("RUN", f"RUN --mount=type=secret,id=generation-{mark}", 1)
+                steps[number] = replace(step, text=text)
+        return replace(rest, stages=[*rest.stages[:-1], steps])
 
     async def _steps_that_lose_targets(self, steps: Sequence[Step]) -> Sequence[int]:
         """Return the indexes, counted after FROM, of the steps whose mount targets this buildah would delete."""
@@ -263,12 +275,10 @@ class StageBuilder:
 
             try:
                 await unbroken(asyncio.to_thread(copy_tree, files.root, copy))
-                extra_contexts = {
-                    name: moved(location) for name, location in request.additional_contexts.items()
-                }
-                yield replace(request, context=moved(request.context), additional_contexts=extra_contexts)
+                contexts = {name: moved(location) for name, location in request.additional_contexts.items()}
+                yield replace(request, context=moved(request.context), additional_contexts=contexts)
             finally:
-                await _remove_tree(copy)
+                await unbroken(asyncio.to_thread(shutil.rmtree, copy, ignore_errors=True))
 
     async def _record(self, start: str, result: str, steps_run: int, inputs: Sequence[str]) -> None:
         """Record in the build cache the images that one run of buildah produced.
@@ -292,10 +302,6 @@ class StageBuilder:
             await self._cache.record(
                 {_key(ids[n], each): ids[n + 1] for n, each in enumerate(inputs) if each}
             )
-
-
-async def _remove_tree(path: Path) -> None:
-    await unbroken(asyncio.to_thread(shutil.rmtree, path, ignore_errors=True))
 
 
 def _key(parent: str, inputs: str) -> str:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 from collections.abc import Mapping
 from pathlib import Path
 from weakref import WeakValueDictionary
@@ -39,6 +40,16 @@ class StepCache:
         self._known = {key: id for key, id in {**self._known, **images}.items() if id in kept}
         async with self._writing:
             await unbroken(asyncio.to_thread(durable.write, self._file, json.dumps(self._known).encode()))
+
+    async def generation(self, key: str, *, renew: bool) -> str | None:
+        """Return a random id of the last run of a step with `--no-cache`, if any. `renew` starts such a run."""
+        file = self._file.with_suffix(".generations")
+        async with self._writing:
+            generations = await asyncio.to_thread(json_records.read, file, dict[str, str]) or {}
+            if renew:
+                generations[key] = os.urandom(8).hex()
+                await unbroken(asyncio.to_thread(durable.write, file, json.dumps(generations).encode()))
+        return generations.get(key)
 
     def lock(self, key: str) -> asyncio.Lock:
         """Return the lock that keeps concurrent builds from running the same step twice."""

@@ -19,6 +19,7 @@ from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.builds.dockerfile.inputs import (
     SELECTED,
     URL,
+    WILDCARD,
     Contents,
     CopyOptions,
     Selected,
@@ -54,7 +55,7 @@ class StepSources:
         """Find the files of a COPY or ADD. Raises Invalid, naming the instruction."""
         try:
             if selection.options == CopyOptions():
-                return Selected(direct=selection.sources if await self._matches(selection) else ())
+                return await self._select_matches(selection)
             return await self._select(selection)
         except (Invalid, OSError, ValueError, re.error) as error:
             raise Invalid(f"{selection.instruction}: {error}") from error
@@ -76,15 +77,17 @@ class StepSources:
             except OSError as error:
                 raise Invalid(f"RUN --mount: {error}") from error
 
-    async def _matches(self, selection: Selection) -> bool:
+    async def _select_matches(self, selection: Selection) -> Selected:
         key = short_digest(ascii(selection))
         if self._cache.find(key):
-            return True
+            return Selected(direct=selection.sources)
         async with self._open(selection.origin) as tree:
-            matches = await asyncio.to_thread(any, map(tree.glob, selection.sources))
-        if matches and selection.origin not in self._contexts:
+            names = [name for path in selection.sources for name in await in_thread(tree.glob, path)]
+        if any(map(WILDCARD.search, names)) and selection.instruction.upper().startswith("COPY"):
+            return await self._select(selection)  # buildah would read these names as patterns
+        if names and selection.origin not in self._contexts:
             await self._cache.record({key: selection.origin})  # spares the next build the mount
-        return matches
+        return Selected(direct=selection.sources if names else ())
 
     async def _select(self, selection: Selection) -> Selected:
         version = await self._version(selection)

@@ -833,3 +833,13 @@ services:
 volumes: {{data: }}
 """)
     assert any("are not shared" in str(warning) for warning in specs.warnings) == warned
+
+
+def test_different_builds_of_one_image_get_a_warning(stack):
+    text = "services: {a: {image: x, build: .}, b: {image: x, build: %s}}"
+    assert "differently" in str(stack(text % "{context: ., target: b}").warnings)
+    assert "differently" not in str(stack(text % ".").warnings)
+
+
+def test_a_default_image_name_is_in_lower_case(stack):
+    assert stack("services: {webApp: {build: .}}").builds[0].image == "shop-webapp:latest"

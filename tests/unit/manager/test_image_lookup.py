@@ -239,3 +239,10 @@ async def test_a_dry_run_of_a_deploy_that_skips_its_builds_asks_the_registry(mon
         )
         await leader.control.deploy(replace(request, skips_builds=True), Peer("admin"))
     assert [question.get("built", False) for question in nodes.asked] == [False]
+
+
+async def test_pull_policy_always_warns_of_a_built_image() -> None:
+    spec = ServiceSpec(name="web", task=TaskSpec(container=ContainerSpec(image="app", pull_policy="always")))
+    async with leading(objects=[ready("n1")]) as leader:
+        _, (warning,) = await Images(leader.controller, Nodes(NEW)).pinned([spec], "always")
+    assert "is not pulled" in warning.text
