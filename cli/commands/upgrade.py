@@ -22,6 +22,9 @@ from pyswarm.operations.upgrades.rolling import (
 )
 from pyswarm.self_update.installing import RECONNECT_TIMEOUT
 
+_AUTOLOCK_WARNING = (
+    "Warning: autolock is on. Run `pyswarm unlock` on any remote manager when it restarts or rolls back."
+)
 _STAGES = {
     UpgradeStage.SENDING: "sending and checking the packages",
     UpgradeStage.INSTALLING: "installing the package",
@@ -63,6 +66,8 @@ async def upgrade(
     Containers keep running. Each node is checked before the next one starts, and is rolled back if the new
     version does not become healthy.
     """
+    if (cluster := (await client.info()).cluster) and cluster.spec.autolock:
+        click.echo(_AUTOLOCK_WARNING, err=True)
     clock = current_app().clock
     status = StatusLine(sys.stderr, clock)
     render = partial(_render, status, check=check)

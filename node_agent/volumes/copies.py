@@ -51,18 +51,27 @@ def stored_data(directory: Path) -> StoredData | None:
     # An empty directory with nothing beside it was made by hand or by a bind mount, in place of a lost volume.
     if not data.exists() or (list(directory.iterdir()) == [data] and is_empty(data)):
         return None
-    generation = from_json(json_records.read(directory / GENERATION, dict[str, Any]))
+    mark = json_records.read(directory / GENERATION, dict[str, Any]) or {}
+    generation = from_json(mark or None)
     if generation is None and (directory / GENERATION).exists():
         return StoredData()  # with a damaged mark, nothing shows that it may be overwritten
+    # Releases before 0.7.0 swap the data and leave the mark. In a copy of the whole directory, both inodes differ.
+    if mark.get("directory_inode") == directory.stat().st_ino and mark.get("inode") != data.stat().st_ino:
+        generation = None
     return StoredData(generation=generation, replica_time=json_records.read(directory / COPIED, float))
 
 
-def mark_generation(directory: Path, generation: Generation | None) -> None:
-    """Store the generation of the data in a volume's directory."""
+def mark_generation(directory: Path, generation: Generation | None, inode: int | None = None) -> None:
+    """Store the generation of the data in a volume's directory, or of the directory `inode` that will replace it."""
     if generation is None:
         durable.remove(directory / GENERATION)
-    elif json_records.read(directory / GENERATION, dict[str, Any]) != to_json(generation):
-        durable.write(directory / GENERATION, json.dumps(to_json(generation)).encode())
+        return
+    mark = to_json(generation)
+    with suppress(FileNotFoundError):  # no data yet
+        mark.update(
+            directory_inode=directory.stat().st_ino, inode=inode or (directory / "_data").stat().st_ino
+        )
+    durable.write(directory / GENERATION, json.dumps(mark).encode())
 
 
 class VolumeCopies:

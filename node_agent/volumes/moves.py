@@ -380,7 +380,7 @@ class VolumeMoves:
             volumes = plan["volumes"]
             # Marked first: new data under the old generation would be replicated over the old data's replicas.
             for name, volume in volumes.items():
-                mark_generation(self._root / name, from_json(volume.get("generation")))
+                mark_generation(self._root / name, from_json(volume.get("generation")), volume["inode"])
             earlier = {name: self._swap(name, volume["inode"]) for name, volume in volumes.items()}
             kept = {
                 name: self._settle(name, volume["labels"], plan["copied"]) for name, volume in volumes.items()

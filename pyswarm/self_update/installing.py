@@ -140,7 +140,7 @@ def _pack_previous(installed: packing.Installed, packages: Sequence[str], direct
 def _roll_back(job: Job, previous: Sequence[str], reason: str) -> tuple[Phase, str]:
     try:
         if previous:
-            install(previous)
+            install(previous, is_rollback=True)
         _restart(sys.executable, job)
     except Failure as error:
         return "failed", f"{reason}; and the previous version no longer starts: {error}"
@@ -160,7 +160,7 @@ def check(packages: Sequence[str]) -> None:
         _run(*_PIP, "--dry-run", *packages)
 
 
-def install(packages: Sequence[str]) -> str:
+def install(packages: Sequence[str], *, is_rollback: bool = False) -> str:
     """Install the packages, and return the interpreter that has the new version."""
     if packages[0].endswith(".deb"):
         wait = f"DPkg::Lock::Timeout={LOCK}"
@@ -169,6 +169,8 @@ def install(packages: Sequence[str]) -> str:
         return f"{packing.PACKAGED}/bin/python"
     origin = packing.origin()
     _run(*_PIP, "--force-reinstall", "--no-deps", *packages)
+    if not is_rollback:  # `check` also accepts dependencies from this machine's `find-links`
+        _run(*_PIP, *packages)
     packing.keep_origin(origin)
     _run("sync", "--file-system", sys.prefix)  # pip does not sync what it installs
     return sys.executable

@@ -16,7 +16,7 @@ from pyswarm.api.node_commands import Upgrade as Install
 from pyswarm.clock import Clock
 from pyswarm.compatibility import Feature, release_numbers
 from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import Conflict, Invalid, PyswarmError
+from pyswarm.errors import Conflict, Invalid, Locked, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import Cluster, Node, NodeState, Service, TaskState
 from pyswarm.operations.events import NodeUpgraded, NodeUpgrading, OnUpgradeEvent, UpgradeStage
 from pyswarm.operations.upgrades import fetching, legacy_upgrade, wheels
@@ -33,6 +33,9 @@ SETTLE_TIMEOUT = 120.0
 MAX_PARALLEL_UPLOADS = 4
 """Nodes that get their packages at the same time. All data passes through one manager."""
 POLL_PERIOD = 0.2
+REJOIN_TIMEOUT = 30.0
+"""Seconds that agents have to reconnect before an upgrade begins, in case a manager has just restarted."""
+_UNFINISHED = ("installing", "trying")
 _TIME_LIMITS = {UpgradeStage.INSTALLING: 10, UpgradeStage.RESTARTING: 2, UpgradeStage.CHECKING: 1}
 """Multiples of the timeout. The first two are longer, because a node that is stuck there rolls back by itself."""
 
@@ -47,6 +50,7 @@ class Step:
 
     node: Node
     files: Sequence[Path]
+    """Empty if an interrupted command has installed them, and only the confirmation is missing."""
     legacy: bool = False
     """Whether the node has no upgrade command."""
 
@@ -137,6 +141,7 @@ class Upgrade:
         self._on_event = on_event
         self._upload_slots = asyncio.Semaphore(MAX_PARALLEL_UPLOADS)
         self._legacy_nodes: list[Node] = []
+        self._unlock_key: str | None = None
 
     # ------------------------------------------------------------------------------ before any change
 
@@ -146,8 +151,9 @@ class Upgrade:
 
         Nothing is installed yet. If any nodes cannot install the packages, raises Invalid with each node's reason.
         """
-        nodes = await self._client.nodes()
-        chosen = [await self._client.get(Node, name) for name in only] or nodes
+        named = {(await self._client.get(Node, name)).id for name in only}
+        nodes, unconfirmed = await self._survey_nodes(named)
+        chosen = [node for node in nodes if node.id in named] if only else nodes
         outdated = [
             node
             for node in upgrade_order(chosen)
@@ -157,6 +163,7 @@ class Upgrade:
             if outdated and (problem := health_problem(node, nodes)) and (not only or node in outdated):
                 raise Conflict(
                     f"cannot upgrade {node.hostname_or_id}: {problem}. Run `pyswarm doctor --all`, then try again"
+                    + ("" if only or node.manager_status else ", or name the other nodes with --node")
                 )
         async with run_concurrently(*map(self._step_or_error, outdated)) as preparing:
             results = [await each for each in preparing]
@@ -165,7 +172,27 @@ class Upgrade:
             raise Invalid(
                 f"nothing was changed, because these nodes cannot install the packages:\n  {reasons}"
             )
-        return [each for each in results if isinstance(each, Step)]
+        # Unconfirmed nodes come first, because they roll back when their time runs out.
+        return [Step(node, ()) for node in unconfirmed] + [step for step in results if isinstance(step, Step)]
+
+    async def _survey_nodes(self, named: set[str]) -> tuple[Sequence[Node], Sequence[Node]]:
+        """Wait for the agents of the managers and the `named` nodes (by default, all), unless they are down.
+
+        Returns all nodes, and those of the awaited ones that run the new version unconfirmed."""
+        end = self._clock.monotonic() + REJOIN_TIMEOUT
+        while True:
+            nodes = await self._client.nodes()
+            involved = [node for node in nodes if not named or node.id in named or node.manager_status]
+            awaited = [node for node in involved if node.status.state != NodeState.DOWN]
+            ready = [node for node in awaited if node.status.state == NodeState.READY]
+            if (is_late := self._clock.monotonic() > end) or ready == awaited:
+                try:
+                    busy = [node for node in ready if (await self._phase(node))[0] in _UNFINISHED]
+                    return nodes, [n for n in busy if n.description.engine_version == self._packages.version]
+                except Unavailable:
+                    if is_late:
+                        raise
+            await asyncio.sleep(POLL_PERIOD)
 
     async def clean_up(self) -> None:
         """Remove the temporary container image that was used to upgrade the nodes without an upgrade command."""
@@ -236,11 +263,13 @@ class Upgrade:
         """Upgrade one node, and wait until it is healthy. Raises UpgradeFailed otherwise."""
         started_at = self._clock.monotonic()
         running = await self._running_tasks(step.node)
+        if step.node.manager_status:
+            with contextlib.suppress(PermissionDenied):
+                self._unlock_key = await self._client.unlock_key()
         self._on_event(NodeUpgrading(step.node, UpgradeStage.INSTALLING))
         if step.legacy:
             await legacy_upgrade.begin(self._client, step.node, self._timeout)
-        else:
-            names = tuple(file.name for file in step.files)
+        elif names := tuple(file.name for file in step.files):
             await ask(self._client, Install(packages=names, patience=self._timeout), node=step.node.id)
         if problem := await self._wait_healthy(step, running):
             outcome = await self._roll_back(step, problem)
@@ -248,7 +277,9 @@ class Upgrade:
                 outcome + interruption_note(step.node, await self._interrupted(step, running))
             )
         await ask(self._client, ConfirmUpgrade(good=True), node=step.node.id)
-        await self._wait_settled(step, SETTLE_TIMEOUT)
+        phase, text = await self._wait_settled(step, SETTLE_TIMEOUT)
+        if phase in ("taken back", "failed"):  # the confirmation came too late
+            raise UpgradeFailed(await self._roll_back(step, text))
         elapsed = self._clock.monotonic() - started_at
         return NodeUpgraded(
             step.node, self._packages.version, elapsed, await self._interrupted(step, running)
@@ -269,7 +300,9 @@ class Upgrade:
                 stage, problem = UpgradeStage.RESTARTING, str(error)
             if stage is None or spent[stage] > _TIME_LIMITS[stage] * self._timeout:
                 return problem
-            self._on_event(NodeUpgrading(step.node, stage))
+            # The installer reports "installing" until all daemons have restarted.
+            if stage != UpgradeStage.INSTALLING or not spent[UpgradeStage.RESTARTING]:
+                self._on_event(NodeUpgrading(step.node, stage))
             await asyncio.sleep(POLL_PERIOD)
             spent[stage] += self._clock.monotonic() - started_at
 
@@ -280,7 +313,7 @@ class Upgrade:
         reachable. The reason is then "". The stage is None when there is nothing left to wait for: the node is healthy,
         or the installation has failed.
         """
-        phase, text = await self._phase(step)
+        phase, text = await self._phase(step.node)
         if phase in ("taken back", "failed"):
             return None, text or "the installer gave up"
         if phase != "trying":
@@ -321,7 +354,7 @@ class Upgrade:
         elif phase == "failed":
             outcome = "could not be rolled back: run `pyswarm doctor` on it"
         else:
-            outcome = f"was rolled back to {step.node.description.engine_version}"
+            outcome = f"was rolled back to {step.node.description.engine_version if step.files else 'its old version'}"
         return f"{step.name} did not become healthy with {self._packages.version}, and {outcome}\n{text or problem}"
 
     async def _wait_settled(self, step: Step, seconds: float) -> tuple[str, str]:
@@ -333,23 +366,27 @@ class Upgrade:
         end = self._clock.monotonic() + seconds
         while True:
             try:
-                phase, text = await self._phase(step)
+                phase, text = await self._phase(step.node)
             except PyswarmError as error:
                 text = str(error)
             else:
-                if phase not in ("installing", "trying"):
+                if phase not in _UNFINISHED:
                     return phase, text
                 text = "its installer is still running"
             if self._clock.monotonic() > end:
                 return "", text
             await asyncio.sleep(POLL_PERIOD)
 
-    async def _phase(self, step: Step) -> tuple[str, str]:
+    async def _phase(self, node: Node) -> tuple[str, str]:
         """Return the phase of the node's installer (`pyswarm.self_update.installing.Phase`), and its text."""
         try:
-            program = await ask(self._client, DescribeProgram(), node=step.node.id)
+            program = await ask(self._client, DescribeProgram(), node=node.id)
         except Feature.UPGRADE_COMMAND.refusal:
             return "none", ""
+        except Locked:  # the upgrade or its rollback has restarted the manager that this client uses
+            if self._unlock_key:
+                await self._client.unlock(self._unlock_key)
+            raise
         return program["upgrade"]["phase"], program["upgrade"]["text"]
 
     async def _running_tasks(self, node: Node) -> Mapping[str, str]:

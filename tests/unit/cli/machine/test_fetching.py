@@ -173,3 +173,14 @@ def test_an_installation_from_a_folder_does_not_query_an_index(
     installed_from(monkeypatch, "wheel", url="file:///src/pyswarm", dir_info={})
     with pytest.raises(Invalid, match="make deb"):
         resolve(["2.0"], tmp_path)
+
+
+def test_the_installer_installs_what_its_check_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    app = wheel(tmp_path, name="app", version="1.0", needs="extra")
+    extra = wheel(tmp_path, name="extra", version="1.0")
+    monkeypatch.setenv("PIP_FIND_LINKS", str(extra.parent))
+    monkeypatch.setenv("PIP_TARGET", str(tmp_path / "site"))
+    monkeypatch.setattr(packing, "keep_origin", lambda origin: None)  # it writes to the tests' environment
+    monkeypatch.setattr("sys.prefix", "/proc")  # syncing a busy disk is slow
+    installing.install([str(app)])
+    assert (tmp_path / "site/extra-1.0.dist-info").exists()

@@ -1,0 +1,85 @@
+"""Upgrades that meet an unfinished upgrade, a restarted manager, or what an older release has left."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import shutil
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+
+from node_agent.volumes.copies import mark_generation, stored_data
+from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api.node_commands import ConfirmUpgrade
+from pyswarm.clock import SystemClock
+from pyswarm.errors import Locked
+from pyswarm.objects import Generation, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, Task
+from pyswarm.operations.events import ignore
+from pyswarm.operations.upgrades.packages import Packages
+from pyswarm.operations.upgrades.rolling import Upgrade, UpgradeFailed
+from pyswarm.rules.generations import StoredData
+
+
+class UnconfirmedManager:
+    """The API of a manager that runs 2.0 unconfirmed, and whose agent reconnects after the first request."""
+
+    def __init__(self, outcome: str) -> None:
+        self.phase, self.outcome, self.locked = "trying", outcome, False
+        self.states = iter([NodeState.UNKNOWN])
+
+    async def nodes(self) -> list[Node]:
+        node = Node(
+            id="m1",
+            description=NodeDescription(engine_version="2.0"),
+            status=NodeStatus(state=next(self.states, NodeState.READY)),
+            manager_status=ManagerStatus(reachability="reachable"),
+        )
+        return [node]
+
+    async def tasks(self, filters: object) -> list[Task]:
+        return []
+
+    async def unlock_key(self) -> str:
+        return "key"
+
+    async def unlock(self, key: str) -> None:
+        self.locked = key != "key"
+
+    async def command(self, inputs: AsyncIterator[NodeCommand]) -> AsyncIterator[NodeReply]:
+        if self.locked:
+            raise Locked
+        if [command.verb async for command in inputs] == [ConfirmUpgrade.verb]:
+            self.phase = self.outcome
+        yield NodeReply(kind="result", text=json.dumps({"upgrade": {"phase": self.phase, "text": ""}}))
+
+
+async def repeat_upgrade(manager: UnconfirmedManager, *, locked: bool = False) -> None:
+    run = Upgrade(manager, Packages("2.0", ()), SystemClock(), timeout=30, scratch=Path(), on_event=ignore)
+    (step,) = await run.plan((), reinstall=False)
+    manager.locked = locked
+    await run.upgrade_node(step)
+
+
+@pytest.mark.parametrize("locked", [False, True])
+def test_a_repeated_upgrade_confirms_the_node(locked: bool) -> None:
+    manager = UnconfirmedManager("done")
+    asyncio.run(repeat_upgrade(manager, locked=locked))
+    assert manager.phase == "done"
+
+
+def test_a_late_confirmation_is_no_success() -> None:
+    with pytest.raises(UpgradeFailed, match="rolled back to its old version"):
+        asyncio.run(repeat_upgrade(UnconfirmedManager("taken back")))
+
+
+def test_a_generation_does_not_cover_data_that_an_older_release_swapped_in(tmp_path: Path) -> None:
+    home, generation = tmp_path / "volume", Generation(id="first")
+    (home / "_data").mkdir(parents=True)
+    mark_generation(home, generation)
+    copy = shutil.copytree(home, tmp_path / "copy")
+    assert stored_data(home) == stored_data(copy) == StoredData(generation=generation)
+    (home / "_data").rename(tmp_path / "kept")
+    (home / "_data").mkdir()
+    assert stored_data(home) == StoredData()
