@@ -50,13 +50,11 @@ class Upgrades:
         """Return the installer's progress. An installer that was killed, for example by a reboot, counts as failed."""
         progress = installing.read(self._directory)
         unfinished = progress.phase in ("installing", "trying")
-        if unfinished and not self._installer_is_running() and installing.read(self._directory) == progress:
+        is_running = installing.holder(self._directory / "lock")
+        if unfinished and not is_running and installing.read(self._directory) == progress:
             return installing.Progress(
                 "failed",
-                (
-                    "the upgrade's installer was interrupted, for example by a reboot: run `pyswarm upgrade` "
-                    "again"
-                ),
+                "the upgrade's installer was interrupted, for example by a reboot: run `pyswarm upgrade` again",
             )
         return installing.read(self._directory) if unfinished else progress
 
@@ -93,10 +91,7 @@ class Upgrades:
         """Handle `node.upgrade`: start the installer as an independent process, and return once it is running. The
         installer will later stop this agent.
         """
-        if (
-            installing.read(self._directory).phase in ("installing", "trying")
-            and self._installer_is_running()
-        ):
+        if self._progress().phase in ("installing", "trying"):
             raise Conflict("this node is already being upgraded: wait for that upgrade to finish")
         job = installing.Job(
             state=self._config.state_dir,
@@ -126,10 +121,6 @@ class Upgrades:
         for package in self._incoming.iterdir():
             if package.stat().st_mtime < SystemClock().now() - _PACKAGE_LIFETIME:
                 package.unlink(missing_ok=True)
-
-    def _installer_is_running(self) -> bool:
-        """Return whether an installer is running."""
-        return bool(installing.holder(self._directory / "lock"))
 
     def _packages(self, names: Sequence[str]) -> list[str]:
         for name in names:

@@ -234,19 +234,14 @@ def _run(*command: str) -> None:
         raise Failure("\n".join(lines[-4:]) or f"{command[0]} exited with code {done.returncode}")
 
 
-def _package_problem(directory: Path) -> str | None:
-    """Return the reason why the upgrade job's packages cannot be installed, or None if they can."""
-    try:
-        check(packing.matching_packages(read_job(directory).packages, packing.installed()))
-    except (Failure, packing.Unpackable) as error:
-        return str(error)
-    return None
-
-
 def main() -> None:
     directory = Path(sys.argv[1])
     if sys.argv[2:] == ["check"]:
-        raise SystemExit(_package_problem(directory))
+        try:
+            check(packing.matching_packages(read_job(directory).packages, packing.installed()))
+        except (Failure, packing.Unpackable) as error:
+            raise SystemExit(str(error)) from None
+        return
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     if hold(directory / "lock") is None:
         return  # another installer is running

@@ -121,7 +121,7 @@ def _write_job(agent: Agent, directory: Path) -> None:
 def _join_groups(agent: Agent) -> None:
     """Move this process from the cgroups of the container that it started in to the agent's cgroups. Otherwise it would
     be killed when that container stops."""
-    for line in _groups(agent.pid):
+    for line in Path(f"/proc/{agent.pid}/cgroup").read_text().splitlines():
         _, names, path = line.split(":", 2)
         for name in (names.removeprefix("name="),) if names else ("", "unified"):
             group = agent.host_path("/sys/fs/cgroup") / name / path.lstrip("/")
@@ -129,10 +129,6 @@ def _join_groups(agent: Agent) -> None:
             with contextlib.suppress(OSError), (group / "cgroup.procs").open("r+") as file:
                 file.write(str(os.getpid()))
                 break
-
-
-def _groups(pid: int) -> Sequence[str]:
-    return Path(f"/proc/{pid}/cgroup").read_text().splitlines()
 
 
 if __name__ == "__main__":
