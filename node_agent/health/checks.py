@@ -258,6 +258,12 @@ def resolvers(facts: MachineState) -> Iterator[Finding]:
 
 
 def outbound(facts: MachineState) -> Iterator[Finding]:
+    for firewall in facts.blocking_firewalls:
+        yield Finding(
+            check="outbound",
+            text=f"{firewall} refuses to forward by default, which can block published ports and outbound connections",
+            remedy="make it accept packets from and to pyswarm's interface, whose name in `ip link` ends in -up",
+        )
     if facts.lacks_ipv6_forwarding:
         yield Finding(
             check="outbound",

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from node_agent.health.nameservers import unresponsive
 from node_agent.health.store import Store, inspect_store
+from node_agent.network import firewalls
 from node_agent.network.host import lacks_ipv6_forwarding
 from pyswarm.errors import PyswarmError
 from pyswarm.host import interpreter, json_records, manager_findings
@@ -83,6 +84,7 @@ class MachineState:
     silent_nameservers: tuple[str, ...] = ()
     """The nameservers that were queried and did not answer."""
     lacks_ipv6_forwarding: bool = False
+    blocking_firewalls: tuple[str, ...] = ()
     store: Store = field(default_factory=Store)
     """The state of etcd, if this node is a manager."""
     lost_objects: tuple[str, ...] = ()
@@ -119,6 +121,7 @@ def gather(
         clock_offset=now - managers_now,
         nameservers=nameservers,
         lacks_ipv6_forwarding=config is not None and lacks_ipv6_forwarding(),
+        blocking_firewalls=firewalls.find_blocking() if config is not None else (),
         silent_nameservers=tuple(unresponsive(nameservers)) if resolving else (),
         store=inspect_store(config) if config is not None and config.role == "manager" else Store(),
         connections=tuple(connections),

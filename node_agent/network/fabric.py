@@ -179,7 +179,9 @@ class Fabric:
         if self._handles is None:
             self.open()
         with self._lock:
-            self._remove_links()
+            route = self._open_handles.route
+            to_delete = sorted(link.index for link in route.links() if link.kind in ("vxlan", "bridge"))
+            route.run(link_messages.link_delete(index=index) for index in to_delete)
             self._host.remove()
             self.tunnel.remove()
             self.tunnel.keys.forget()
@@ -187,11 +189,6 @@ class Fabric:
             namespaces.drop(self._path)
             with contextlib.suppress(OSError):
                 self._directory.rmdir()
-
-    def _remove_links(self) -> None:
-        links = self._open_handles.route.links()
-        to_delete = sorted(link.index for link in links if link.kind in ("vxlan", "bridge"))
-        self._open_handles.route.run(link_messages.link_delete(index=index) for index in to_delete)
 
     @property
     def _open_handles(self) -> _NamespaceHandles:
@@ -394,6 +391,9 @@ class Fabric:
                 *found,
                 *(f"network {key} cannot be created: {reason}" for key, reason in failed.items()),
             ]
+            if any([self._host.forward(), self._host.forwards6 and self._host.forward(v6=True)]):
+                fixed.append("IP forwarding")
+                self._listing = None  # the rules may have to close more pairs of interfaces
             before = self._list_tables()
             if before != self._listing or not self._listing_confirmed:
                 self._write_tables(self._state)

@@ -7,12 +7,16 @@ table. The rule has to be added to that other table.
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import re
 import subprocess
 from ipaddress import IPv4Network, IPv6Network
+from pathlib import Path
 
 from node_agent.network import nft
+from node_agent.network.plan.rules import TRANSIT
+from pyswarm.errors import PyswarmError
 
 _log = logging.getLogger(__name__)
 
@@ -21,42 +25,77 @@ _DEFAULT_DENY = (
 )
 """Matches a drop policy (Docker, ufw) or a rule that refuses every packet (Oracle Cloud's images). A chain that refuses
 only some packets is left alone, so that its rules also apply to containers."""
-_CHAINS = (
-    ("ip filter", "FORWARD", _DEFAULT_DENY),
-    ("ip6 filter", "FORWARD", _DEFAULT_DENY),
-    ("inet firewalld", "filter_FORWARD", "reject"),
-)
-"""The nftables chains of iptables and firewalld that may block forwarded packets.
-
-Each entry is (table, chain, pattern). The chain blocks forwarded packets if its `nft list` output matches the pattern.
-"""
+_FIREWALLD = "inet firewalld"
+_CHAINS = {"ip filter": "FORWARD", "ip6 filter": "FORWARD", _FIREWALLD: "filter_FORWARD"}
+"""The forward chains of iptables and firewalld, by table."""
 _OUTPUT_DENY = {"ip": rf"{_DEFAULT_DENY}|ip daddr 169\.254\.0\.0/16 ", "ip6": _DEFAULT_DENY}
 """Matches the OUTPUT chains of iptables, by family, that may block the host's connections to containers. Oracle Cloud's
 images reject most output to link-local addresses."""
-_FIREWALLD = "inet firewalld"
+_ANY_LINK = rf"\w+-{TRANSIT}"
 _ZONE = "trusted"
 """The built-in firewalld zone whose interfaces may send anywhere."""
 
 
 def allow_link(rules: nft.Nft, link: str) -> None:
-    """Make the host's own firewalls (iptables, firewalld) accept all traffic from and to the network interface `link`.
-    Idempotent."""
-    for table, chain, pattern in _CHAINS:
-        listing = rules.listing_of_chain(table, chain)
-        if not re.search(pattern, listing) or f'"{link}"' in listing:
+    """Exempt the network interface `link` from the default refusal of iptables and firewalld. Idempotent."""
+    for table, chain in _CHAINS.items():
+        if not re.search(_DEFAULT_DENY, rules.listing_of_chain(table, chain)):
             continue
+        listed = rules.list_rules(table, chain)
+        ours = [handle for handle, rule in listed.items() if _is_exception(rule, link)]
+        # Without the other agents' exceptions, so that two agents do not keep moving theirs.
+        others = {
+            key: rule for key, rule in listed.items() if not _is_exception(rule, f"({link}|{_ANY_LINK})")
+        }
+        refusal = _find_refusal(rules, table, others)
+        order = [*(key for key in listed if key in ours or key in others), None]
+        if ours and order[: order.index(refusal)][-2:] == ours:
+            continue
+        add = f"insert rule {table} {chain} position {refusal}" if refusal else f"add rule {table} {chain}"
+        commands = [f'{add} {side} "{link}" accept' for side in ("oifname", "iifname")]
+        commands += [f"delete rule {table} {chain} handle {handle}" for handle in ours]
         try:
-            rules.run(
-                "\n".join(
-                    f'insert rule {table} {chain} {side} "{link}" accept' for side in ("iifname", "oifname")
-                )
-            )
+            rules.run("\n".join(commands))
         except nft.NftError as exc:
             if table == _FIREWALLD and (_in_zone(rules, link) or _firewall_cmd(f"--add-interface={link}")):
                 continue
             _log.warning(
                 "published ports and outbound connections may be blocked by the firewall %s: %s", table, exc
             )
+
+
+def _is_exception(rule: str, link: str) -> bool:
+    return bool(re.fullmatch(rf'[io]ifname "{link}" (counter.* )?accept', rule))
+
+
+def _find_refusal(rules: nft.Nft, table: str, listed: dict[int, str]) -> int | None:
+    """Return the handle of the rule that starts a chain's default refusal; None if only its policy refuses."""
+    for handle, rule in listed.items():
+        if handle == next(reversed(listed)) and (jump := re.match(r"(counter )?(jump|goto) (\S+)", rule)):
+            rule += rules.listing_of_chain(table, jump[3])  # it may log and drop whatever is left
+        # firewalld refuses inside its zones, and ufw in the chains that follow the user's rules.
+        if table == _FIREWALLD or re.search(rf"{_DEFAULT_DENY}|jump ufw6?-after-logging", rule):
+            return handle
+    return None
+
+
+def find_blocking() -> tuple[str, ...]:
+    """Return the names of the firewalls that refuse to forward by default, and have no rule for the containers."""
+    listings: dict[str, str] = {}
+    with contextlib.suppress(PyswarmError), contextlib.closing(nft.Nft()) as rules:
+        for table, chains in re.findall(r"(?ms)^table (i\w+ \S+) (.*?)^}", rules.run("list chains")):
+            for chain in re.findall(r"chain (\S+) {[^}]*hook forward", chains):
+                if table != _FIREWALLD:  # its exception may be in a zone
+                    listings[f"nftables chain {table} {chain}"] = rules.listing_of_chain(table, chain)
+    for family in ("ip", "ip6"):
+        with contextlib.suppress(OSError, subprocess.SubprocessError):
+            if "filter" in Path(f"/proc/net/{family}_tables_names").read_text():  # or listing would create it
+                command = [f"{family}tables-legacy", "-S", "FORWARD"]
+                listings[command[0]] = subprocess.check_output(command, text=True, timeout=5)
+    deny = rf"{_DEFAULT_DENY}|FORWARD (-j )?(DROP|REJECT)"
+    return tuple(
+        name for name, text in listings.items() if re.search(deny, text) and f"-{TRANSIT}" not in text
+    )
 
 
 def allow_output(rules: nft.Nft, link: str, subnet: IPv4Network | IPv6Network) -> None:
@@ -67,7 +106,7 @@ def allow_output(rules: nft.Nft, link: str, subnet: IPv4Network | IPv6Network) -
     family = "ip" if subnet.version == 4 else "ip6"
     table, rule = f"{family} filter", f'{family} daddr {subnet} accept comment "{link}"'
     listing = rules.listing_of_chain(table, "OUTPUT")
-    if not re.search(_OUTPUT_DENY[family], listing) or rule in listing:
+    if not re.search(_OUTPUT_DENY[family], listing) or re.search(f"daddr {subnet} .*accept", listing):
         return
     try:
         _delete_output_rules(rules, family, link)  # those for an earlier subnet
@@ -77,16 +116,18 @@ def allow_output(rules: nft.Nft, link: str, subnet: IPv4Network | IPv6Network) -
 
 
 def _delete_output_rules(rules: nft.Nft, family: str, link: str) -> None:
-    for handle in rules.handles(f"{family} filter", "OUTPUT", f'accept comment "{link}"'):
-        rules.run(f"delete rule {family} filter OUTPUT handle {handle}")
+    for handle, rule in rules.list_rules(f"{family} filter", "OUTPUT").items():
+        if f'comment "{link}"' in rule:
+            rules.run(f"delete rule {family} filter OUTPUT handle {handle}")
 
 
 def leave(rules: nft.Nft, link: str) -> None:
     """Remove the accept rules for the network interface `link` from the host's own firewalls (iptables, firewalld).
     This undoes `allow_link` and `allow_output`."""
-    for table, chain, _ in _CHAINS:
-        for handle in rules.handles(table, chain, f'"{link}" accept'):
-            rules.run(f"delete rule {table} {chain} handle {handle}")
+    for table, chain in _CHAINS.items():
+        for handle, rule in rules.list_rules(table, chain).items():
+            if _is_exception(rule, link):
+                rules.run(f"delete rule {table} {chain} handle {handle}")
     for family in _OUTPUT_DENY:
         _delete_output_rules(rules, family, link)
     if _in_zone(rules, link):

@@ -104,19 +104,23 @@ class Forwarding:
         """Whether `turn_on` has been applied and not yet undone, even if the host already had IP forwarding enabled."""
         return self._before.exists()
 
-    def turn_on(self, links: Iterable[Link]) -> None:
-        """Enable IP forwarding. `links` are the host's network interfaces, without pyswarm's own."""
+    def turn_on(self, links: Iterable[Link]) -> bool:
+        """Enable IP forwarding, and return whether it was off. `links` are the host's interfaces, without pyswarm's."""
         if self._v6 and not self._conf.exists():  # IPv6 is disabled on this machine
-            return
-        if not self._before.exists():
-            before = self._switch.read_text()
-            if before.strip() == "0":
-                self._closed.write_text("\n".join(_pairs(links)))
-                if self._v6:
-                    self._keep_accepting_advertisements()
+            return False
+        before = self._switch.read_text()
+        was_off = before.strip() == "0"
+        if was_off and not (self.on and self._closed.exists()):
+            # If it was turned off under a running node, other programs' bridges and VPNs need it as before.
+            closed = (link for link in links if not self.on or link.kind not in _ROUTED_KINDS)
+            self._closed.write_text("\n".join(_pairs(closed)))
+            if self._v6:
+                self._keep_accepting_advertisements()
+        if was_off or not self.on:
             self._before.write_text(before)
-        if self._switch.read_text().strip() != "1":
+        if was_off:
             self._switch.write_text("1")
+        return was_off
 
     def _keep_accepting_advertisements(self) -> None:
         """Set accept_ra to 2 where it was 1. Otherwise enabling IPv6 forwarding would make the host ignore router

@@ -217,11 +217,11 @@ class HostSide:
         it."""
         return self._forwarding6.on
 
-    def forward(self, *, v6: bool = False) -> None:
+    def forward(self, *, v6: bool = False) -> bool:
         """Enable IPv4 forwarding on the host, or IPv6 forwarding with `v6`. After enabling IPv6, the caller must call
-        `join` and `write6` to add the IPv6 addresses, routes and nftables rules."""
+        `join` and `write6` to add the IPv6 addresses, routes and nftables rules. Returns whether it was off."""
         links = [link for link in self.route.links() if link.name != self._link]
-        (self._forwarding6 if v6 else self._forwarding).turn_on(links)
+        return (self._forwarding6 if v6 else self._forwarding).turn_on(links)
 
     def write(self, ports: PortPlan) -> None:
         """Rewrite the host's nftables tables, each in one transaction."""

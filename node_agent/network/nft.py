@@ -6,11 +6,10 @@ one thread at a time."""
 
 from __future__ import annotations
 
-import contextlib
 import ctypes
 import re
 import threading
-from collections.abc import Collection, Generator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from node_agent.network.plan.addresses import TRANSIT6_PREFIX, Node
 from node_agent.network.plan.rules import TO_HOST, TRANSIT, TRANSIT_MARK, Ruleset
@@ -195,7 +194,7 @@ def host_base(table: str, transit: str, host_address: str, closed: Sequence[str]
     Connections from the host itself to a published port are masqueraded as the address of `transit`, because a task
     could not reply to 127.0.0.1. Connections from other clients keep their source address. Outbound traffic from
     the overlay namespace is masqueraded as the host. Nothing is forwarded between the pairs of interfaces in
-    `closed`.
+    `closed`. Arriving packets for a loopback address get no DNAT, which would keep the kernel from dropping them.
     """
     return f"""
 table ip {table} {{
@@ -210,7 +209,7 @@ table ip {table} {{
   }}
   chain from_outside {{
     type nat hook prerouting priority -100; policy accept;
-    fib daddr type local jump publish
+    ip daddr != 127.0.0.0/8 fib daddr type local jump publish
   }}
   chain from_here {{
     type nat hook output priority -100; policy accept;
@@ -412,23 +411,14 @@ class Nft:
         except NftError:
             return ""
 
-    def handles(self, family_table: str, chain: str, text: str) -> Sequence[int]:
-        """Return the handles of the chain's rules that contain `text`."""
-        with self._flags(_STATELESS | _HANDLE):
-            listing = self.listing_of_chain(family_table, chain)
-        return [
-            int(line.rpartition("# handle ")[2])
-            for line in listing.splitlines()
-            if text in line and "# handle " in line
-        ]
-
-    @contextlib.contextmanager
-    def _flags(self, flags: int) -> Generator[None]:
-        self._library.nft_ctx_output_set_flags(self._context, flags)
+    def list_rules(self, family_table: str, chain: str) -> dict[int, str]:
+        """Return the chain's rules in order, by handle."""
+        self._library.nft_ctx_output_set_flags(self._context, _STATELESS | _HANDLE)
         try:
-            yield
+            listing = self.listing_of_chain(family_table, chain)
         finally:
             self._library.nft_ctx_output_set_flags(self._context, _STATELESS)
+        return {int(handle): rule for rule, handle in re.findall(r"\t\t(.*) # handle (\d+)", listing)}
 
     def delete(self, family_tables: Sequence[str]) -> None:
         """Remove tables, whether they exist or not."""

@@ -193,12 +193,8 @@ def _key(port: PortConfig) -> tuple[str, str, int]:
 
 def _overlap(one: PortConfig, other: PortConfig) -> bool:
     """Return whether two ports conflict on one node: the same protocol and port, with overlapping addresses."""
-    return _keys_overlap(_key(one), _key(other))
-
-
-def _keys_overlap(one: tuple[str, str, int], other: tuple[str, str, int]) -> bool:
-    hosts = {one[0], other[0]}
-    return one[1:] == other[1:] and (len(hosts) == 1 or "" in hosts)
+    hosts = {bound_host(one.host_ip), bound_host(other.host_ip)}
+    return _key(one)[1:] == _key(other)[1:] and (len(hosts) == 1 or "" in hosts)
 
 
 def _text(port: PortConfig) -> str:

@@ -13,11 +13,12 @@ import contextlib
 import errno
 import logging
 import socket
+import struct
 import sys
 from collections import deque
 from collections.abc import Mapping
 from contextlib import AsyncExitStack
-from typing import cast
+from ipaddress import IPv6Address
 
 from node_agent.network.tcp_proxy import SERVING, Target, TcpProxy, send_port
 from pyswarm.concurrency import Background
@@ -38,7 +39,11 @@ _UDP_IDLE = 60.0
 """Seconds after which an idle UDP client is dropped."""
 _UDP_CLIENTS = 4096
 """The maximum number of UDP clients per port. The one that has been idle longest is evicted."""
+_PKTINFO = struct.Struct("16s4x")
+"""`struct in6_pktinfo`, without the interface: routing chooses it."""
 
+_Client = tuple[tuple[str, int], bytes]
+"""A UDP client, and the address that it called, from which replies must come; empty lets the kernel choose."""
 Port = tuple[str, int]
 """Protocol (`tcp` or `udp`) and number."""
 
@@ -55,7 +60,7 @@ class Relay:
         self._served: dict[Port, Target] = {}
         self._listeners: dict[int, socket.socket] = {}
         """The TCP listeners."""
-        self._datagrams: dict[int, asyncio.DatagramTransport] = {}
+        self._datagrams: dict[int, _Datagrams] = {}
         self._not_served: set[Port] = set()
         """The ports that another program uses on IPv6, kept so that the warning is logged once."""
         self._recent: deque[float] = deque(maxlen=BURST_CONNECTIONS)
@@ -79,7 +84,7 @@ class Relay:
         self._not_served &= wanted.keys()
         for number, port in enumerate([port for port in wanted if port not in self._served], 1):
             try:
-                await self._listen(port, wanted[port])
+                self._listen(port, wanted[port])
                 self._served[port] = wanted[port]
             except OSError as exc:
                 self._warn(port, exc)
@@ -95,13 +100,10 @@ class Relay:
                 "published port %d/%s is not open to IPv6 clients on this node: %s", port[1], port[0], exc
             )
 
-    async def _listen(self, port: Port, target: Target) -> None:
+    def _listen(self, port: Port, target: Target) -> None:
         protocol, number = port
         if protocol == "udp":
-            endpoint = asyncio.get_running_loop().create_datagram_endpoint(
-                lambda: _Datagrams(target), sock=_check_descriptor_reserve(_udp_listener(number))
-            )
-            self._datagrams[number] = (await endpoint)[0]
+            self._datagrams[number] = _Datagrams(_check_descriptor_reserve(_udp_listener(number)), target)
             return
         assert self._proxy is not None, "the TCP proxy is created first"
         listening = _check_descriptor_reserve(
@@ -209,6 +211,7 @@ def _udp_listener(port: int) -> socket.socket:
     listener = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
     try:
         listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+        listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
         listener.setblocking(False)
         listener.bind(("::", port))
     except OSError:
@@ -217,26 +220,27 @@ def _udp_listener(port: int) -> socket.socket:
     return listener
 
 
-class _Datagrams(asyncio.DatagramProtocol):
+class _Datagrams:
     """Proxies one UDP port, with one socket per client so that replies reach the right one."""
 
-    def __init__(self, target: Target) -> None:
+    def __init__(self, listener: socket.socket, target: Target) -> None:
+        self._listener = listener
         self._target = target
         self._loop = asyncio.get_running_loop()
-        self._clients: dict[tuple[str, int], tuple[socket.socket, asyncio.TimerHandle]] = {}
+        self._clients: dict[_Client, tuple[socket.socket, asyncio.TimerHandle]] = {}
         """Ordered with the longest idle client first."""
+        self._loop.add_reader(listener, self._forward_request)
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast("asyncio.DatagramTransport", transport)
-
-    def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
-        known = self._clients.get(addr)
-        upstream = known[0] if known is not None else self._open(addr)
-        self._reset_idle_timer(addr, upstream)
+    def _forward_request(self) -> None:
         with contextlib.suppress(OSError):  # there is no listener: drop the packet, as UDP does
+            data, ancillary, _, sender = self._listener.recvmsg(65536, socket.CMSG_SPACE(_PKTINFO.size))
+            (called,) = _PKTINFO.unpack(ancillary[0][2])
+            client = sender, b"" if IPv6Address(called).is_multicast else called
+            upstream = self._clients[client][0] if client in self._clients else self._open(client)
+            self._reset_idle_timer(client, upstream)
             upstream.send(data)
 
-    def _open(self, client: tuple[str, int]) -> socket.socket:
+    def _open(self, client: _Client) -> socket.socket:
         if len(self._clients) >= _UDP_CLIENTS:
             self._close_client(next(iter(self._clients)))
         upstream = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
@@ -244,23 +248,26 @@ class _Datagrams(asyncio.DatagramProtocol):
         self._loop.add_reader(upstream, self._forward_reply, client, upstream)
         return upstream
 
-    def _forward_reply(self, client: tuple[str, int], upstream: socket.socket) -> None:
+    def _forward_reply(self, client: _Client, upstream: socket.socket) -> None:
         with contextlib.suppress(OSError):
-            self._transport.sendto(upstream.recv(65536), client)
+            source = socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, _PKTINFO.pack(client[1])
+            self._listener.sendmsg([upstream.recv(65536)], [source], 0, client[0])
             self._reset_idle_timer(client, upstream)
 
-    def _reset_idle_timer(self, client: tuple[str, int], upstream: socket.socket) -> None:
+    def _reset_idle_timer(self, client: _Client, upstream: socket.socket) -> None:
         """Restart the client's idle timer."""
         if known := self._clients.pop(client, None):
             known[1].cancel()
         self._clients[client] = upstream, self._loop.call_later(_UDP_IDLE, self._close_client, client)
 
-    def _close_client(self, client: tuple[str, int]) -> None:
+    def _close_client(self, client: _Client) -> None:
         upstream, timer = self._clients.pop(client)
         timer.cancel()
         self._loop.remove_reader(upstream)
         upstream.close()
 
-    def connection_lost(self, exc: Exception | None) -> None:
+    def close(self) -> None:
+        self._loop.remove_reader(self._listener)
+        self._listener.close()
         for client in list(self._clients):
             self._close_client(client)

@@ -136,3 +136,39 @@ report()
 def test_the_host_reaches_its_containers_through_an_output_chain(rules: str, expected: list[str]) -> None:
     command = ["unshare", "--net", "sh", "-ec", f'{_LINK}{rules}\n"$0" -c "$1"', sys.executable, _SEND]
     assert subprocess.check_output(command, text=True).splitlines() == expected
+
+
+def _run_script(script: str) -> list[str]:
+    call = 'call() { "$0" -c "from node_agent.network.firewalls import *\n$1"; }\n'
+    command = ["unshare", "--net", "sh", "-ec", call + script, sys.executable]
+    return subprocess.check_output(command, text=True).splitlines()
+
+
+@pytest.mark.parametrize("last", ["", "DROP", "LOGDROP", "ufw-after-logging-forward"])
+def test_the_exception_moves_between_explicit_denials_and_the_default_refusal(last: str) -> None:
+    refusal = [f"-A FORWARD -j {last}"] if last else []
+    listing = _run_script(f"""
+        iptables -N ufw-after-logging-forward; iptables -N LOGDROP; iptables -A LOGDROP -j DROP
+        iptables -P FORWARD DROP
+        iptables -A FORWARD -o a-up -j ACCEPT; iptables -A FORWARD -i a-up -j ACCEPT
+        iptables -A FORWARD -s 192.0.2.1 -j DROP
+        {"".join(f"iptables {rule}" for rule in refusal)}
+        call "for link in 'a-up', 'b-up', 'a-up': allow_link(nft.Nft(), link)"
+        iptables -S FORWARD""")
+    accepted = [f"-A FORWARD -{side} {agent}-up -j ACCEPT" for agent in "ab" for side in "oi"]
+    assert listing[1:] == ["-A FORWARD -s 192.0.2.1/32 -j DROP", *accepted, *refusal]
+
+
+def test_firewalls_without_an_exception_are_named() -> None:
+    assert _run_script("""
+        iptables -P FORWARD DROP; iptables-legacy -P FORWARD DROP
+        nft 'table inet own { chain through { type filter hook forward priority 0; policy drop; }; }'
+        call "allow_link(nft.Nft(), 'a-up'); print(*find_blocking(), sep=', ')"
+    """) == ["nftables chain inet own through, iptables-legacy"]
+
+
+def test_a_restored_output_exception_is_not_added_again() -> None:
+    assert _run_script("""
+        allow="allow_output(nft.Nft(), 'a-up', IPv4Network('192.0.2.0/24'))"
+        iptables -P OUTPUT DROP; call "$allow"; iptables-save | iptables-restore; call "$allow"
+        iptables -S OUTPUT | grep -c a-up""") == ["1"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 import subprocess
 from collections.abc import AsyncIterator
 from contextlib import closing
@@ -141,3 +142,45 @@ async def test_tasks_call_out_and_serve_on_a_host_without_an_ipv4_route(lab: Lab
             machine.in_task("web", lambda: tcp("203.0.113.1"))
         assert lab.in_outside(lambda: tcp(HERE6, 8080)).startswith("web ")
     assert await machine.call("repair") == []
+
+
+async def _publish(lab: Lab, **port: str) -> Machine:
+    (machine,), net = lab.machines, Net("n1", 4097, "10.0.1.0/24")
+    net.member("web", "web", machine, 10)
+    web = task("web", net)
+    await machine.call("apply", tables(net), [ingress_port(net, 8080, ["web"], **port)], by_id(web))
+    await machine.call("attach", web)
+    return machine
+
+
+async def test_repair_turns_forwarding_on_again(lab: Lab) -> None:
+    machine = await _publish(lab)
+    machine.inside(lambda: namespaces.write_sysctls({"net/ipv4/ip_forward": "0"}))
+    assert "IP forwarding" in await machine.call("repair")
+    with echo(machine, "web"):
+        assert lab.in_outside(lambda: tcp(machine.addr, 8080)) == f"web {OUTSIDE}"
+
+
+async def test_a_loopback_port_is_closed_to_a_neighbour(lab: Lab) -> None:
+    machine = await _publish(lab, host_ip="127.0.0.1")
+    route = f"ip address flush dev lo; ip route add 127.0.0.1 via {machine.addr}"
+    lab.in_outside(lambda: namespaces.write_sysctls({"net/ipv4/conf/all/route_localnet": "1"}))
+    lab.in_outside(lambda: subprocess.run(["sh", "-ec", route], check=True))
+    with echo(machine, "web"):
+        assert machine.inside(lambda: tcp("127.0.0.1", 8080)).startswith("web ")
+        with pytest.raises(TimeoutError):
+            lab.in_outside(lambda: tcp("127.0.0.1", 8080, timeout=0.5))
+
+
+async def test_udp_replies_come_from_the_ipv6_address_that_was_called(lab: Lab) -> None:
+    machine, second = await _publish(lab, protocol="udp"), f"{HERE6}:2"
+    machine.inside(lambda: (have_address6(HERE6), have_address6(second)))
+    lab.in_outside(lambda: have_address6(OUTSIDE6))
+    with (
+        echo(machine, "web"),
+        lab.in_outside(lambda: socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)) as client,
+    ):
+        client.settimeout(10)
+        for address in (HERE6, second):
+            client.sendto(b"hello", (address, 8080))
+            assert client.recvfrom(100)[1][0] == address

@@ -127,3 +127,10 @@ def test_an_anonymous_volume_is_shown_by_its_service_and_path(replica, shown):
     )
     (volume,) = summary([UP], volumes=[replace(record, node_id="n1")]).volumes
     assert (volume.name, volume.display_name) == (record.spec.name, shown)
+
+
+@pytest.mark.parametrize(("host_ip", "is_closed"), [("::1", True), ("fd00::1", True), ("::", False)])
+def test_a_port_on_one_ipv6_address_is_shown_as_closed(host_ip, is_closed):
+    port = PortConfig(target_port=80, published_port=8080, host_ip=host_ip)
+    (address,) = summary([UP], member(endpoint=EndpointSpec(ports=(port,)))).addresses
+    assert ("not open" in address.note, address.link) == (is_closed, not is_closed)
