@@ -359,6 +359,11 @@ def correct_hint(error: PyswarmError) -> None:
         error.hint = app.hints.pop(error.name)(error.hint)
 
 
+def warn_of_ignored(machine: str, flags: Sequence[str]) -> None:
+    if flags:
+        warn(f"warning: {machine} is already a node, and keeps its settings: not applying {' '.join(flags)}")
+
+
 def warn(text: str) -> None:
     """Print one line to standard error."""
     click.echo(text, err=True)

@@ -672,9 +672,12 @@ class Client:
         )
         await self._stub.unary(methods.ROTATE_CA, request)
 
-    async def unlock_key(self, *, rotate: bool = False) -> str:
+    async def unlock_key(self, *, rotate: bool = False, on_warning: Callable[[str], object] = str) -> str:
         """Return the managers' unlock key, or "" if autolock is disabled."""
-        return (await self._stub.unary(methods.UNLOCK_KEY, api.UnlockKeyRequest(rotate=rotate))).key
+        response = await self._stub.unary(methods.UNLOCK_KEY, api.UnlockKeyRequest(rotate=rotate))
+        if error := response.write_error:
+            on_warning(f"warning: the leader cannot use this key yet ({error}): keep any previous key too")
+        return response.key
 
     async def unlock(self, key: str) -> None:
         """Unlock this machine's manager with the autolock key. Raises Invalid if the key is malformed, PermissionDenied

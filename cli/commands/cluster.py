@@ -274,7 +274,8 @@ def _init_here(
         ports=Ports(join=join_port, api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port),
         **flags,
     )
-    result = init_machine(options)
+    settings = given_flags(without=("force_new_cluster", "advertise_addr", "state", "run"))
+    result = init_machine(options, settings)
     click.echo(f"Swarm initialized: current node ({result.node_id}) is now a manager.\n")
     if result.root_replaced:
         click.echo(
@@ -388,10 +389,9 @@ def leave(force: bool, purge: bool, abandon_volumes: bool) -> None:
     from cli.pruning import confirm_loss
 
     app = current_app()
-    announce = partial(confirm_loss, force=force)
-    for warning in leaving.leave(
-        app.state_dir, app.run_dir, force=force, purge=purge, abandon=abandon_volumes, announce=announce
-    ):
+    announce, confirm = partial(confirm_loss, force=force), partial(confirm_loss, force=False)
+    leave_node = partial(leaving.leave, app.state_dir, app.run_dir, announce=announce, confirm=confirm)
+    for warning in leave_node(force=force, purge=purge, abandon=abandon_volumes):
         warn(warning)
     click.echo("Node left the swarm.")
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import connected, show_warning
+from cli.app import connected, show_warning, warn
 from cli.commands.leader_version import require_new_leader
 from cli.lazy import Entry, LazyGroup
 from cli.output.autolock import UNLOCK_HINT
@@ -178,7 +178,7 @@ async def update(
     if changes.get("ui_addr"):
         click.echo(UI_HINT.format(port=changes["ui_addr"].rpartition(":")[2]))
     if changes.get("autolock") and not cluster.spec.autolock:
-        click.echo(UNLOCK_HINT.format(key=await client.unlock_key()), nl=False)
+        click.echo(UNLOCK_HINT.format(key=await client.unlock_key(on_warning=warn)), nl=False)
     if mode:
         from cli.output.encryption import follow_switch
 

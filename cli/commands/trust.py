@@ -100,7 +100,8 @@ def format_rotation(rotation: Rotation) -> str:
         bar = ("=" * filled + ">")[:BAR].ljust(BAR)
         lines.append(f"  rotated {label + ':':<18} [{bar}] {count}/{rotation.nodes} nodes")
     lines += [
-        f"  waiting for {name}, which is down: if it does not come back, run `pyswarm node rm {name}`"
+        f"  waiting for {name}, which is down: if it does not come back, run `pyswarm node rm {name}` "
+        "(demote a manager first)"
         for name in rotation.waiting
     ]
     if 0 < len(rotation.behind) <= MAX_NAMED_NODES:
@@ -202,7 +203,7 @@ async def _follow(client: Client, *, quiet: bool) -> None:
 @connected
 async def unlock_key(client: Client, quiet: bool, rotate: bool) -> None:
     """Show or rotate the key that unlocks managers after a restart."""
-    key = await client.unlock_key(rotate=rotate)
+    key = await client.unlock_key(rotate=rotate, on_warning=warn)
     if not key:
         raise Conflict("no unlock key is set: enable autolock with `pyswarm swarm update --autolock=true`")
     if quiet:

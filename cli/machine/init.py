@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from cli.app import warn
+from collections.abc import Sequence
+
+from cli.app import warn, warn_of_ignored
 from cli.machine.initializing import InitOptions, InitResult, create_cluster
 from cli.machine.unlock_key import read_unlock_key
 from cli.pruning import confirm_loss
 
 
-def init(options: InitOptions) -> InitResult:
-    """Create a cluster or, with `force_new_cluster` on an existing node, recover its cluster."""
+def init(options: InitOptions, flags: Sequence[str] = ()) -> InitResult:
+    """Create a cluster or, with `force_new_cluster` on an existing node, recover its cluster, ignoring `flags`."""
     if options.force_new_cluster and (options.state_dir / "node.json").exists():
+        warn_of_ignored("this machine", flags)
         return recover(options)
+    if options.force_new_cluster:
+        warn(f"warning: {options.state_dir} has no cluster to recover: creating an empty one")
     return create_cluster(options)
 
 

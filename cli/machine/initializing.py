@@ -6,6 +6,7 @@ attempt starts clean. The daemons run under systemd if that is the init system, 
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import errno
 import ipaddress
@@ -24,6 +25,7 @@ from typing import TYPE_CHECKING, Any
 from cli.machine import disk, leaving
 from cli.machine.privileges import ALTERNATIVES, missing_privilege
 from pyswarm import hostport
+from pyswarm.client import Client
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
@@ -31,6 +33,7 @@ from pyswarm.host.addresses import family, is_local, source_towards
 from pyswarm.host.daemons import choose_service_manager, last_log_lines, start, stop
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
 from pyswarm.moved import moved_names
+from pyswarm.objects import Cluster, Node, NodeState
 from pyswarm.specs import ClusterSpec, EncryptionMode, ExternalCA, NodeSpec, RaftSettings
 
 ANY_ADDRESS = "0.0.0.0"
@@ -142,7 +145,6 @@ def create_cluster(
     check_ports(config)
     from cli.machine import state_backups as state_backup
     from manager import bootstrap
-    from pyswarm.objects import Cluster
 
     backup = state_backup.read(options.restore, options.passphrase) if options.restore else None
     created = not options.state_dir.exists()
@@ -446,15 +448,11 @@ def _port_in_use(address: str, port: int, flag: str) -> bool:
 
 
 def wait_ready(config: NodeConfig, *, unlocking: bool = False) -> InitResult:
-    import asyncio
-
     return asyncio.run(_ready(config, unlocking))
 
 
 async def _ready(config: NodeConfig, unlocking: bool) -> InitResult:
     """Wait until the manager reports this node as ready. Raises Unavailable with the daemons' last log lines."""
-    import asyncio
-
     watch = daemons.watch_startup(config, daemons.START_TIMEOUT)
     started_at = time.monotonic()
     while True:
@@ -478,9 +476,6 @@ async def _ready(config: NodeConfig, unlocking: bool) -> InitResult:
 
 
 async def _result_if_ready(config: NodeConfig) -> InitResult | None:
-    from pyswarm.client import Client
-    from pyswarm.objects import Node, NodeState
-
     async with Client.local(config.socket, timeout=READY_CALL_TIMEOUT) as client:
         if (await client.get(Node, "self")).status.state != NodeState.READY:
             return None

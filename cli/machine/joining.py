@@ -114,14 +114,14 @@ def _wait_manages(config: NodeConfig) -> None:
         )
 
 
+def is_registration_decided(config: NodeConfig) -> bool:
+    return config.session_file.exists() or nodeconfig.registration_problem(config).lasting
+
+
 def _wait_registered(config: NodeConfig) -> None:
     """Wait until the agent has a session with a manager."""
-
-    def is_decided() -> bool:
-        return config.session_file.exists() or nodeconfig.registration_problem(config).lasting
-
     leftover = f"The cluster keeps a record of the attempt: remove it with `pyswarm node rm --force {config.node_id}`"
-    if failure := daemons.wait_until(config, is_decided, REGISTER_TIMEOUT):
+    if failure := daemons.wait_until(config, lambda: is_registration_decided(config), REGISTER_TIMEOUT):
         raise Unavailable(
             f"the agent has not registered with a manager ({failure}), so this machine has not joined. "
             f"{leftover}\n{daemons.last_log_lines(config)}"
@@ -180,9 +180,10 @@ async def _fetch_root_ca(target: str, host: str, port: int) -> tuple[str, str]:
     while True:
         try:
             return (await _call(target, leaf.encode(), methods.GET_ROOT_CA, Empty())).cert, leaf
-        except Unavailable:
+        except Unavailable as error:
             if time.monotonic() > deadline:
-                raise
+                hint = f"is {hostport.join(host, port)} its join port ({nodeconfig.Ports().join} by default)?"
+                raise Unavailable(f"{error}: {hint}") from None
         await asyncio.sleep(RETRY)
         with suppress(Unavailable):  # the manager may be restarting
             leaf = await asyncio.to_thread(_certificate_of, host, port)
@@ -225,11 +226,8 @@ def _certificate_of(host: str, port: int) -> str:
 
 async def _call(target: str, ca: bytes, method: Unary[RequestT, ResponseT], request: RequestT) -> ResponseT:
     """Make one call on a new connection. Raises Unavailable immediately if the connection fails."""
-    opened = channel(target, tls=TLS(ca=ca))
-    try:
+    async with channel(target, tls=TLS(ca=ca)) as opened:
         return await Stub(opened, TIMEOUT).unary(method, request, wait=False)
-    finally:
-        await opened.close(None)
 
 
 def _write(config: NodeConfig, admission: Admission) -> None:

@@ -13,6 +13,7 @@ import asyncio
 import contextlib
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -20,18 +21,22 @@ from pathlib import Path
 from typing import TypeVar
 
 from cli.machine import disk
-from cli.machine.volume_guard import check_volumes
+from cli.machine.volume_guard import POLL_INTERVAL, check_volumes
 from cli.output.drain import show_drain
 from cli.output.status_line import StatusLine
+from manager.raft.addresses import voters
 from pyswarm.api import Empty, methods
 from pyswarm.api.methods import Unary
+from pyswarm.client import Client
 from pyswarm.clock import SystemClock
-from pyswarm.errors import Conflict, Fatal, NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Fatal, Locked, NotFound, PyswarmError, Unavailable
 from pyswarm.host import clones, nodeconfig, tmpfs
 from pyswarm.host.daemons import choose_service_manager, delete, stop, wait_until
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.objects import Node
 from pyswarm.operations.dns_withdrawal import wait_until_withdrawn
 from pyswarm.transport.leader_search import LeaderSearch
+from pyswarm.transport.rpc import TLS, Stub, channel
 
 T = TypeVar("T")
 
@@ -39,6 +44,8 @@ DEMOTE_TIMEOUT = 60.0
 """Seconds to wait for a leaving manager to become a worker. Only idle time counts: the timer does not run while the
 node's daemons use the CPU or wait for the disk.
 """
+SUCCESSOR_TIMEOUT = 60.0
+"""Seconds for which the only voting manager waits for a promoted node to vote."""
 NOTIFY_TIMEOUT = 5.0
 """Seconds that each manager has to acknowledge that this node has left."""
 KEPT = ("volumes", "images", "images-conf")
@@ -53,6 +60,7 @@ def leave(
     purge: bool = False,
     abandon: bool = False,
     announce: Callable[[Sequence[str]], object] = list,
+    confirm: Callable[[Sequence[str]], object] = list,
 ) -> Sequence[str]:
     """Take this node out of its cluster: stop the daemons, remove containers and networks, and delete the node's
     identity.
@@ -62,7 +70,7 @@ def leave(
 
     Volumes and images are deleted only if `purge` is set. Before anything changes, `announce` is called with a warning
     for each volume that will be deleted or that services need. It can cancel the operation by raising an
-    exception.
+    exception. So can `confirm`, which gets a warning if the other managers would lose their quorum.
     """
     try:
         config = nodeconfig.load(state)
@@ -78,8 +86,12 @@ def leave(
             raise
         config = _recover_settings(state, run)
     if config.role == "manager" and not force:
-        raise Conflict(asyncio.run(_manager_leave_error(config)))
+        raise Conflict(_manager_leave_error(config))
     clone = clones.is_clone(config.run)  # it must not resign or leave in the original's name
+    resigns = config.role == "manager" and not clone and not nodeconfig.registration_problem(config).lasting
+    successors = _wait_for_successors(config) if resigns else []
+    if loss := _quorum_loss(successors or []):
+        confirm([loss])
     needed: list[str] = []
     status = StatusLine(sys.stderr, SystemClock())
     if not clone and any((state / "agent" / "volumes").glob("[!.]*/_data")):
@@ -93,13 +105,16 @@ def leave(
     if not clone and any((config.run / "agent" / "proxy").glob("*.pid")):  # only a proxy has visitors
         wait = partial(wait_until_withdrawn, partial(_call_leader, config, methods.WITHDRAW))
         dns = asyncio.run(show_drain(wait, status))
+    has_others = set(config.managers) - {config.api_address} if successors is None else successors
     warnings: list[str] = []
-    if config.role == "manager" and not clone and not nodeconfig.registration_problem(config).lasting:
+    if has_others and not loss:  # otherwise the leader would refuse
         config = _resign(config, warnings)
     stop(config)
     take_down(config, purge=purge)
-    if not clone and asyncio.run(_notify_managers(config)):
-        warnings = []
+    if not clone:
+        own = config.api_address if config.role == "manager" else ""
+        with contextlib.suppress(PyswarmError):  # the managers then notice the missing heartbeats
+            asyncio.run(_call_leader(config, methods.LEAVE, skip=own))
     forget(config, purge=purge)
     return [*dns, *warnings]
 
@@ -144,91 +159,87 @@ def _recover_settings(state: Path, run: Path) -> NodeConfig:
 # ------------------------------------------------------------------------------------------ a manager
 
 
-async def _manager_leave_error(config: NodeConfig) -> str:
-    """Return the error for a manager that leaves without --force, modelled on Swarm's."""
-    from pyswarm.client import Client
-    from pyswarm.objects import Node
+async def _other_managers(config: NodeConfig) -> list[Node] | None:
+    """Return the other managers, including those that do not vote yet, or None if the leader does not answer."""
+    with contextlib.suppress(PyswarmError):
+        async with Client.local(config.socket, timeout=2 * NOTIFY_TIMEOUT) as client:
+            return [n for n in await client.nodes() if n.spec.role == "manager" and n.id != config.node_id]
 
+
+def _wait_for_successors(config: NodeConfig) -> list[Node] | None:
+    """Return the other voters, or None if unknown. Waits while all others are joining: they lack the state."""
+    deadline = time.monotonic() + SUCCESSOR_TIMEOUT
+    others = asyncio.run(_other_managers(config)) if config.socket.exists() else None
+    while others and not voters(others):
+        if time.monotonic() >= deadline:
+            raise Conflict(
+                f"only this manager has the cluster's state: leave when `pyswarm node ls` shows "
+                f"{others[0].hostname_or_id} as Reachable or, to erase the cluster, demote that node first"
+            )
+        time.sleep(POLL_INTERVAL)
+        others = asyncio.run(_other_managers(config)) or others
+    return None if others is None else voters(others)
+
+
+def _quorum_loss(remaining: Sequence[Node]) -> str | None:
+    """Return a warning if these voting managers have no quorum by themselves."""
+    lost = [n for n in remaining if n.manager_status and n.manager_status.reachability != "reachable"]
+    if not lost or 2 * len(lost) < len(remaining):
+        return None
+    names = ", ".join(sorted(n.hostname_or_id for n in lost))
+    return (
+        f"The managers would have no quorum ({names} cannot be reached): bring those back, or demote them, first. "
+        "`--force` leaves anyway, and makes the swarm inaccessible until `pyswarm init --force-new-cluster`"
+    )
+
+
+def _manager_leave_error(config: NodeConfig) -> str:
+    """Return the error for a manager that leaves without --force, modelled on Swarm's."""
     text = "you are attempting to leave the swarm on a node that is participating as a manager. "
-    try:
-        async with Client.local(config.socket, timeout=NOTIFY_TIMEOUT) as client:
-            local_node = await client.get(Node, "self")
-            managers = [n for n in await client.nodes() if n.manager_status and n.manager_status.raft_id]
-    except PyswarmError:
+    if (others := asyncio.run(_other_managers(config))) is None:
         return text + "The managers cannot be reached to check the quorum: use `--force` to leave anyway"
-    remaining = [n for n in managers if n.id != local_node.id]
-    if not remaining:
+    if not others:
         return text + (
             "Removing the last manager erases all current state of the swarm. Use `--force` to leave anyway"
         )
-    text += f"Removing it leaves {len(remaining)} managers out of {len(managers)}. "
-    lost = [n for n in remaining if n.manager_status and n.manager_status.reachability != "reachable"]
-    if 2 * len(lost) >= len(remaining):
-        names = ", ".join(sorted(n.hostname_or_id for n in lost))
-        return text + (
-            f"The managers would have no quorum ({names} cannot be reached): bring those back, or demote them, first. "
-            "`--force` leaves anyway, and makes the swarm inaccessible"
-        )
-    return text + "Demote it first (`pyswarm node demote self`), or use `--force` to demote it and leave"
+    text += f"Removing it leaves {len(others)} managers out of {len(others) + 1}. "
+    advice = "Demote it first (`pyswarm node demote self`), or use `--force` to demote it and leave"
+    return text + (_quorum_loss(voters(others)) or advice)
 
 
 def _resign(config: NodeConfig, warnings: list[str]) -> NodeConfig:
-    """Demote this manager and wait until it is a worker, if there are other managers. Errors go to `warnings`."""
-    if all(address == config.api_address for address in config.managers):
-        return config
+    """Demote this manager and wait until it is a worker. Raises a refusal; other errors go to `warnings`."""
     try:
-        if not asyncio.run(_demote_self(config)):
-            return config
+        asyncio.run(_demote_self(config))
         if failure := wait_until(
             config, lambda: nodeconfig.load(config.state).role == "worker", DEMOTE_TIMEOUT
         ):
             raise Unavailable(f"this manager was not demoted: {failure}")
     except PyswarmError as error:
+        if isinstance(error, Conflict) and not isinstance(error, Locked):
+            raise
         warnings.append(
             f"the other managers still count this node as a manager ({error}): on one of them, run "
-            f"`pyswarm node demote {config.node_id}` and `pyswarm node rm {config.node_id}`"
+            f"`pyswarm node demote {config.node_id}` and `pyswarm node rm {config.node_id}` or, "
+            "if they have no quorum, `pyswarm init --force-new-cluster`"
         )
         return config
     return nodeconfig.load(config.state)
 
 
-async def _demote_self(config: NodeConfig) -> bool:
-    """Request this node's demotion. Return False if it is the last manager."""
-    from pyswarm.client import Client
-    from pyswarm.objects import Node
-
+async def _demote_self(config: NodeConfig) -> None:
     async with Client.local(config.socket, timeout=2 * NOTIFY_TIMEOUT) as client:
         node = await client.get(Node, "self")
-        if node.spec.role != "manager":
-            return True
-        if not any(n.spec.role == "manager" and n.id != node.id for n in await client.nodes()):
-            return False
         await client.update(node, replace(node.spec, role="worker"))
-    return True
 
 
 # ------------------------------------------------------------------------------------------ any node
-
-
-async def _notify_managers(config: NodeConfig) -> bool:
-    """Notify the managers that this node has left, and return whether one of them acknowledged it.
-
-    Always returns False if this node is a manager that has not been demoted.
-    """
-    own = config.api_address if config.role == "manager" else ""
-    try:
-        await _call_leader(config, methods.LEAVE, skip=own)
-    except PyswarmError:
-        return False
-    return config.role != "manager"
 
 
 async def _call_leader(config: NodeConfig, method: Unary[Empty, T], *, skip: str = "") -> T:
     """Call the leader with this node's certificate, trying every manager except `skip`.
 
     If all fail, raises the last one's error."""
-    from pyswarm.transport.rpc import TLS, Stub, channel
-
     tls = TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
     failure: PyswarmError = Unavailable("this node knows no manager")
     search = LeaderSearch((*config.managers, *([config.api_address] if config.role == "manager" else [])))

@@ -6,6 +6,7 @@ import ssl
 from pathlib import Path
 
 from cli.machine import initializing
+from cli.machine.joining import is_registration_decided
 from cli.machine.privileges import check_privileges
 from pyswarm import hostport
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
@@ -26,11 +27,7 @@ def rejoin(state: Path, remote: str, *, force: bool) -> NodeConfig:
     address = check(config, remote, force=force)
     tmpfs.ensure(config.run)
     _restart(config, [address], {})
-
-    def is_decided() -> bool:
-        return config.session_file.exists() or nodeconfig.registration_problem(config).lasting
-
-    failure = daemons.wait_until(config, is_decided, TIMEOUT)
+    failure = daemons.wait_until(config, lambda: is_registration_decided(config), TIMEOUT)
     if config.session_file.exists():
         return config
     problem = nodeconfig.registration_problem(config)
@@ -52,7 +49,10 @@ def check(config: NodeConfig, remote: str, *, force: bool) -> str:
     if not host:
         raise Invalid(f"invalid address {remote!r}: use the address that `pyswarm restore` printed")
     if config.role != "worker":
-        raise Conflict(f"this node was a manager, whose certificate a restore revokes: {JOIN_AGAIN}")
+        raise Conflict(
+            "this node is a manager, and leaving erases its copy of the cluster's state. Only if the cluster has been "
+            f"restored on another machine, {JOIN_AGAIN}"
+        )
     port = port or Ports().api
     host = initializing.resolve_manager(host, port)
     address = hostport.join(host, port)

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import click
 
-from cli.app import App, warn
+from cli.app import App, warn, warn_of_ignored
 from cli.output.address_pools import pool_hint
 from cli.output.autolock import UNLOCK_HINT
 from cli.ssh import checks, firewall, payload
@@ -110,6 +110,8 @@ def init(app: App, address: Address, request: Request, *, context: str, data_pat
         )
     elif "--force-new-cluster" in request.flags:
         job = _Job(server, facts, "Recreating the cluster", ["init", *request.flags])
+    if facts.member is not None:
+        warn_of_ignored(address.host, [flag for flag in request.flags if flag != "--force-new-cluster"])
     needed = firewall.ports(request.manager_ports, data_path_port)
     _provision([job], request, needed, progress, concurrency=1)
     if is_new_context:
@@ -252,6 +254,8 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
             join = ["join", "--token", "-", *_external(server, request), *request.flags, *remote]
             jobs.append(_Job(server, facts, f"Joining as a {role}", join, token))
         elif any(node.id == facts.member.node_id for node in cluster.nodes):
+            promotion = ["--role=manager"] if role == "manager" and facts.member.role != role else []
+            warn_of_ignored(address.host, [*promotion, *request.flags])
             jobs.append(_start_job(server, facts))
         else:
             membership = "was removed from this" if facts.member.cluster_id == cluster.id else "is in another"

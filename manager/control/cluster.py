@@ -168,10 +168,14 @@ class ClusterService:
 
         if request.rotate:
             await self.controller.submit(self.permissions.authorized(peer, rotate))
-        cluster = await self.controller.read_latest(cluster_of)
-        if request.rotate:
+        # After the commit, nothing may fail and hide the new key, so etcd is not asked again.
+        cluster = await (self.controller.read if request.rotate else self.controller.read_latest)(cluster_of)
+        key = self.manager.unlock_key(cluster)
+        try:
             self.manager.apply_autolock(cluster)
-        return UnlockKeyResponse(key=self.manager.unlock_key(cluster))
+        except OSError as error:
+            return UnlockKeyResponse(key=key, write_error=str(error))
+        return UnlockKeyResponse(key=key)
 
 
 def cluster_of(view: View) -> Cluster:

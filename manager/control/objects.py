@@ -42,7 +42,7 @@ from pyswarm.api import (
 )
 from pyswarm.backups.reference import BackupReference
 from pyswarm.clock import Clock, encode_id
-from pyswarm.errors import Conflict, Invalid
+from pyswarm.errors import Conflict, Fatal, Invalid
 from pyswarm.objects import Cluster, Config, Kind, Node, Object, Secret, Service, Volume
 from pyswarm.rules.tasks import last_made
 from pyswarm.specs import ClusterSpec
@@ -162,7 +162,11 @@ class ObjectService:
             mutation = await self.inventory.guarded(mutation)
         updated = await self.controller.submit(mutation)
         if isinstance(updated, Cluster):
-            self.manager.apply_autolock(await self.controller.read(cluster_of))
+            try:
+                self.manager.apply_autolock(await self.controller.read(cluster_of))
+            except OSError as error:
+                if not updated.spec.autolock:  # otherwise the client must go on to fetch the new key
+                    raise Fatal(f"updated, but the leader still needs its unlock key: {error}") from None
         return box(updated)
 
     def _update(self, tx: Transaction, request: UpdateRequest, peer: Peer) -> Object:

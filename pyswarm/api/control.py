@@ -232,6 +232,8 @@ class UnlockKeyRequest(Message):
 class UnlockKeyResponse(Message):
     key: str = ""
     """`SWMKEY-1-...`; "" when managers are not locked."""
+    write_error: str = ""
+    """Why the leader has not encrypted its keys with this key yet. It keeps trying."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -220,10 +220,12 @@ class UnlockKeyRequest(_message.Message):
     def __init__(self, rotate: _Optional[bool] = ...) -> None: ...
 
 class UnlockKeyResponse(_message.Message):
-    __slots__ = ("key",)
+    __slots__ = ("key", "write_error")
     KEY_FIELD_NUMBER: _ClassVar[int]
+    WRITE_ERROR_FIELD_NUMBER: _ClassVar[int]
     key: str
-    def __init__(self, key: _Optional[str] = ...) -> None: ...
+    write_error: str
+    def __init__(self, key: _Optional[str] = ..., write_error: _Optional[str] = ...) -> None: ...
 
 class JoinTokensResponse(_message.Message):
     __slots__ = ("worker", "manager", "addresses")

@@ -91,7 +91,7 @@ def test_an_autolock_change_is_applied_before_its_command_returns(
     swarm("swarm", "update", "--autolock=true")
     keys = [swarm("unlock-key", "-q", *flags).stdout.strip() for flags in ([], ["--rotate"])]
     swarm("swarm", "update", "--autolock=false")
-    assert applied_keys == [*keys, ""]
+    assert list(dict.fromkeys(applied_keys)) == [*keys, ""]
 
 
 def test_the_unlock_key(swarm: CliManager) -> None:
@@ -111,3 +111,17 @@ def test_the_unlock_key(swarm: CliManager) -> None:
     )
     swarm("swarm", "update", "--autolock=false")
     assert cluster(swarm).unlock_key == b""
+
+
+class FullDisk(list[str]):
+    def append(self, key: str) -> None:
+        super().append(key)
+        raise OSError("No space left on device")
+
+
+@pytest.mark.parametrize("applied_keys", [FullDisk()])
+def test_a_full_disk_hides_no_committed_key(swarm: CliManager, applied_keys: list[str]) -> None:
+    for command in ("swarm update --autolock=true", "unlock-key --rotate -q"):
+        result = swarm(*command.split())
+        assert applied_keys[-1] in result.stdout and "keep any previous key" in result.stderr
+    assert "still needs its unlock key" in swarm("swarm", "update", "--autolock=false", code=1).stderr

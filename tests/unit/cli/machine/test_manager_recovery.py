@@ -12,7 +12,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from cli.machine import initializing, restoring
-from cli.machine.init import recover
+from cli.machine.init import init, recover
 from cli.machine.initializing import InitOptions, InitResult
 from manager.bootstrap import NEW_ROOT, is_first
 from manager.keys.lock import Vault, as_text
@@ -146,3 +146,10 @@ def test_a_request_counts_only_while_its_command_lives(tmp_path, killed) -> None
         recovery.begin_restore(config(tmp_path))
         assert is_first(tmp_path) != killed
         assert not (tmp_path / recovery.RESTORE).exists()
+
+
+@pytest.mark.usefixtures("done")
+def test_a_recovery_names_the_flags_that_it_ignores(tmp_path: Path, capsys) -> None:
+    write_manager(tmp_path, time.time())
+    init(InitOptions(state_dir=tmp_path, force_new_cluster=True, autolock=True), ["--autolock"])
+    assert "not applying --autolock" in capsys.readouterr().err
