@@ -142,6 +142,8 @@ class Autoscaler:
         replicas = service.replicas
         ratio = max(ratios)
         raw = replicas if abs(ratio - 1.0) <= TOLERANCE else math.ceil(round(ratio * len(tasks), 6))
+        # While the number of running tasks differs from `replicas`, the count could move against the load.
+        raw = max(raw, replicas) if ratio > 1.0 else min(raw, replicas)
         recommended = spec.limited(min(max(raw, 1), max(2 * replicas, replicas + STEP)))
         status = _remember(status, recommended, now, spec.cooldown)
         desired = recommended if recommended >= replicas else min(replicas, max(status.replicas))

@@ -61,6 +61,11 @@ def test_cpu(use: tuple[float, float], replicas: int) -> None:
     assert decide(service(2, Autoscale(max=20, cpu=0.5)), cores(*use), 2).replicas == replicas
 
 
+def test_starting_or_surplus_tasks_do_not_reverse_the_direction() -> None:
+    assert decide(service(4, Autoscale(cpu=0.5)), cores(0.7), 1).replicas == 4
+    assert decide(service(2, Autoscale(cpu=0.5)), cores(0.4, 0.4, 0.4), 3).replicas == 2
+
+
 def test_bounds() -> None:
     assert decide(service(2, Autoscale(min=2, max=3, cpu=0.5)), cores(5, 5), 2).replicas == 3
     assert decide(service(2, Autoscale(min=2, max=3, cpu=0.5)), cores(0, 0), 2).replicas == 2
