@@ -38,6 +38,10 @@ class NotDelivered(PyswarmError):
     """The channel's service did not accept a message."""
 
 
+class Undeliverable(NotDelivered):
+    """The service would not accept this message on a retry either."""
+
+
 async def send(url: str, notice: Notice | None) -> str:
     """Send the notification in a child process. If `notice` is None, only validate the URL. Returns the name of the
     URL's service, such as Slack. Raises Invalid for a bad URL, and NotDelivered if sending fails."""
@@ -59,7 +63,7 @@ async def send(url: str, notice: Notice | None) -> str:
     if not answer["service"]:
         raise Invalid(answer["error"])
     if answer["error"]:
-        raise NotDelivered(answer["error"])
+        raise (Undeliverable if answer["final"] else NotDelivered)(answer["error"])
     return answer["service"]
 
 
@@ -111,22 +115,22 @@ class Delivery:
             channel := await self.controller.read(lambda view: view.get(Channel, name))
         ) and channel.outbox:
             notice = channel.outbox[0]
-            error = await self._attempt(channel, notice)
+            error, final = await self._attempt(channel, notice)
             if error and error != channel.error:
                 log.warning("cannot deliver to notification channel %s: %s", name, error)
-            await self._store(partial(_record_attempt, name, notice, error))
-            await asyncio.sleep(pause if error else 0)
+            await self._store(partial(_record_attempt, name, notice, error, final))
+            await asyncio.sleep(pause if error and not final else 0)
             pause = min(2 * pause, MAX_RETRY_DELAY) if error else FIRST_RETRY_DELAY
 
-    async def _attempt(self, channel: Channel, notice: Notice) -> str:
-        """Send one message. Returns the error, or "" on success."""
+    async def _attempt(self, channel: Channel, notice: Notice) -> tuple[str, bool]:
+        """Send one message. Returns the error or "", and whether a retry would fail too."""
         if self.clock.now() - notice.at > DELAYED:
             notice = replace(notice, body=f"{notice.body}\n(This message is from {utc(notice.at)}.)")
         try:
             await send(self.unseal(channel.url).decode(), notice)
         except PyswarmError as error:
-            return str(error)[:500]
-        return ""
+            return str(error)[:500], isinstance(error, Undeliverable)
+        return "", False
 
     async def _store(self, mutation: Callable[[Transaction], None]) -> None:
         """Store the result of a delivery attempt, retrying until the write succeeds. If the result were lost, the
@@ -137,13 +141,13 @@ class Delivery:
             await asyncio.sleep(FIRST_RETRY_DELAY)
 
 
-def _record_attempt(name: str, notice: Notice, error: str, tx: Transaction) -> None:
+def _record_attempt(name: str, notice: Notice, error: str, final: bool, tx: Transaction) -> None:
     if (channel := tx.view.get(Channel, name)) is None:
         return
     rest = tuple(each for each in channel.outbox if each.id != notice.id)
     if not error:
         tx.put(replace(channel, outbox=rest, error="", delivered_at=tx.now))
-    elif tx.now - notice.at > EXPIRY:
+    elif final or tx.now - notice.at > EXPIRY:
         tx.put(replace(channel, outbox=rest, error=error, dropped=channel.dropped + 1))
     elif error != channel.error:
         tx.put(replace(channel, error=error))

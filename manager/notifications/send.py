@@ -2,7 +2,7 @@
 child process, so that the manager never loads that library.
 
 Standard input has `{"url", "message": {"title", "body", "level"} or null}`, and standard output gets `{"service",
-"error"}`. An empty `service` means that the URL is invalid."""
+"error", "final"}`. An empty `service` means that the URL is invalid."""
 
 from __future__ import annotations
 
@@ -23,18 +23,28 @@ _INVALID = (
     "this is not a notification URL that Apprise accepts: use one such as mailtos://USER:PASSWORD@HOST, "
     "slack://TOKEN/CHANNEL, ntfys://HOST/TOPIC, or a webhook's https:// URL"
 )
+_BAD_MESSAGE = {400, 413, 414, 422}
+"""The HTTP statuses that refuse this message rather than the channel."""
 
 
-class _Warnings(logging.Handler):
-    """Collects the warnings that the Apprise library logs. Apprise has no other way to say why sending a notification
-    failed."""
+class _Log(logging.Handler):
+    """Collects Apprise's warnings, and the statuses of urllib3's requests other than GET. Apprise returns neither."""
 
     def __init__(self) -> None:
-        super().__init__(logging.WARNING)
+        super().__init__()
         self.texts: list[str] = []
+        self.statuses: set[int] = set()
+        for library in ("apprise", "urllib3"):
+            logging.getLogger(library).addHandler(self)
+        logging.getLogger("urllib3.connectionpool").setLevel(logging.DEBUG)
 
     def emit(self, record: logging.LogRecord) -> None:
-        self.texts.append(record.getMessage())
+        match record.name.partition(".")[0], record.args:
+            case "urllib3", (_, _, _, method, _, _, int(status), _) if method != "GET":
+                self.statuses.add(status)
+            case library, _:
+                if library == "apprise" and record.levelno >= logging.WARNING:
+                    self.texts.append(record.getMessage())
 
 
 def _json_webhook(url: str) -> apprise.NotifyBase | None:
@@ -56,30 +66,32 @@ def _service(url: str) -> apprise.NotifyBase | None:
     return found
 
 
-def send(url: str, message: Mapping[str, str] | None) -> tuple[str, str]:
+def send(url: str, message: Mapping[str, str] | None) -> tuple[str, str, bool]:
     """Send a notification to an Apprise URL. If `message` is None, only validate the URL.
 
-    Returns (service name, error). The service name is, for example, "Slack". The error is "" on success.
-    """
+    Returns the service's name, such as "Slack", the error or "", and whether a retry would fail too."""
     try:
         service = _service(url)
     except ValueError:
         service = None
     if service is None:
-        return "", _INVALID
+        return "", _INVALID, True
     if message is None:
-        return str(service.service_name), ""
-    warnings = _Warnings()
-    logging.getLogger("apprise").addHandler(warnings)
+        return str(service.service_name), "", False
+    if "overflow=" not in url:
+        service.overflow_mode = apprise.OverflowMode.TRUNCATE
+    log = _Log()
     as_text = service.resolve_format("text") == apprise.NotifyFormat.TEXT
     title, body = quote(str(service.service_name), message["title"], message["body"], as_text=as_text)
     sent = apprise.Apprise(service, asset=_ASSET).notify(
         title=title, body=body, notify_type=message["level"], body_format="text"
     )
-    error = " ".join(dict.fromkeys(warnings.texts)) or "the message was refused"
-    return str(service.service_name), "" if sent else error
+    if log.statuses & {301, 302}:  # these are followed with a GET, which has no message
+        return str(service.service_name), "the URL redirects, which loses the message: use its target", True
+    error = " ".join(dict.fromkeys(log.texts)) or "the message was refused"
+    return str(service.service_name), "" if sent else error, bool(log.statuses & _BAD_MESSAGE)
 
 
 if __name__ == "__main__":
-    name, error = send(**json.load(sys.stdin))
-    sys.stdout.write(f"\n{json.dumps({'service': name, 'error': error})}\n")
+    name, error, final = send(**json.load(sys.stdin))
+    sys.stdout.write(f"\n{json.dumps({'service': name, 'error': error, 'final': final})}\n")

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import json
+import threading
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import pytest
@@ -81,6 +84,33 @@ def change_node(swarm, **fields) -> str:
     node = swarm.objects(lambda view: view.get(Node, NODES[-1].id))
     swarm.note(node, **{name: replace(getattr(node, name), **change) for name, change in fields.items()})
     return node.description.hostname
+
+
+def test_a_refused_or_redirected_message_is_dropped_and_a_long_one_is_cut(swarm):
+    statuses, received = [400, 301, 308, 200], []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self, status=200):
+            self.send_response(status)
+            self.send_header("Location", "/moved")
+            self.end_headers()
+
+        def do_POST(self):
+            received.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            self.do_GET(statuses.pop(0) if statuses else 200)
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        notices = tuple(Notice(id=id, title=id, body="x" * 40_000, at=SystemClock().now()) for id in "abc")
+        add(swarm, url=f"http://127.0.0.1:{server.server_port}/".encode(), outbox=notices)
+        try:
+            with delivering(swarm):
+                for left in (2, 1, 0):
+                    eventually(lambda left=left: len(channel(swarm).outbox) <= left)
+        finally:
+            server.shutdown()
+    assert [message["title"] for message in received] == ["a", "b", "c", "c"]
+    assert channel(swarm).dropped == 2 and len(received[-1]["message"]) < 40_000
 
 
 def test_each_deploy_gets_one_message_with_its_cause(swarm, project):
