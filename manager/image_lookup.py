@@ -102,20 +102,21 @@ class Images:
         await self._controller.read(lambda view: _refuse_unsupported_platforms(changed, view.nodes()))
         return results, warnings
 
-    async def newest(self, spec: ServiceSpec) -> ServiceSpec:
-        """Return the spec with its image pinned to the digest that the image's tag currently points to in the registry.
+    async def newest(self, specs: Sequence[ServiceSpec]) -> list[ServiceSpec]:
+        """Pin specs that share a tag to its current digest. There is one lookup, since the tag may move between two.
 
-        Raises an error if the registry does not respond. It does not fall back to a node's local image, which may be
-        older than the one that the service is running.
-        """
-        answer = await self._resolve(spec.task.container.image.partition("@")[0], spec.task.registry_auth)
+        Raises an error if the registry does not respond: a node's local image may be older than the running one."""
+        image, auth = _key(max(specs, key=lambda spec: bool(spec.task.registry_auth)))
+        answer = await self._resolve(image.partition("@")[0], auth)
         if isinstance(answer, PyswarmError):
             raise answer
         if warning := answer.get("warning"):
             raise Unavailable(warning)
-        if answer["pinned"] == spec.task.container.image:
-            return spec
-        return _with_platforms(_with_pin(spec, answer["pinned"]), None, answer.get("platforms", ()))
+        pin, platforms = answer["pinned"], answer.get("platforms", ())
+        outdated = (spec for spec in specs if spec.task.container.image != pin)
+        moved = {spec.name: _with_platforms(_with_pin(spec, pin), None, platforms) for spec in outdated}
+        await self._controller.read(lambda view: _refuse_unsupported_platforms(moved.values(), view.nodes()))
+        return [moved.get(spec.name, spec) for spec in specs]
 
     async def _refuse_missing(
         self, specs: Sequence[ServiceSpec], failures: Mapping[Key, PyswarmError]
@@ -314,7 +315,7 @@ def _with_platforms(spec: ServiceSpec, service: Service | None, names: Sequence[
     return replace(spec, task=replace(spec.task, placement=placement, built_image=built))
 
 
-def _refuse_unsupported_platforms(specs: Sequence[ServiceSpec], nodes: Iterable[Node]) -> None:
+def _refuse_unsupported_platforms(specs: Iterable[ServiceSpec], nodes: Iterable[Node]) -> None:
     """Raise Invalid if none of the nodes that a service's constraints allow has a platform that its image supports. The
     check is skipped while any node has not yet reported its platform."""
     nodes = list(nodes)

@@ -9,11 +9,14 @@ from functools import partial
 from manager.control.permissions import Permissions
 from manager.controller import Controller
 from manager.image_lookup import Images, marked_as_built
+from manager.releases.auto_update import SKIPPED, find_skipped
 from manager.state import View
 from pyswarm.api import DeployRequest
 from pyswarm.objects import Reason
-from pyswarm.specs import ServiceSpec
+from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.stack_names import stack_of
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.transport.rpc import Peer
 
 
@@ -56,7 +59,13 @@ class ImagePinning:
         pin = partial(self.pinned, peer, keep=True, to_build=to_build)
         services = [marked_as_built(spec, request.built_images) for spec in request.services]
         if request.resolve_image == "always":
-            return await pin(services, "always")
+            specs, warnings = await pin(services, "always")
+            kept = await self.controller.read(partial(_find_kept_images, request, specs))
+            for index, spec in enumerate(specs):
+                if image := kept.get(spec.name):
+                    warnings.append(reason(Code.ERROR, detail=SKIPPED.format(spec.task.container.image)))
+                    [specs[index]], _ = await pin([with_container(spec, image=image)], "never")
+            return specs, warnings
         built = [
             spec for spec in services if spec.task.container.image.partition("@")[0] in request.built_images
         ]
@@ -65,3 +74,15 @@ class ImagePinning:
         specs = [by_name.get(spec.name, spec) for spec in services]
         specs, more = await pin(specs, request.resolve_image)
         return specs, [*warnings, *more]
+
+
+def _find_kept_images(request: DeployRequest, specs: Sequence[ServiceSpec], view: View) -> dict[str, str]:
+    """Apply `find_skipped` to an automatic deploy from git, except for images that the commit builds or pins."""
+    source = view.stack(request.stack).repository
+    if not source or not source.attempt or source.attempt != request.release.git_attempt:
+        return {}
+    if source.requested and not source.preview_of:  # by a user; a preview's deploy is requested by each push
+        return {}
+    images = {spec.name: spec.task.container.image for spec in request.services}
+    chosen = {name for name, image in images.items() if "@" in image or image in request.built_images}
+    return find_skipped(request.stack, [spec for spec in specs if spec.name not in chosen], view)

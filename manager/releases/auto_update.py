@@ -37,6 +37,9 @@ MIN_ROUND_INTERVAL = 1.0
 MAX_REJECTED = 100
 MAX_CHECKS = 16
 """The most stacks whose tags are checked at the same time."""
+SKIPPED = (
+    "image {} is skipped, because its deploy failed or was rolled back: `pyswarm stack deploy` retries it"
+)
 
 
 def _image(spec: ServiceSpec) -> str:
@@ -53,35 +56,56 @@ def _watched(view: View) -> list[Service]:
     ]
 
 
+def _culprit(view: View, revision: StackRevision) -> Service | None:
+    return view.service_named(revision.reason.argument("service")) if revision.reason else None
+
+
+def _blamed_images(view: View, revision: StackRevision, other: StackRevision) -> list[str]:
+    """Return the revision's images that `other` lacks: only the failed service's, if it is one of them."""
+    images, culprit = sorted(set(revision.images) - set(other.images)), _culprit(view, revision)
+    return [image for image in images if culprit and _tag(image) == _tag(_image(culprit.spec))] or images
+
+
 def _rejected_images(view: View, service: Service) -> Iterator[str]:
-    """Yield the images that automatic updates of the service must skip. These are the images that a failed deploy of
-    its stack introduced, and the images that were rolled back."""
+    """Yield the images that are blamed for a failed deploy of the service's stack, or were rolled back."""
     for before, revision in pairwise(view.revisions(recorded_stack(service.spec))):
         if revision.state == "failed" and service.spec.name in revision.changed:
-            yield from sorted(set(revision.images) - set(before.images))
+            yield from _blamed_images(view, revision, before)
         if revision.restores:
-            yield from sorted(set(before.images) - set(revision.images))
+            yield from _blamed_images(view, before, revision)
     status = service.update_status
     if status is not None and status.state.startswith("rollback") and service.previous_spec is not None:
         yield _image(service.previous_spec)
 
 
 def watch_of(view: View, service: Service) -> ImageWatch:
-    """Return the service's image auto-update record (`ImageWatch`), with its `rejected` list brought up to date.
-
-    That list has the image digests whose rollout failed or was rolled back, and automatic updates skip them. New
-    entries come from the stack's deploy history. A digest stays on the list until a user deploys it again, even if the
-    history no longer has the failed deploy."""
+    """Return the service's record, with the history's rejected images added. An image stays rejected until a user
+    deploys it again, even if the history no longer has the failed deploy."""
     watch, running = view.get(ImageWatch, service.id) or ImageWatch(id=service.id), _image(service.spec)
     undone = (each for each in _rejected_images(view, service) if _tag(each) == _tag(running))
     rejected = [each for each in dict.fromkeys((*watch.rejected, *undone)) if each != running]
     return replace(watch, rejected=tuple(rejected[-MAX_REJECTED:]))
 
 
+def find_skipped(stack: str, specs: Sequence[ServiceSpec], view: View) -> dict[str, str]:
+    """Return, by name, the current image of each service that no unattended deploy may give its digest in `specs`."""
+    watched = {service.spec.name: service for service in _watched(view)}
+    running = {name: _image(service.spec) for name, service in watched.items()}
+    moved = {s.name: _image(s) for s in specs if s.name in running and _image(s) != running[s.name]}
+    skipped = {name for name, image in moved.items() if image in watch_of(view, watched[name]).rejected}
+    updated = moved.keys() - skipped
+    for before, revision in pairwise(view.revisions(stack)):
+        culprit = _culprit(view, revision)
+        # A failed deploy's other images wait for the culprit's next one, since they may need its migration.
+        if culprit and culprit.spec.name not in updated and _image(culprit.spec) in before.images:
+            skipped |= {name for name in updated if moved[name] in set(revision.images) - set(before.images)}
+    return {name: running[name] for name in skipped if _tag(moved[name]) == _tag(running[name])}
+
+
 def _outdated(view: View) -> tuple[list[ImageWatch], list[ImageWatch]]:
-    """Return two lists of the services' auto-update records (`ImageWatch`): new or changed records to store, and
-    records whose service no longer exists."""
-    wanted = {service.id: watch_of(view, service) for service in _watched(view)}
+    """Return the records to store, and those whose service no longer exists. Only a watched service has an error."""
+    wanted = {w.id: replace(w, trouble="") for w in view.all(ImageWatch) if view.get(Service, w.id)}
+    wanted |= {service.id: watch_of(view, service) for service in _watched(view)}
     changed = [each for id, each in wanted.items() if each != (view.get(ImageWatch, id) or ImageWatch(id=id))]
     return changed, [each for each in view.all(ImageWatch) if view.get(Service, each.id) is None]
 
@@ -156,8 +180,10 @@ class ImageUpdater:
         self._checked = {id: at for id, at in self._checked.items() if id in watched}
         self._failures = {id: count for id, count in self._failures.items() if id in watched}
         now, stacks = self.clock.monotonic(), dict[str, list[Service]]()
+        # A stack's users of a tag are due together, so that none gets ahead of another's `pre_deploy`.
+        due = {(recorded_stack(s.spec), _tag(_image(s.spec))) for s in services if self._due_at(s) <= now}
         for service in services:
-            if self._due_at(service) <= now:
+            if (recorded_stack(service.spec), _tag(_image(service.spec))) in due:
                 self._checked[service.id] = now
                 stacks.setdefault(recorded_stack(service.spec), []).append(service)
         semaphore = asyncio.Semaphore(MAX_CHECKS)
@@ -172,17 +198,18 @@ class ImageUpdater:
     async def _check(self, stack: str, services: Sequence[Service]) -> None:
         """Update each of the stack's `services` whose image tag points to a new digest. All of them are updated in one
         deploy, so that services with the same image run the same version."""
-        errors, moved = dict.fromkeys((each.id for each in services), ""), list[tuple[Service, ServiceSpec]]()
-        for service in services:
+        errors, moved = {service.id: "" for service in services}, list[tuple[Service, ServiceSpec]]()
+        for tag in sorted({_tag(_image(service.spec)) for service in services}):
+            users = [service for service in services if _tag(_image(service.spec)) == tag]
             try:
-                spec = await self.images.newest(service.spec)
+                specs = await self.images.newest([service.spec for service in users])
             except PyswarmError as error:
-                errors[service.id] = str(error)
+                errors |= {service.id: str(error) for service in users}
             else:
-                moved += [(service, spec)] if _image(spec) != _image(service.spec) else []
+                moved += [(s, spec) for s, spec in zip(users, specs, strict=True) if spec != s.spec]
         try:
             if moved:
-                await self.controller.submit(partial(self._update, stack, moved))
+                errors |= await self.controller.submit(partial(self._update, stack, moved))
         except PyswarmError as error:
             errors |= {service.id: str(error) for service, _ in moved}
         for id, error in errors.items():
@@ -192,24 +219,21 @@ class ImageUpdater:
                 error[:1000] != (stored.trouble if stored else "")
                 and not 0 < self._failures[id] <= SILENT_RETRIES
             ):
-                if error:
-                    log.warning(
-                        "cannot check for a new image for service %s of stack %s: %s", id, stack, error
-                    )
-                else:
-                    log.info("the check for a new image for service %s of stack %s works again", id, stack)
+                level = logging.WARNING if error else logging.INFO
+                log.log(level, "image updates of service %s of stack %s: %s", id, stack, error or "resumed")
                 await self.controller.submit(partial(_record_error, id, error[:1000]))
 
-    def _update(self, stack: str, moved: Sequence[tuple[Service, ServiceSpec]], tx: Transaction) -> None:
-        specs: list[ServiceSpec] = []
-        busy = any(map(in_progress, tx.view.revisions(stack)))
-        for seen, spec in moved:
-            service = tx.view.get(Service, seen.id)
-            if busy or service is None or service.pending_delete or service.spec != seen.spec:
-                self._checked.pop(seen.id, None)  # it was changed during the check
-            elif _image(spec) not in watch_of(tx.view, service).rejected:
-                specs.append(spec)
-        if specs:
+    def _update(
+        self, stack: str, moved: Sequence[tuple[Service, ServiceSpec]], tx: Transaction
+    ) -> dict[str, str]:
+        """Deploy the new digests. Returns, by service id, why one is skipped."""
+        current = {service.id: service.spec for service in _checkable(tx.view)}
+        if any(current.get(seen.id) != seen.spec for seen, _ in moved):
+            for seen, _ in moved:  # one was changed during the check, and the others must not go ahead
+                self._checked.pop(seen.id, None)
+            return {}
+        skipped = find_skipped(stack, [spec for _, spec in moved], tx.view)
+        if specs := [spec for _, spec in moved if spec.name not in skipped]:
             message = f"Update {', '.join(sorted({_tag(_image(spec)) for spec in specs}))}"
             request = DeployRequest(
                 stack=stack,
@@ -217,6 +241,7 @@ class ImageUpdater:
                 release=Release(trigger="image", message=message, atomic=True),
             )
             deploys.deploy(tx, self.factory, request, Access())
+        return {seen.id: SKIPPED.format(_image(spec)) for seen, spec in moved if spec.name in skipped}
 
 
 def _record_error(id: str, error: str, tx: Transaction) -> None:

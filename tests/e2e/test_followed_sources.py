@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
+from urllib.request import Request, urlopen
 
 import pytest
 
@@ -15,6 +16,9 @@ from tests.e2e.contexts import context_of, remote_cli
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 TIMEOUT = 120.0
+MANIFEST_TYPES = (
+    "application/vnd.oci.image.manifest.v1+json, application/vnd.docker.distribution.manifest.v2+json"
+)
 
 
 def test_a_tag_in_a_registry_is_followed(shared: Cluster, registry, tmp_path) -> None:
@@ -23,9 +27,14 @@ def test_a_tag_in_a_registry_is_followed(shared: Cluster, registry, tmp_path) ->
 
     def push(command: str) -> None:
         (context / "Dockerfile").write_text(f"{base}CMD {command}\n")
-        shared.build(tag, context)
-        shared.cli("image", "push", tag)
-        shared.cli("image", "rm", "--force", tag)
+        # A check would deploy a local build named `tag` before it is pushed, so the tag only moves in the registry.
+        staged, manifests = f"{registry.address}/app:staged", f"http://{registry.address}/v2/app/manifests"
+        shared.build(staged, context)
+        shared.cli("image", "push", staged)
+        shared.cli("image", "rm", "--force", staged)
+        with urlopen(Request(f"{manifests}/staged", headers={"Accept": MANIFEST_TYPES})) as manifest:
+            headers = {"Content-Type": manifest.headers["Content-Type"]}
+            urlopen(Request(f"{manifests}/stable", manifest.read(), headers, method="PUT")).close()
 
     def history(*states: str) -> None:
         command = ("stack", "history", "--format", "{{.Trigger}}:{{.State}}", "app")

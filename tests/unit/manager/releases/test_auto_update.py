@@ -6,9 +6,13 @@ from dataclasses import replace
 
 import pytest
 
+from manager.control.pinning import ImagePinning
 from manager.releases import auto_update
 from manager.releases.auto_update import ImageUpdater
-from pyswarm.objects import ImageWatch
+from pyswarm.api import DeployRequest, Release
+from pyswarm.objects import GitSource, ImageWatch
+from pyswarm.specs import with_container
+from pyswarm.transport.rpc import Peer
 from tests.unit import stack_releases
 from tests.unit.leader_parts import call, eventually, part
 from tests.unit.stack_releases import history, pinned, service, specs, write
@@ -61,7 +65,7 @@ def test_a_new_digest_is_one_revision_for_the_services_that_follow_it(swarm):
 def test_a_tag_is_checked_once_in_its_period(swarm):
     swarm.played.asked.clear()
     check(swarm, rounds=3)
-    assert [verb for verb, _ in swarm.played.asked].count("image.resolve") == 2
+    assert [verb for verb, _ in swarm.played.asked].count("image.resolve") == 1
 
 
 def test_a_digest_that_failed_is_rolled_back_and_never_retried(swarm):
@@ -94,6 +98,75 @@ def test_a_stale_local_image_is_not_deployed_while_the_registry_is_down(swarm, m
     push(swarm, 1)
     check(swarm)
     assert troubles() == {""}
+
+
+def test_the_users_of_a_tag_are_due_together(swarm):
+    updater = ImageUpdater(swarm.parts.controller, swarm.parts.factory, swarm.parts.clock, swarm.parts.images)
+    call(swarm, updater._round())
+    updater._checked.popitem()
+    push(swarm, 2)
+    call(swarm, updater._round())
+    assert history(swarm)[-1].changed == ("shop_web", "shop_worker")
+
+
+def test_an_image_that_failed_with_another_is_deployed_with_its_fix(swarm, project, monkeypatch):
+    versions = {"app": 1, "api": 1}
+
+    async def resolve(image, auth):
+        name = image.partition(":")[0]
+        return {"pinned": pinned(versions[name]).replace("app", name)}
+
+    monkeypatch.setattr(swarm.parts.images, "_resolve", resolve)
+    follow = {"x-pyswarm": {"auto_update": {"every": "1h"}}}
+    write(project, {"web": service(image="app", **follow), "worker": service(image="api", **follow)})
+    swarm("stack", "deploy", "--atomic", "shop")
+    before = check(swarm)
+    versions.update(app=BAD, api=2)
+    assert check(swarm) == check(swarm) == before
+    versions.update(app=3)
+    assert check(swarm)[:2] == [pinned(3), pinned(2).replace("app", "api")]
+
+
+def test_a_commit_skips_a_rejected_digest_unless_a_user_asks_for_it(swarm):
+    push(swarm, BAD)
+    check(swarm)
+    pinning = ImagePinning(swarm.parts.controller, None, swarm.parts.images)
+
+    def pin(image: str, *, requested: bool = False) -> tuple[str, int]:
+        def start(tx):
+            source = tx.view.get(GitSource, "shop") or GitSource(id="shop", attempt="a")
+            tx.put(replace(source, requested=requested))
+
+        swarm._call(start)
+        web = with_container(specs(swarm)["shop_web"], image=image)
+        request = DeployRequest(
+            stack="shop", services=(web,), resolve_image="always", release=Release(git_attempt="a")
+        )
+        [spec], warnings = call(swarm, pinning.pinned_for_deploy(Peer("admin"), request))
+        return spec.task.container.image, len(warnings)
+
+    assert pin("app:latest") == (pinned(1), 1)
+    assert pin(pinned(BAD)) == pin("app:latest", requested=True) == (pinned(BAD), 0)
+
+
+def test_a_skipped_digest_is_reported_until_auto_update_is_removed(swarm, project, monkeypatch):
+    monkeypatch.setattr(auto_update, "SILENT_RETRIES", 0)
+    push(swarm, BAD)
+    assert check(swarm) == check(swarm)
+    assert swarm.objects(lambda view: [pinned(BAD) in w.trouble for w in view.all(ImageWatch)]) == [True] * 2
+    push(swarm, 1)
+    write(project, {"web": service(image="app"), "worker": service(image="app")})
+    swarm("stack", "deploy", "--atomic", "shop")
+    check(swarm)
+    assert swarm.objects(lambda view: {watch.trouble for watch in view.all(ImageWatch)}) == {""}
+
+
+def test_an_image_for_another_architecture_is_not_rolled_out(swarm):
+    for node in swarm.objects(lambda view: list(view.nodes())):
+        platform = replace(node.description.platform, os="linux", architecture="amd64")
+        swarm.note(node, description=replace(node.description, platform=platform))
+    push(swarm, 2, platforms=["linux/s390x"])
+    assert check(swarm) == [pinned(1)] * 3 and len(history(swarm)) == 1
 
 
 @pytest.mark.parametrize(
