@@ -423,7 +423,7 @@ class Domain(Part, extensions=False):
     redirect = TEXT
     """Redirects permanently to this host name or URL, appending the path (after `strip_prefix`) and the query."""
     tls = Enum("auto", "acme", "cluster", "secret", "off")
-    """The certificate's source; `off` serves only HTTP. Default: `secret` with `certificate`, otherwise `auto`."""
+    """The certificate's source; `off` allows plain HTTP. Default: `secret` with `certificate`, otherwise `auto`."""
     certificate = TEXT
     """The secret that holds your own certificate chain."""
     key = TEXT

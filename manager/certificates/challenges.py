@@ -122,39 +122,28 @@ async def published(
     *,
     urgent: bool = False,
 ) -> AsyncGenerator[None]:
-    """Publish the TXT records of the host's DNS-01 challenges while the `async with` block runs, and remove them
-    afterwards. If the block is cancelled, the records are not removed, because the next leader may be continuing the
-    order."""
+    """Publish the TXT records of the host's DNS-01 challenges while the block runs."""
     name = f"_acme-challenge.{host.removeprefix('*.')}"
     try:
-        async with (
-            _by_command(settings, f"{name}.", values)
-            if settings.dns_command
-            else provider.published(name, values, must_see=not settings.dns_wait, urgent=urgent)
-        ):
+        if command := settings.dns_command:
+            records = provider.cleaning_up(lambda: _clean_up(command, f"{name}.", values))
+        else:
+            records = provider.published(name, values, must_see=not settings.dns_wait, urgent=urgent)
+        async with records:
+            for value in values if command else ():
+                await _run(command, "present", f"{name}.", value)
             await asyncio.sleep(settings.dns_wait)
             yield
     except NotPublished as error:
         raise AttemptFailed(error.reason) from None
 
 
-@asynccontextmanager
-async def _by_command(settings: AcmeSettings, name: str, values: Sequence[str]) -> AsyncGenerator[None]:
-    async def clean_up() -> None:
-        for value in values:
-            try:
-                await _run(settings.dns_command, "cleanup", name, value)
-            except AttemptFailed as failure:
-                log.warning("could not remove the ACME challenge's TXT record %s: %s", name, failure)
-
-    try:
-        for value in values:
-            await _run(settings.dns_command, "present", name, value)
-        yield
-    except Exception:
-        await clean_up()
-        raise
-    await clean_up()
+async def _clean_up(command: str, name: str, values: Sequence[str]) -> None:
+    for value in values:
+        try:
+            await _run(command, "cleanup", name, value)
+        except AttemptFailed as failure:
+            log.warning("could not remove the ACME challenge's TXT record %s: %s", name, failure)
 
 
 async def _run(command: str, *arguments: str) -> None:

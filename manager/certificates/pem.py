@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec, rsa
+from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
@@ -31,7 +31,6 @@ LIFETIME = 90 * DAY
 """Seconds for which a certificate from the cluster CA is valid."""
 _PEM = serialization.Encoding.PEM
 _BLOCK = re.compile(rb"-----BEGIN ([A-Z ]+)-----.*?-----END \1-----", re.DOTALL)
-_MIN_RSA_BITS = 2048
 
 
 def cluster_ca(tx: Transaction, seal: Callable[[bytes], bytes]) -> Issuer:
@@ -83,8 +82,6 @@ def checked(text: bytes, host: str, now: float) -> Issued:
     if not keys:
         raise Invalid("there is no private key in PEM form")
     key = _private_key(keys[0])
-    if isinstance(key, rsa.RSAPrivateKey) and key.key_size < _MIN_RSA_BITS:
-        raise Invalid(f"the RSA key has {key.key_size} bits, and TLS needs at least {_MIN_RSA_BITS}")
     leaf = next((each for each in chain if each.public_key() == key.public_key()), None)
     if leaf is None:
         raise Invalid("the private key does not belong to the certificate")
@@ -93,7 +90,10 @@ def checked(text: bytes, host: str, now: float) -> Issued:
         raise Invalid(f"the certificate is for {', '.join(names) or 'no DNS name'}, not for {host}")
     if leaf.not_valid_after_utc.timestamp() <= now:
         raise Invalid(f"the certificate expired at {utc(leaf.not_valid_after_utc.timestamp())}")
-    return _issued([leaf, *(each for each in chain if each != leaf)], key)
+    issued = _issued([leaf, *(other for other in chain if other != leaf)], key)
+    if problem := pki.openssl_problem(issued.chain + issued.key.decode()):
+        raise Invalid(f"OpenSSL refuses it ({problem}): look for SHA-1 or an RSA key below 2048 bits")
+    return issued
 
 
 def _private_key(pem: bytes) -> PrivateKeyTypes:

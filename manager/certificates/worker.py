@@ -10,10 +10,11 @@ import asyncio
 import hashlib
 import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing, suppress
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, closing, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
+from weakref import WeakValueDictionary
 
 from manager.certificates import challenges, dns, pem, schedule
 from manager.certificates.acme_order import AcmeOrder
@@ -23,7 +24,7 @@ from manager.dns_records.challenges import ChallengeRecords
 from manager.orchestrator.certificates import is_paused
 from manager.planner import Transaction
 from manager.routing.certificate_sources import LETS_ENCRYPT
-from manager.state import Changed, View
+from manager.state import Changed
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.diagnosis.domains import utc
@@ -75,11 +76,13 @@ class CertificateWorker:
 
     def __post_init__(self) -> None:
         self.dns_provider = ChallengeRecords(self.controller, self.unseal)
+        self._host_locks = WeakValueDictionary[str, asyncio.Lock]()
 
     async def run(self) -> None:
         self.controller.observe(self._observe)
         running: dict[_Job, asyncio.Task[None]] = {}
-        async with asyncio.TaskGroup() as group:
+        async with asyncio.TaskGroup() as group, AsyncExitStack() as on_exit:
+            on_exit.callback(self.dns_provider.stopping.set)  # before the group cancels the jobs
             group.create_task(self._watch_dns())
             while True:
                 self._wake.clear()
@@ -96,8 +99,7 @@ class CertificateWorker:
                 waits = [each.ask_at - now for each in used if each.ask_at > now]
                 await within(min(waits, default=None), self._wake.wait())
 
-    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        del revision
+    def _observe(self, _revision: int, changes: Sequence[Changed]) -> None:
         if any(isinstance(change.obj, (Certificate, Cluster)) for change in changes):
             self._wake.set()
             self._records_changed.set()
@@ -194,7 +196,10 @@ class CertificateWorker:
         names = record.source.secrets
         text = b"\n".join([await self._secret(name) for name in names])
         try:
-            return await asyncio.to_thread(pem.checked, text, record.id, self.clock.now())
+            new = await asyncio.to_thread(pem.checked, text, record.id, now := self.clock.now())
+            if record.not_before <= now < min(record.not_after, new.not_before):  # only the old one works now
+                raise Invalid(f"the certificate is not valid before {utc(new.not_before)}")
+            return new
         except Invalid as error:
             raise AttemptFailed(
                 reason(Code.CERTIFICATE_UNUSABLE, secret=" and ".join(names), detail=error)
@@ -210,15 +215,17 @@ class CertificateWorker:
 
     async def _from_acme(self, record: Certificate) -> Issued:
         assert record.order is not None
-        host, settings = record.id, await self.controller.read(_settings)
+        host, settings = record.id, await self.controller.read(lambda view: view.settings.acme)
         kind = await self.controller.read(partial(challenges.kind_for, host=host))
         # A public CA sees the same DNS as this manager, so a name without an address would only use up its limits
         if kind == "http-01" and record.source.directory == LETS_ENCRYPT and not await self.resolve(host):
             raise AttemptFailed(reason(Code.DOMAIN_NOT_RESOLVED, host=host))
         eab_key = await self._secret(settings.eab_secret) if settings.eab_secret else b""
         stored = replace(record.order, key=self.unseal(record.order.key) if record.order.key else b"")
+        # A cancelled order may still be removing a TXT record that the CA asks for again.
+        host_lock = self._host_locks.setdefault(host, asyncio.Lock())
         try:
-            async with self._client(record, settings) as client:
+            async with host_lock, self._client(record, settings) as client:
                 async with self._account:
                     await asyncio.to_thread(client.log_in, eab_key.decode("utf-8-sig", "replace").strip())
                 order = AcmeOrder(client, _StoredProgress(self, record, settings), host, kind, stored)
@@ -242,7 +249,7 @@ class CertificateWorker:
     async def _fetch_renewal_time(self, record: Certificate) -> None:
         suggested = None
         if record.issued_by == record.source:
-            settings = await self.controller.read(_settings)
+            settings = await self.controller.read(lambda view: view.settings.acme)
             try:
                 async with self._renewal_info, self._client(record, settings) as client:
                     suggested = await asyncio.to_thread(client.renewal_time, record.chain)
@@ -270,10 +277,6 @@ class CertificateWorker:
         key = self.unseal((await self.controller.submit(account)).key)
         with closing(await asyncio.to_thread(connect, key)) as client:
             yield client
-
-
-def _settings(view: View) -> AcmeSettings:
-    return view.settings.acme
 
 
 @dataclass(frozen=True, slots=True)

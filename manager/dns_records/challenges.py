@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, Callable, Collection, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Literal
@@ -47,16 +47,33 @@ class ChallengeRecords:
     connect: Connect = provider.connect
     _writing: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
     """A name and its wildcard share a record set, which some providers can only replace as a whole."""
+    stopping: asyncio.Event = field(init=False, default_factory=asyncio.Event)
+    """Set when this manager stops leading."""
+
+    @asynccontextmanager
+    async def cleaning_up(self, remove: Callable[[], Awaitable[None]]) -> AsyncGenerator[None]:
+        """Remove a challenge's records however the block ends, unless the next leader may be continuing the order."""
+        try:
+            yield
+        finally:
+            try:
+                if not self.stopping.is_set():
+                    await remove()
+            except asyncio.CancelledError:
+                if not self.stopping.is_set():  # the order was dropped during the removal
+                    await remove()
+                raise
 
     @asynccontextmanager
     async def published(
         self, name: str, values: Sequence[str], *, must_see: bool, urgent: bool = False
     ) -> AsyncGenerator[None]:
         """Publish TXT records while the block runs. Raises NotPublished; with `must_see`, also if no name server can be
-        reached. If the block is cancelled, the records stay, because the next leader may be continuing the order."""
+        reached. The same account removes the records, even if the settings have changed since."""
         records = [Record(name, "TXT", value) for value in values]
-        try:
-            async with self._session(name) as (session, zone):
+        account = await self.controller.read(lambda view: Account.of(view, self.unseal))
+        async with self.cleaning_up(lambda: self._remove(account, name, records)):
+            async with self._session(account, name) as (session, zone):
                 await self._write(session, zone, "create", records, urgent=urgent)
                 seconds = await self.controller.read(_propagation_timeout)
                 seen = await _until_served(
@@ -65,10 +82,6 @@ class ChallengeRecords:
             if must_see and not seen:
                 raise NotPublished(reason(Code.DNS_SERVERS_UNREACHABLE, zone=zone))
             yield
-        except Exception:
-            await self._remove(name, records)
-            raise
-        await self._remove(name, records)
 
     async def wait_for_addresses(self, host: str) -> None:
         """Wait until the name servers answer for a host that is getting public records. A CA or resolver that asks
@@ -84,8 +97,9 @@ class ChallengeRecords:
             # Without a TTL of its own, a name may be behind the provider's proxy, whose addresses are served instead.
             return bool({*found} & {*name.published} if name.ttl else found)
 
+        account = await self.controller.read(lambda view: Account.of(view, self.unseal))
         with suppress(NotPublished):  # the challenge then shows whether it matters
-            async with self._session(name.id) as (session, zone):
+            async with self._session(account, name.id) as (session, zone):
                 await session.list(zone)
                 seconds = await self.controller.read(_propagation_timeout)
                 await _until_served(
@@ -93,8 +107,7 @@ class ChallengeRecords:
                 )
 
     @asynccontextmanager
-    async def _session(self, name: str) -> AsyncGenerator[tuple[Provider, str]]:
-        account = await self.controller.read(lambda view: Account.of(view, self.unseal))
+    async def _session(self, account: Account | None, name: str) -> AsyncGenerator[tuple[Provider, str]]:
         if account is None or not (zone := zone_of(account.settings, name)):
             raise NotPublished(reason(Code.WILDCARD_NEEDS_DNS))
         try:
@@ -128,9 +141,9 @@ class ChallengeRecords:
                     await session.apply(zone, Change(action, record))
                     listing = await list_again(session, listing)
 
-    async def _remove(self, name: str, records: Sequence[Record]) -> None:
+    async def _remove(self, account: Account | None, name: str, records: Sequence[Record]) -> None:
         try:
-            async with self._session(name) as (session, zone):
+            async with self._session(account, name) as (session, zone):
                 await self._write(session, zone, "delete", records)
         except NotPublished as error:
             log.warning("could not remove the ACME challenge's TXT record %s: %s", name, error)

@@ -121,9 +121,26 @@ def _previous_ports(service: Service, routes: Sequence[Route]) -> _Ports | None:
     spec, previous = service.spec, service.previous_spec
     if previous is None or not previous.domains:
         return None
-    by_address = {route.address: route.port for route in previous.domains}
-    old = _Ports(published_port(previous), tuple(by_address.get(r.address, r.port) for r in routes))
+    ports = tuple(_find_predecessor(route, previous.domains, spec.domains).port for route in routes)
+    old = _Ports(published_port(previous), ports)
     return None if old == (published_port(spec), tuple(route.port for route in routes)) else old
+
+
+def _find_predecessor(route: Route, previous: Sequence[Route], current: Sequence[Route]) -> Route:
+    """Return the previous route on whose port the old tasks serve `route`, or else `route` itself."""
+    same = [old for old in previous if old.address == route.address]
+    if same or any(old.port == route.port and not old.redirect for old in previous):
+        return next(iter(same), route)
+    ports = {new.address: new.port for new in current}
+    for old in sorted(previous, key=lambda old: (old.host != route.host, -len(old.path))):
+        moved = ports.get(old.address) == route.port
+        renamed = old.address not in ports and old.path == route.path
+        split = route.address.startswith(f"{old.address}/") and not (old.strip_prefix or route.strip_prefix)
+        # A guarded port must not become reachable past its guard.
+        guards = (old.allow, route.allow), (old.basic_auth, route.basic_auth), (old.sign_in, route.sign_in)
+        if (moved or renamed or split) and not old.redirect and all(was == now for was, now in guards if was):
+            return old
+    return route
 
 
 def _target(service: Service, task: Task, address: str, previous: _Ports | None) -> ProxyTarget:

@@ -6,8 +6,6 @@ All calls are blocking, and must not run concurrently.
 from __future__ import annotations
 
 import logging
-import os
-import ssl
 from collections.abc import Generator, Iterable, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
@@ -24,6 +22,7 @@ from pyswarm.objects import ProxyCertificate, ProxyReport, ProxyService, ProxyTa
 from pyswarm.specs import PortConfig, ProxySettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.transport.pki import openssl_problem
 
 _log = logging.getLogger(__name__)
 _ALL_COUNTERS = "show stat -1 6 -1"
@@ -235,12 +234,4 @@ def _port_held_reason(port: int) -> Reason:
 def _valid_certificate_file(certificate: ProxyCertificate) -> tuple[str, Certificate] | None:
     """Return the name and content of the certificate's PEM file for HAProxy, or None if OpenSSL cannot load it."""
     name, file = layout.certificate_file(certificate)
-    with os.fdopen(os.memfd_create("certificate"), "w") as memory:
-        memory.write(file.pem)
-        memory.flush()
-        try:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.load_cert_chain(f"/proc/self/fd/{memory.fileno()}", password="")
-        except ssl.SSLError:
-            return None
-    return name, file
+    return None if openssl_problem(file.pem) else (name, file)

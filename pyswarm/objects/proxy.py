@@ -94,7 +94,7 @@ class ProxyCertificate(Message):
     id: str
     """The host, which identifies the certificate across renewals."""
     names: tuple[str, ...] = ()
-    """The host names for which to present the certificate; `*.example.com` is a wildcard."""
+    """The host names for which to present the certificate; `*.example.com` is a wildcard, and `!HOST` excludes one."""
     chain: str = ""
     """The certificate chain in PEM, with the leaf certificate first."""
     key: bytes = b""

@@ -17,8 +17,10 @@ import contextlib
 import hashlib
 import hmac
 import ipaddress
+import os
 import re
 import secrets
+import ssl
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -645,3 +647,16 @@ def split(bundle: bytes | str) -> list[bytes]:
 def bundle(certificates: Sequence[bytes | str]) -> str:
     """Combine PEM texts into one trust bundle, without duplicates."""
     return b"".join(dict.fromkeys(pem for text in certificates for pem in split(text))).decode()
+
+
+def openssl_problem(pem: str) -> str | None:
+    """Return why OpenSSL refuses to serve this chain and key, or None if it accepts them."""
+    with os.fdopen(os.memfd_create("certificate"), "w") as memory:
+        memory.write(pem)
+        memory.flush()
+        try:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(f"/proc/self/fd/{memory.fileno()}", password="")
+        except ssl.SSLError as error:
+            return error.reason or str(error)
+    return None

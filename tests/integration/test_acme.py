@@ -454,3 +454,22 @@ async def test_the_cas_early_renewal_request_and_rate_limit_are_respected() -> N
     assert limited.chain == old.chain and account.key.startswith(SEAL)
     asked, order = orders
     assert order == {"identifiers": [{"type": "dns", "value": HOST}], "replaces": asked}
+
+
+@pytest.mark.parametrize("gone", ["domain", "provider", "leader"])
+async def test_an_unfinished_challenges_record_stays_only_for_the_next_leader(
+    ca: Pebble, name_server: Knot, look_ups: asyncio.Queue, gone: str
+) -> None:
+    def is_published() -> bool:
+        return any(row.name.startswith("_acme-challenge") for row in name_server.dump())
+
+    objects = with_provider(settings(ca, dns_wait=600), name_server)
+    async with certifying([*objects, site(f"*.{ZONE}")]) as leader:
+        await look_ups.get()
+        assert is_published()
+        if gone != "leader":
+            await leader.put(site() if gone == "domain" else cluster(settings(ca)))
+            async with asyncio.timeout(60):
+                while is_published():  # noqa: ASYNC110 - the name server signals nothing
+                    await asyncio.sleep(0.2)
+    assert is_published() == (gone == "leader")

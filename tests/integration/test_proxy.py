@@ -21,6 +21,7 @@ import aiohttp
 import grpc
 import pytest
 
+from manager.certificates.served import proxy_certificates
 from node_agent.proxy import haproxy, layout
 from pyswarm.objects import ProxyChallenge, ProxyTarget, Secret
 from pyswarm.specs import Route, SecretSpec, ServiceSpec
@@ -38,6 +39,8 @@ from tests.integration.proxy_rig import (
     stopping,
     until,
 )
+from tests.unit.certificate_leader import certifying, secret, site
+from tests.unit.leader import unseal
 
 
 @pytest.fixture
@@ -651,3 +654,23 @@ async def test_the_log_is_copied_for_as_long_as_its_process_runs(rig):
     assert copied()
     await rig.serve()
     await until(lambda: not copied())
+
+
+async def test_a_hosts_rsa_certificate_wins_over_an_ecdsa_wildcard(rig):
+    host = "pay.shop.test"
+    command = (
+        f"openssl req -x509 -newkey rsa:2048 -nodes -keyout - -subj /CN=pay -addext subjectAltName=DNS:{host}"
+    )
+    text = await asyncio.to_thread(subprocess.check_output, command.split())
+    wildcard, app = certificate("*.shop.test"), await rig.app("web")
+    routes = [Route(host=name, tls="secret", certificate=name) for name in (wildcard.id, host)]
+    secrets = secret(host, text), secret(wildcard.id, wildcard.chain.encode() + wildcard.key)
+    async with certifying(secrets) as leader:
+        for count in (2, 1, 2):  # from the files, then through the runtime API
+            await leader.put(site(*routes[:count]))
+            records = [await leader.settled(route.host) for route in routes[:count]]
+            sealed = await leader.controller.read(proxy_certificates)
+            served = tuple(replace(entry, key=unseal(entry.key)) for entry in sealed)
+            await rig.serve(service("web", routes[:count], app), certificates=served)
+            assert await rig.seen(host, trust=records[-1])
+            assert await rig.seen("other.shop.test", trust=wildcard)

@@ -394,3 +394,26 @@ def test_an_unusable_certificate_is_refused_with_its_cause() -> None:
 def test_a_manager_does_not_import_the_acme_library_without_need() -> None:
     code = "import sys, manager.main; print(sorted({'acme', 'josepy', 'requests'} & set(sys.modules)))"
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True).stdout == "[]\n"
+
+
+async def test_a_certificate_replaces_a_valid_one_only_once_it_is_valid(monkeypatch) -> None:
+    first, early = own(), own(age=-3 * DAY)
+    route = Route(host=HOST, tls="secret", certificate="first")
+    async with certifying([site(route), secret("first", first.chain.encode() + first.key)]) as leader:
+        await leader.settled(HOST)
+        await leader.put(
+            secret("early", early.chain.encode() + early.key), site(replace(route, certificate="early"))
+        )
+        kept = await leader.settled(HOST)
+        assert kept.chain == first.chain and "not valid before" in kept.reason.text
+        assert due_at(kept) <= early.not_before
+        monkeypatch.setattr("pyswarm.clock.SystemClock.now", lambda _: early.not_before)
+        await leader.put(replace(kept, retry_at=early.not_before))
+        await leader.until(HOST, lambda record: record.chain == early.chain)
+
+
+def test_a_chain_that_the_nodes_would_reject_is_refused() -> None:
+    command = "openssl req -x509 -newkey rsa:1024 -nodes -keyout - -subj /CN=weak"
+    good, weak = own(), subprocess.run(command.split(), capture_output=True, check=True).stdout
+    with pytest.raises(Invalid, match="OpenSSL refuses"):
+        pem.checked(good.chain.encode() + good.key + weak, HOST, time.time())
