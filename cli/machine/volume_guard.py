@@ -35,8 +35,6 @@ async def check_volumes(
         held = await _ask_patiently(ask, FIRST_ANSWER_TIMEOUT)
     except PyswarmError as error:
         unknown = f"cannot check whether services need this node's volumes ({error})"
-        if purge and isinstance(error, Unavailable) and not (force or abandon):  # a rejoin needs no purge
-            raise Conflict(f"{unknown}: leave without `--purge`, or add `--force` to delete them") from error
         return [unknown if purge else f"{unknown}; {KEEP_THE_DISK}"]
     if not (abandon or held.last_node or (force and not (manager and _is_being_emptied(held)))):
         override = "--force --abandon-volumes" if manager else "--force"

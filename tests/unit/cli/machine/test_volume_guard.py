@@ -154,12 +154,3 @@ def test_wait_reports_a_drain_that_cannot_complete(tmp_path):
         assert refused.exit_code and "--wait waits for a drain" in refused.stderr
         assert manager.objects(lambda view: view.get(Node, "n2")).spec.availability == "active"
         manager("node", "update", "--wait", "--availability", "drain", "n2")
-
-
-async def test_a_purge_without_a_leader_needs_force():
-    async def ask():
-        raise Unavailable("no leader")
-
-    with pytest.raises(Conflict, match="add `--force`"):
-        await check(ask, purge=True)
-    assert await check(ask, purge=True, force=True)
