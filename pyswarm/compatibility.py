@@ -181,5 +181,6 @@ class Feature:
     DATA_CHECKS = Refused(
         "0.7.0", "a restore or a new password does not name what data depends on", UnknownRequest
     )
+    SINGLE_COMPOSE_STARTS = Refused("0.7.0", "`compose start` replaces all replicas if one exited", Invalid)
     COMPRESSION = _by_version("0.7.0", "contexts, layers and volumes travel uncompressed")
     SUPPLIED_BASES = _by_version("0.7.0", "a preview's build gets none of the node's images as a base")

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import asyncio
 import posixpath
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING
 
 from cli.compose.session import Scope
 from pyswarm.api.node_commands import InspectImage
@@ -22,32 +22,27 @@ from pyswarm.objects.anonymous_volumes import SLOT
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import remove_anonymous, remove_volume
 from pyswarm.specs import Mount, ServiceSpec, with_container
+from pyswarm.stack_names import member_name, stack_of
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
 
-Renewed = Literal["never", "changed", "always"]
-"""Which containers get new anonymous volumes: none, those that are being replaced anyway, or all."""
-
 
 async def name_anonymous_volumes(
-    scope: Scope, specs: StackSpecs, images: Mapping[str, str], *, renew: Renewed
+    scope: Scope, specs: StackSpecs, images: Mapping[str, str], *, renew: Callable[[str], bool]
 ) -> StackSpecs:
     """Return the specs with generated names for the anonymous volumes that Compose files and images declare.
 
-    Services that are already deployed keep their volumes, unless `renew` asks for new ones: for all services
-    ("always"), or for those whose containers are recreated anyway ("changed"). `images` maps image names to ids.
+    A deployed service keeps its volumes, unless `renew`, given its name, asks for new ones.
+    `images` maps image names to ids.
     """
-    declared = dict(
-        zip(
-            images,
-            await asyncio.gather(*(_image_volume_paths(scope, id) for id in images.values())),
-            strict=True,
-        )
-    )
+    paths = await asyncio.gather(*(_image_volume_paths(scope, id) for id in images.values()))
+    declared = dict(zip(images, paths, strict=True))
     previous = {service.spec.name: service.spec for service in scope.services}
     services = tuple(
-        with_names(spec, previous.get(spec.name), declared.get(spec.task.container.image, ()), renew=renew)
+        with_names(
+            spec, previous.get(spec.name), declared.get(spec.task.container.image, ()), renew=renew(spec.name)
+        )
         for spec in specs.services
     )
     return replace(specs, services=services)
@@ -60,7 +55,7 @@ async def _image_volume_paths(scope: Scope, image: str) -> Collection[str]:
 
 
 def with_names(
-    spec: ServiceSpec, previous: ServiceSpec | None, declared: Collection[str], *, renew: Renewed = "never"
+    spec: ServiceSpec, previous: ServiceSpec | None, declared: Collection[str], *, renew: bool = False
 ) -> ServiceSpec:
     """Return the spec with generated names for its anonymous volumes.
 
@@ -75,9 +70,7 @@ def with_names(
         # The service was deployed before anonymous volumes got names. Do not recreate its containers just to
         # add them.
         return spec
-    same = _name_mounts(spec, known, declared)
-    changed = previous is None or previous.task != same.task
-    return _name_mounts(spec, {}, declared) if renew == "always" or (renew == "changed" and changed) else same
+    return _name_mounts(spec, {} if renew else known, declared)
 
 
 def _name_mounts(spec: ServiceSpec, known: Mapping[str, str], declared: Collection[str]) -> ServiceSpec:
@@ -91,7 +84,7 @@ def _name_mounts(spec: ServiceSpec, known: Mapping[str, str], declared: Collecti
     def with_name(mount: Mount) -> Mount:
         if mount.type != "volume" or mount.source:
             return mount
-        source = known.get(mount.target) or f"{ids.new_id()}-{SLOT}"
+        source = known.get(mount.target) or member_name(stack_of(spec), f"{ids.new_id()}-{SLOT}")
         return replace(mount, source=source, volume_labels={**mount.volume_labels, ANONYMOUS: ""})
 
     return with_container(spec, mounts=tuple(map(with_name, (*mounts, *declared_mounts))))

@@ -146,6 +146,8 @@ class Foreground:
 
     def _aborts_others(self, container: Container) -> bool:
         """Return whether this container's exit should stop the others."""
+        if self._shown and container.service not in (*self._shown, self._exit_code_from):
+            return False  # an unattached dependency, such as a migration
         return self._abort == "exit" or (self._abort == "failure" and exit_code(container.task) != 0)
 
     async def _stop(self) -> None:

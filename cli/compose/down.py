@@ -51,7 +51,7 @@ async def down(
     names: tuple[str, ...],
 ) -> None:
     """Stop and remove containers, networks."""
-    chosen = scope.chosen(names, one_offs=True)
+    chosen = scope.targets(names, one_offs=True)
     orphans = [each for each in scope.orphans() if not is_one_off(each)]
     if orphans and not remove_orphans and not names:
         found = ", ".join(sorted(orphan.spec.name for orphan in orphans))
@@ -66,15 +66,15 @@ async def down(
         found = providers(scope.project, names or None)
         await provide(scope.project, [each for each in reversed(found) if not names or each in names], "down")
     if not names:
-        await _remove_rest(scope, keep=bool(orphans) and not remove_orphans)
+        await _remove_rest(scope)
         if volumes:
             await _remove_volumes(scope, external)
     if rmi is not None:
         await _remove_images(scope, images, rmi)
 
 
-async def _remove_rest(scope: Scope, keep: bool) -> None:
-    """Remove the project's networks, secrets and configs. With `keep`, skip those that orphan services still use."""
+async def _remove_rest(scope: Scope) -> None:
+    """Remove the project's networks, secrets and configs, except those that are still in use."""
     client = scope.client
     networks = await client.networks(scope.label)
     secrets, configs = await client.secrets(scope.label), await client.configs(scope.label)
@@ -92,8 +92,6 @@ async def _remove_rest(scope: Scope, keep: bool) -> None:
         except NotFound:
             continue
         except Conflict as error:
-            if not keep:
-                raise
             note(f"{kind} {name} was not removed: {error}")
             continue
         report_step(kind.capitalize(), name, "Removed")
@@ -117,10 +115,16 @@ async def _remove_volumes(scope: Scope, external: set[str]) -> None:
         used = {mount.source for service in project.services.values() for mount in service.volumes}
         declared = {volume.name for key, volume in project.volumes.items() if key in used}
         external = {volume.name for volume in project.volumes.values() if volume.external}
+    spared = [service for service in scope.services if project and short_name(service) in project.disabled]
+    in_use = {mount.source for service in spared for mount in service.spec.task.container.mounts}
     for volume in await scope.client.volumes():
         if stack_of(volume) != scope.name:
             continue
-        if reason := kept_by_down(volume, declared, external):
+        if (
+            reason := "it is in use"
+            if volume.spec.name in in_use
+            else kept_by_down(volume, declared, external)
+        ):
             report_step("Volume", volume.spec.name, f"Kept: {reason}")
             continue
         report_step("Volume", volume.spec.name, "Removing")
@@ -166,7 +170,7 @@ def _has_generated_name(scope: Scope, image: str) -> bool:
 @in_project()
 async def stop(scope: Scope, timeout: float | None, names: tuple[str, ...]) -> None:
     """Stop services. Their containers are kept for inspection; `start` replaces them with new ones."""
-    chosen = scope.chosen(names)
+    chosen = scope.targets(names)
     await halt(scope, chosen, timeout)
 
 
@@ -187,7 +191,7 @@ async def unpause(scope: Scope, names: tuple[str, ...]) -> None:
 
 
 async def _set_paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
-    found = containers(scope.chosen(names), scope.tasks)
+    found = containers(scope.targets(names), scope.tasks)
     verb = "Pausing" if paused else "Unpausing"
     for container in found:
         if not container.is_running or container.task.status.paused == paused:
@@ -210,7 +214,7 @@ async def _set_paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
 @in_project()
 async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, ...]) -> None:
     """Force stop service containers. A container killed with SIGKILL is not restarted."""
-    chosen = scope.chosen(names, one_offs=not names)
+    chosen = scope.targets(names, one_offs=not names)
     running = [container for container in containers(chosen, scope.tasks) if container.is_running]
     if not running:
         warn("no container to kill")
@@ -242,7 +246,7 @@ async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, 
 @in_project()
 async def remove(scope: Scope, force: bool, first: bool, volumes: bool, names: tuple[str, ...]) -> None:
     """Remove stopped service containers."""
-    chosen = scope.chosen(names, one_offs=True)
+    chosen = scope.targets(names, one_offs=True)
     if not first:
         alive = {
             task.service_id

@@ -117,9 +117,16 @@ async def prepare(
     }
     wanted: list[Build] = []
     for each in build_all_services(specs.builds):
-        missing = not found.get(values.tagged(each.image))
-        policy = _policy(specs, each.image)
-        if build or (not no_build and (missing or policy == "build")):
+        image = values.tagged(each.image)
+        policy = _policy(specs, image) if pull == "policy" else pull
+        if policy == "always" and not build and not _is_default(specs, image):
+            try:
+                await pull_image(scope, image, quiet_pull)
+                continue
+            except PyswarmError as error:
+                note(f"{image} cannot be pulled: {error}")
+        missing = not found.get(image)
+        if build or (not no_build and (missing or "build" in (pull, _policy(specs, image)))):
             wanted.append(each)
         elif no_build and missing:
             raise Invalid(

@@ -11,10 +11,14 @@ from cli.compose import stack_guard
 from cli.compose.session import Scope, report_step
 from cli.compose.state import Container, containers, is_one_off, short_name
 from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
-from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import TaskState
+from pyswarm.rules.node_paths import pinned_node
 from pyswarm.rules.tasks import fits_nowhere, never_fits_pinned_node
 from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.specs import ServiceSpec
+from pyswarm.workloads import is_project_service
 
 
 class Unschedulable(PyswarmError):
@@ -42,6 +46,17 @@ def check(scope: Scope, ids: Collection[str]) -> None:
     for container in _unscheduled(scope, ids):
         if never_fits_pinned_node(container.task):
             raise _error(scope, container)
+
+
+async def refuse_leaving_data(scope: Scope, spec: ServiceSpec) -> None:
+    """Raise Conflict if the spec would move a project's service away from the data of a volume that it keeps."""
+    old = next((service.spec for service in scope.services if service.spec.name == spec.name), spec)
+    if not is_project_service(old) or (home := pinned_node(old)) in ("", pinned_node(spec)):
+        return
+    left = {volume.spec.name for volume in await scope.client.volumes() if volume.node_id == home}
+    left |= {mount.source for mount in old.task.container.mounts if ANONYMOUS in mount.volume_labels}
+    if paths := [mount.target for mount in spec.task.container.mounts if mount.source in left]:
+        raise Conflict(f"{spec.name} has the data of {paths[0]} on node {home}: connect to that manager")
 
 
 class PlacementWatch:

@@ -358,7 +358,7 @@ def _remaining(before: Sequence[Service], now: Sequence[Service]) -> list[Servic
 async def _remove_project(scope: Scope) -> None:
     from cli.compose.services import discard
 
-    await discard(scope, scope.chosen((), one_offs=True))
+    await discard(scope, scope.targets((), one_offs=True))
 
 
 @click.command(cls=ComposeCommand)

@@ -25,7 +25,8 @@ from cli.compose.images import prepare
 from cli.compose.placement import PlacementWatch, Unschedulable
 from cli.compose.provider import providers, with_provider_variables
 from cli.compose.provider import run as provide
-from cli.compose.services import UpOptions, bring_up, request
+from cli.compose.secret_versions import deploy_resources
+from cli.compose.services import UpOptions, bring_up
 from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
 from cli.compose.stack_guard import allow_stack_option
 from cli.compose.state import containers, exit_code, stage
@@ -36,7 +37,7 @@ from cli.signals import INTERRUPTS, handling
 from pyswarm.api import ExecStart
 from pyswarm.api.node_commands import Kill
 from pyswarm.concurrency import Background, run_concurrently, until_first
-from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
+from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.generated_values import refuse_placeholders
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.one_off import without_logging
@@ -162,20 +163,15 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     needed = local.closure(project, [service]) - {service}
     if needed and not options["no_deps"]:
         scope.refuse_stack()
-    base = await _base(scope, specs, service, options)
     if not options["no_deps"] and (found := providers(project, [service])):
-        all_specs = with_provider_variables(
-            replace(specs, services=(base,)), project, await provide(project, found, "up")
-        )
-        base = all_specs.services[0]
+        specs = with_provider_variables(specs, project, await provide(project, found, "up"))
         needed -= set(found)
+    base = await _base(scope, specs, service, options)
     if settings().progress == "auto" and options["quiet"]:
         settings().progress = "quiet"
     if needed and not options["no_deps"]:
-        up_options = UpOptions(no_recreate=True, remove_orphans=options["remove_orphans"])
-        await bring_up(scope, local.select_services(specs, needed), up_options)
-    else:
-        await _resources(scope, specs)
+        await bring_up(scope, local.select_services(specs, needed), UpOptions.from_flags(**options))
+    base = await deploy_resources(scope, specs, base)
     tty = not options["no_tty"] and not options["detach"] and terminals()
     stdin = not options["detach"] and bool(options["interactive"]) and (tty or has_input())
     spec = local.one_off(base, project.name, _overrides(scope, project, service, argv, options, tty, stdin))
@@ -184,7 +180,15 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     report_step("Container", spec.name, "Creating")
     if settings().dry_run:
         return 0
-    created = await _create(scope, spec if options["detach"] else without_logging(spec))
+    spec = spec if options["detach"] else without_logging(spec)
+    try:
+        created = await _create(scope, spec)
+    except PermissionDenied:
+        if options["name"]:
+            raise
+        # Docker Compose's name lacks the prefix that a stack's operator must use.
+        name = member_name(scope.name, spec.name.removeprefix(f"{scope.name}-"))
+        created = await _create(scope, replace(spec, name=name))
     watcher = _ProjectWatcher(scope, created)
     if options["detach"]:
         await watcher.wait_until_scheduled()
@@ -220,11 +224,6 @@ async def _base(scope: Scope, specs: StackSpecs, service: str, options: Mapping[
         selected, services=tuple(spec for spec in specs.services if spec.name == selected.services[0].name)
     )
     return local.localized(all_specs, scope.loaded(), await scope.node(), images).services[0]
-
-
-async def _resources(scope: Scope, specs: StackSpecs) -> None:
-    """Deploy the project's networks, volumes, secrets and configs, without any service."""
-    await scope.client.deploy(request(replace(specs, services=())))
 
 
 def _overrides(

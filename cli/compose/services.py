@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -11,9 +12,11 @@ from cli.compose import anonymous_volumes
 from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.images import prepare
+from cli.compose.placement import refuse_leaving_data
 from cli.compose.provider import providers, with_provider_variables
 from cli.compose.provider import run as provide
-from cli.compose.session import Scope, note, report_step
+from cli.compose.secret_versions import reread_files
+from cli.compose.session import Scope, note, report_step, request
 from cli.compose.state import (
     container_name,
     containers,
@@ -23,18 +26,20 @@ from cli.compose.state import (
     service_containers,
     short_name,
 )
-from cli.compose.wait import wait_until_started, wait_until_stopped
+from cli.compose.wait import set_stop_timeout, wait_until_started, wait_until_stopped
 from cli.pruning import confirm_risks
 from cli.removal import wait_until_gone
-from pyswarm.api import DeployAction, DeployRequest
+from pyswarm.api import DeployAction
 from pyswarm.api.node_commands import Restart
+from pyswarm.compatibility import Feature
 from pyswarm.objects import Service, alive
 from pyswarm.remote import node_client
 from pyswarm.remote.change_risks import check_openings
 from pyswarm.remote.volume_warnings import check_writers, without_announced
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import ServiceSpec
-from pyswarm.stack_names import member_key
+from pyswarm.stack_names import member_key, member_name
+from pyswarm.workloads import is_project_service
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -61,6 +66,7 @@ class UpOptions:
     renew_anon_volumes: bool = False
     remove_orphans: bool = False
     yes: bool = False
+    timeout: float | None = None
 
     @classmethod
     def from_flags(cls, **flags: Any) -> UpOptions:
@@ -71,6 +77,10 @@ class UpOptions:
         """Return whether a service's containers must be recreated even if nothing changed."""
         selected = not self.names or member_key(stack, service) in self.names
         return self.force_recreate if selected else self.always_recreate_deps
+
+    def renews(self, service: str, stack: str) -> bool:
+        """Return whether a service gets new anonymous volumes. `-V` acts on what `--force-recreate` would."""
+        return self.renew_anon_volumes and replace(self, force_recreate=True).forces(service, stack)
 
 
 async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str]:
@@ -91,7 +101,7 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
     project = scope.loaded()
     specs = local.localized(specs, project, await scope.node(), images)
     specs = await anonymous_volumes.name_anonymous_volumes(
-        scope, specs, images, renew=_volume_renewal(options)
+        scope, specs, images, renew=partial(options.renews, stack=scope.name)
     )
     found = [] if options.no_start else providers(project, options.providers)
     if found:
@@ -105,11 +115,17 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         specs = replace(specs, services=tuple(_spec_for_create(scope, each) for each in specs.services))
     if options.no_recreate:
         specs = _without_changes(scope, specs)
+    for spec in specs.services:
+        await refuse_leaving_data(scope, spec)
     risks = await check_writers(scope.client, *specs.services)
     if any(spec.domains for spec in (*specs.services, *(service.spec for service in scope.services))):
         risks += await check_openings(scope.client, specs.services)
     confirm_risks(risks, yes=options.yes or settings().dry_run)
     previous = {task.id for task in scope.tasks}
+    if options.timeout is not None and not settings().dry_run:
+        plan = await scope.client.deploy(replace(request(specs), dry_run=True))
+        replaced = [a.id for a in plan.actions if a.action == "update" or options.forces(a.name, scope.name)]
+        await set_stop_timeout(scope, replaced, options.timeout)
     response = await scope.client.deploy(request(specs))
     wanted = {each.name: each for each in specs.services}
     for each in response.actions:
@@ -133,21 +149,6 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
     if not options.no_start:
         await _recreate(scope, selected, previous, options)
     return [each.id for each in selected]
-
-
-def _volume_renewal(options: UpOptions) -> anonymous_volumes.Renewed:
-    """Return which containers get new anonymous volumes, according to the flags of `compose up`. The result is "never"
-    (none), "changed" (those that are replaced anyway) or "always" (all)."""
-    if not options.renew_anon_volumes:
-        return "never"
-    return "always" if options.force_recreate else "changed"
-
-
-def request(specs: StackSpecs) -> DeployRequest:
-    """Build the deploy request for the specs, honoring --dry-run."""
-    from compose.deployment import request_of
-
-    return replace(request_of(specs, resolve_image="never"), dry_run=settings().dry_run)
 
 
 _PROGRESS_VERBS = {"create": "Created", "update": "Recreated", "remove": "Removed"}
@@ -221,8 +222,7 @@ async def _orphans(scope: Scope, remove: bool) -> None:
 async def _recreate(
     scope: Scope, services: Sequence[Service], previous: Collection[str], options: UpOptions
 ) -> None:
-    """Recreate containers after `compose up` has deployed the project. A service's containers are recreated if one of
-    them has exited, or if `options` force recreation.
+    """After the deploy, recreate the containers that have exited, or all if `options` force that.
 
     `previous` holds the task ids from before the deploy. A service that kept none of those tasks is skipped, because
     the deploy has already given it new containers.
@@ -235,9 +235,24 @@ async def _recreate(
         ]
         if not kept:
             continue
-        if options.forces(service.spec.name, scope.name) or has_exited_container(service, scope.tasks):
+        if options.forces(service.spec.name, scope.name):
             await scope.amend(service, lambda spec: spec, force=True)
+        elif has_exited_container(service, scope.tasks):
+            await _replace_exited(scope, service)
     await scope.refresh()
+
+
+async def _replace_exited(scope: Scope, service: Service) -> None:
+    """Give a service new containers for those that have exited or were stopped."""
+    members = service_containers(service, scope.tasks)
+    exited = [container.task for container in members if container.has_finished]
+    if len(exited) < len(members) and not service.spec.stopped and is_project_service(service.spec):
+        with suppress(Feature.SINGLE_COMPOSE_STARTS.refusal):
+            for task in exited:
+                await scope.client.release_replica(task)
+            return
+    renewed = await reread_files(scope, service.spec)
+    await scope.amend(service, lambda spec: replace(spec, task=renewed.task, stopped=False), force=True)
 
 
 def with_dependencies(scope: Scope, services: Sequence[Service]) -> list[Service]:
@@ -249,6 +264,9 @@ def with_dependencies(scope: Scope, services: Sequence[Service]) -> list[Service
         if (service := left.pop(name, None)) is not None:
             for dependency in service.spec.depends_on:
                 visit(dependency.service)
+            declared = scope.project.services.get(short_name(service)) if scope.project else None
+            for key in declared.depends_on if declared else ():  # `up --no-deps` stores none
+                visit(member_name(scope.name, key))
             found.append(service)
 
     for service in reversed(services):
@@ -257,27 +275,29 @@ def with_dependencies(scope: Scope, services: Sequence[Service]) -> list[Service
 
 
 async def start_services(scope: Scope, services: Sequence[Service]) -> list[str]:
-    """Start the services, and return their ids. If a service has an exited container, its containers are recreated."""
+    """Start the services, and return their ids. Exited containers are recreated."""
     ids: list[str] = []
     for service in services:
-        needs_start = service.spec.stopped or has_exited_container(service, scope.tasks)
         if settings().dry_run:
             report_step("Service", short_name(service), "Starting")
             continue
-        await scope.amend(service, local.started, force=needs_start)
+        if service.spec.stopped or has_exited_container(service, scope.tasks):
+            await _replace_exited(scope, service)
         ids.append(service.id)
     return ids
 
 
-async def restarted(scope: Scope, service: Service, grace: float | None = None) -> None:
-    """Restart a service's containers and wait until all are running. Running containers keep their writable layer."""
+async def restarted(
+    scope: Scope, service: Service, grace: float | None = None, renewed: ServiceSpec | None = None
+) -> None:
+    """Restart a service's containers and wait until all are running. Running containers keep their writable layer,
+    unless the spec `renewed` has other secrets or configs, which only a new container can mount."""
     members = service_containers(service, scope.tasks)
     running = [each for each in members if each.is_running]
-    if service.spec.stopped or len(running) < max(1, len(members)):
-        old = {each.task.id for each in members}
-        await scope.amend(service, local.started, force=True)
-        if grace is not None:
-            await wait_until_stopped(scope, [service.id], grace=grace, verb="Stopped", tasks=old)
+    if service.spec.stopped or not running or renewed not in (None, service.spec):
+        await set_stop_timeout(scope, [service.id], grace)
+        task = (renewed or service.spec).task
+        await scope.amend(service, lambda spec: replace(spec, task=task, stopped=False), force=True)
         await wait_until_started(scope, [service.id])
         return
     for container in running:
@@ -286,21 +306,38 @@ async def restarted(scope: Scope, service: Service, grace: float | None = None) 
             scope.client, Restart(task=container.task.id, timeout=grace), node=container.task.node_id
         )
         report_step("Container", container.name, "Started")
+    if len(running) < len(members):
+        await _replace_exited(scope, service)
+        await wait_until_started(scope, [service.id])
+
+
+async def _stop_in_order(
+    scope: Scope, services: Sequence[Service], grace: float | None, *, remove: bool
+) -> None:
+    """Stop or remove services, each once the containers that depend on it have exited."""
+    left = list(services)
+    while left:
+        needed = {other.id for service in left for other in with_dependencies(scope, [service])[:-1]}
+        group = [service for service in left if service.id not in needed] or left  # a cycle has no order
+        ids = {service.id for service in group}
+        left = [service for service in left if service.id not in ids]
+        if settings().dry_run:
+            for service in group:
+                report_step("Service", short_name(service), "Removing" if remove else "Stopping")
+            continue
+        await set_stop_timeout(scope, ids, grace)
+        for service in group:
+            if remove:
+                await scope.client.remove("service", service.id)
+            else:
+                await scope.amend(service, local.stopped)
+        await wait_until_stopped(scope, ids, grace=grace, verb="Removed" if remove else "Stopped")
 
 
 async def halt(scope: Scope, services: Sequence[Service], grace: float | None) -> None:
     """Stop services in reverse dependency order. They keep their replica counts."""
-    ids: list[str] = []
-    for each in reversed(with_dependencies(scope, services)):
-        if each not in services or each.spec.mode.kind != "replicated":
-            continue
-        if not settings().dry_run:
-            await scope.amend(each, local.stopped)
-        else:
-            report_step("Service", short_name(each), "Stopping")
-        ids.append(each.id)
-    if not settings().dry_run:
-        await wait_until_stopped(scope, ids, grace=grace, verb="Stopped")
+    replicated = [service for service in services if service.spec.mode.kind == "replicated"]
+    await _stop_in_order(scope, replicated, grace, remove=False)
 
 
 async def discard(
@@ -308,20 +345,14 @@ async def discard(
 ) -> None:
     """Remove services, dependents first, and wait until their containers are gone. Their anonymous volumes are deleted
     only with `volumes`."""
-    ordered = list(reversed(with_dependencies(scope, services)))
     ids = {service.id for service in services}
     tasks = [task for task in scope.tasks if task.service_id in ids]
     exited = [
         container.name for container in containers(services, tasks) if not alive(container.task.status.state)
     ]
     await _confirm_removal(scope, services)
-    for service in [each for each in ordered if each in services]:
-        if settings().dry_run:
-            report_step("Service", short_name(service), "Removing")
-            continue
-        await scope.client.remove("service", service.id)
+    await _stop_in_order(scope, services, timeout, remove=True)
     if services and not settings().dry_run:
-        await wait_until_stopped(scope, ids, grace=timeout, verb="Removed")
         await wait_until_gone(scope.client, scope.name, services=ids)
         await node_client.removal(scope.client, tasks)
         if volumes:

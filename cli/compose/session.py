@@ -21,6 +21,7 @@ from pyswarm.errors import Invalid, NoSuchObject, NotFound
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
     from compose.project import Project
+    from pyswarm.api import DeployRequest
     from pyswarm.client import Client
     from pyswarm.objects import Service, Task
     from pyswarm.specs import ServiceSpec
@@ -141,6 +142,14 @@ class Scope:
             if (not names or short_name(each) in names) and (one_offs or not is_one_off(each))
         ]
 
+    def targets(self, names: Sequence[str], *, one_offs: bool = False) -> list[Service]:
+        """Like `chosen`, for a command that changes containers: a service of an inactive profile must be named."""
+        from cli.compose.state import short_name
+
+        spared = () if names or self.project is None else self.project.disabled
+        chosen = self.chosen(names, one_offs=one_offs)
+        return [service for service in chosen if short_name(service) not in spared]
+
     def running(self, name: str, index: int) -> Task:
         """Return the running task of a service's replica number `index`, or of its first running replica if
         `index` is 0. Raises NotFound.
@@ -211,6 +220,13 @@ def specs_of(project: Project) -> StackSpecs:
         specs = _convert(project)
     show_warnings(warnings_of(project, specs, settings().sources.strict))
     return replace(specs, services=tuple(map(with_tag, specs.services)))
+
+
+def request(specs: StackSpecs) -> DeployRequest:
+    """Build the deploy request for the specs, honoring --dry-run."""
+    from compose.deployment import request_of
+
+    return replace(request_of(specs, resolve_image="never"), dry_run=settings().dry_run)
 
 
 def in_project(

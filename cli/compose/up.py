@@ -12,6 +12,7 @@ from cli.compose.attach import Foreground
 from cli.compose.files import settings
 from cli.compose.placement import removing_unscheduled
 from cli.compose.provider import providers
+from cli.compose.secret_versions import reread_files
 from cli.compose.services import UpOptions, bring_up, restarted, start_services, with_dependencies
 from cli.compose.session import ComposeCommand, Scope, in_project, refuse, report_step, specs_of
 from cli.compose.state import container_name, short_name
@@ -218,7 +219,7 @@ async def start(
     scope: Scope, until_healthy: bool, wait_timeout: float | None, names: tuple[str, ...]
 ) -> None:
     """Start services and their dependencies."""
-    chosen = scope.chosen(names)
+    chosen = scope.targets(names)
     if not chosen:
         raise NotFound(f"project {scope.name} has no containers to start: create them with `compose up`")
     ids = await start_services(scope, with_dependencies(scope, chosen))
@@ -233,7 +234,7 @@ async def start(
 @in_project()
 async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tuple[str, ...]) -> None:
     """Restart service containers. Running containers restart in place; exited ones are replaced."""
-    chosen = scope.chosen(names)
+    chosen = scope.targets(names)
     if scope.project is not None and names and not no_deps:
         dependents = local.dependents(scope.project, names)
         chosen = [each for each in scope.chosen(()) if short_name(each) in dependents]
@@ -243,7 +244,7 @@ async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tup
             report_step("Service", short_name(service), "Restarting")
         return
     for service in chosen:
-        await restarted(scope, service, timeout)
+        await restarted(scope, service, timeout, await reread_files(scope, service.spec))
 
 
 @click.command(cls=ComposeCommand)

@@ -20,7 +20,7 @@ from cli.compose.state import (
     stage,
 )
 from cli.removal import on_live_nodes
-from pyswarm.api.node_commands import Kill
+from pyswarm.api.node_commands import Kill, StopLike
 from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, alive
@@ -313,15 +313,16 @@ async def wait_until_started(
         raise NotStarted(f"application not healthy after {timeout:g}s:\n{left}") from None
 
 
-async def wait_until_stopped(
-    scope: Scope,
-    ids: Collection[str],
-    *,
-    grace: float | None,
-    verb: str,
-    tasks: Collection[str] | None = None,
-) -> None:
-    """Wait until all containers of the services (or only these `tasks`) have stopped, printing a line for each.
+async def set_stop_timeout(scope: Scope, ids: Collection[str], grace: float | None) -> None:
+    """Replace the stop grace period of the services' current containers, unless `grace` is None."""
+    for task in await on_live_nodes(scope.client, scope.tasks) if grace is not None else ():
+        if task.service_id in ids and stage(task) in ("started", "healthy"):
+            with suppress(NotFound):
+                await node_client.ask(scope.client, StopLike(task=task.id, timeout=grace), node=task.node_id)
+
+
+async def wait_until_stopped(scope: Scope, ids: Collection[str], *, grace: float | None, verb: str) -> None:
+    """Wait until all containers of the services have stopped, printing a line for each.
     Containers still running after `grace` seconds are killed. Those on a node that is down are not waited for."""
     loop = asyncio.get_running_loop()
     kill_at = None if grace is None else loop.time() + grace
@@ -329,7 +330,7 @@ async def wait_until_stopped(
     names: dict[str, str] = {}
     all_tasks = await on_live_nodes(scope.client, scope.tasks)
     while True:
-        live = [task for task in _live_tasks(services, all_tasks) if tasks is None or task.task.id in tasks]
+        live = _live_tasks(services, all_tasks)
         left = {each.task.id for each in live}
         for task_id in sorted(set(names) - left, key=names.__getitem__):
             report_step("Container", names.pop(task_id), verb)

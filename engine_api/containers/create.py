@@ -25,10 +25,12 @@ from pyswarm.clock import RandomIds
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.docker.names import random_name
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
-from pyswarm.objects import Cluster, Node, Reason, Service
+from pyswarm.objects import Cluster, Node, Reason, Service, volume_name
+from pyswarm.objects.anonymous_volumes import clean_path, generated_name, is_anonymous, uncovered_paths
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_warnings import check_writers
-from pyswarm.specs import Driver, ServiceSpec, with_container
+from pyswarm.rules.node_paths import pinned_node
+from pyswarm.specs import Driver, Mount, ServiceSpec, with_container
 
 
 async def create(call: Call) -> web.Response:
@@ -78,6 +80,7 @@ async def create_container(
         node_cpus = (await client.get(Node, "self")).description.resources.nano_cpus
         validation.processors(share, math.ceil(node_cpus / 1e9) or share)
     on_writers(await check_writers(client, replace(spec, stopped=False)))
+    await _refuse_distant_volumes(client, spec)
     spec = _with_own_volumes(await _with_log_driver(client, spec))
     try:
         spec = await _resolve_references(client, spec)
@@ -176,7 +179,7 @@ async def _resolve_references(client: Client, spec: ServiceSpec) -> ServiceSpec:
     mounts = {each.target: each for each in container.mounts}
     for text in container.volumes_from:
         ref, _, mode = text.partition(":")
-        for mount in (await find(client, ref)).spec.container.mounts:
+        for mount in _shared_mounts(await find(client, ref), pinned_node(spec)):
             existing = mounts.get(mount.target)
             anonymous = (
                 existing is not None
@@ -187,6 +190,33 @@ async def _resolve_references(client: Client, spec: ServiceSpec) -> ServiceSpec:
                 mounts[mount.target] = replace(mount, read_only=mount.read_only or mode == "ro")
     container = replace(container, links=links, mounts=tuple(mounts.values()), volumes_from=())
     return replace(spec, task=replace(spec.task, container=container))
+
+
+def _shared_mounts(owner: Container, node: str) -> Sequence[Mount]:
+    """Return a container's mounts with the real names of its volumes, for `--volumes-from` on `node`. Raises Conflict
+    if it has an anonymous volume on another node."""
+    if (task := owner.task) is None:
+        return owner.mounts
+    declared = (Mount(target=path) for path in uncovered_paths(task.status.image_volumes, owner.mounts))
+    mounts: list[Mount] = []
+    for mount in (*owner.mounts, *declared):
+        name, labels = volume_name(task, mount) or mount.source, mount.volume_labels
+        if is_anonymous(mount):
+            name, labels = generated_name(task.layer or task.id, clean_path(mount.target)), {ANONYMOUS: ""}
+        if ANONYMOUS in labels and task.node_id != node:
+            raise Conflict(f"the volumes of {owner.name} are on node {task.node_id}, not on this one")
+        mounts.append(replace(mount, source=name, volume_labels=labels))
+    return mounts
+
+
+async def _refuse_distant_volumes(client: Client, spec: ServiceSpec) -> None:
+    """Raise Conflict if the spec names an anonymous volume on another node, as Docker Compose does when it recreates a
+    container through another manager. The scheduler knows no home node for these volumes."""
+    names = {mount.source for mount in spec.task.container.mounts if mount.type == "volume" and mount.source}
+    for other in await client.services() if names else ():
+        own = {mount.source for mount in other.spec.task.container.mounts if ANONYMOUS in mount.volume_labels}
+        if own & names and (home := pinned_node(other.spec)) != pinned_node(spec):
+            raise Conflict(f"the volumes of {other.spec.name} are on node {home}: connect to that manager")
 
 
 async def linked(client: Client, links: Sequence[str], *, strict: bool = False) -> tuple[str, ...]:

@@ -11,12 +11,14 @@ from manager.planner import Transaction
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Service, Task
 from pyswarm.rules.tasks import is_job, slot_key, updating
-from pyswarm.workloads import STAYS_STOPPED
+from pyswarm.workloads import STAYS_STOPPED, is_project_service
 
 
 def hold(tx: Transaction, service: Service, task_id: str) -> None:
     """Stop the replica that a task belongs to, and keep it from being replaced. Raises Conflict if an update is about
     to replace it, which would end the hold."""
+    if not STAYS_STOPPED.holds(service.spec) or is_job(service) or service.spec.standalone:
+        raise Invalid(f"service {service.spec.name} cannot keep a single replica stopped: scale it instead")
     context, slot = _slot_of(tx, service, task_id)
     if updating(service) and not all(map(context.clean, slot.live)):
         raise Conflict(
@@ -29,9 +31,10 @@ def hold(tx: Transaction, service: Service, task_id: str) -> None:
 
 
 def release(tx: Transaction, service: Service, task_id: str) -> None:
-    """Give the replica that a task belongs to a new task, if it is held."""
+    """Give the replica that a task belongs to a new task, if it is held or is a Compose project's and has exited."""
     context, slot = _slot_of(tx, service, task_id)
-    if not slot.held:
+    has_exited = is_project_service(service.spec) and not is_job(service) and slot.tasks and not slot.live
+    if not slot.held and not has_exited:
         return
     if service.spec.stopped:
         raise Conflict(f"service {service.spec.name} is stopped: start the service instead")
@@ -51,8 +54,6 @@ def release_all(tx: Transaction, service: Service) -> None:
 
 
 def _slot_of(tx: Transaction, service: Service, task_id: str) -> tuple[ServiceContext, Slot]:
-    if not STAYS_STOPPED.holds(service.spec) or is_job(service) or service.spec.standalone:
-        raise Invalid(f"service {service.spec.name} cannot keep a single replica stopped: scale it instead")
     task = tx.view.get(Task, task_id)
     if task is None or task.service_id != service.id:
         raise NotFound(f"service {service.spec.name} has no task {task_id}")

@@ -78,7 +78,8 @@ class Buildah:
         registries.write_text(_registries_conf(self._access.insecure, self._access.mirrors))
         (self.conf / "policy.json").write_text('{"default": [{"type": "insecureAcceptAnything"}]}\n')
         self._environment = {
-            **os.environ,
+            # buildah fails if DOCKER_CONFIG has no config.json. Credentials come with each request.
+            **{name: value for name, value in os.environ.items() if name != "DOCKER_CONFIG"},
             **self._access.environment(),
             **self._netavark_placeholder(),
             "CONTAINERS_STORAGE_CONF": str(storage),

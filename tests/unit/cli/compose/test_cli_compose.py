@@ -321,8 +321,7 @@ def test_anonymous_volumes_stay_with_their_service(project: Project, specs: Stac
     assert found["/own"] == "own", "an explicit mount overrides the image's volume"
     assert found["/cache"].endswith("-{{.Task.Slot}}") and found["/data/"].endswith("-{{.Task.Slot}}")
     assert with_names(bare, first, ["/data/", "/own"]) == first
-    assert with_names(bare, first, ["/data/", "/own"], renew="changed") == first, "nothing has changed"
-    renewed = with_names(bare, first, ["/data/", "/own"], renew="always")
+    renewed = with_names(bare, first, ["/data/", "/own"], renew=True)
     assert {each.target for each in renewed.task.container.mounts} == set(found)
     assert not set(found.values()) & {each.source for each in renewed.task.container.mounts} - {
         "own",

@@ -8,10 +8,10 @@ from manager.orchestrator.services import ServiceOrchestrator
 from node_agent.interfaces import Paths
 from node_agent.network.container_files import ContainerFiles
 from pyswarm.api.node_commands import StopLike
-from pyswarm.docker.labels import CONTAINER_NAME_LABEL
+from pyswarm.docker.labels import ANONYMOUS, CONTAINER_NAME_LABEL
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Meta, Task, TaskState, TaskStatus
-from pyswarm.specs import STACK_LABEL, with_container
+from pyswarm.specs import STACK_LABEL, Mount, Placement, with_container
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.unit.rest_client import rest_over
 from tests.unit.rounds import Rounds, node, service, tasks_of
@@ -177,3 +177,20 @@ async def test_labels_of_an_image_or_container_do_not_move_it_to_another_stack(t
         for shown in listed["Labels"], (await rest("GET", "/containers/t1/json"))["Config"]["Labels"]:
             assert shown["vendor"] == "us"
             assert "blog" not in shown.values()
+
+
+async def test_anonymous_volumes_are_shared_by_name_and_only_on_their_node(tmp_path):
+    db, far = stack_service("shop_db"), service("far")
+    spec = with_container(
+        far.spec, mounts=(Mount(source="cache", target="/c", volume_labels={ANONYMOUS: ""}),)
+    )
+    far = replace(
+        far, spec=replace(spec, task=replace(spec.task, placement=Placement(constraints=("node.id==n9",))))
+    )
+    task = replace(run(db, "first"), inherited_volumes={"/data": "rows"})
+    async with rest_over(tmp_path, node("n1"), db, far, task) as rest:
+        rest.manager.played.answers["image.inspect"] = {"Config": {"Cmd": ["sh"]}}
+        body = {"Image": "a", "HostConfig": {"VolumesFrom": ["first"]}}
+        created = await rest("POST", "/containers/create", body, status=201)
+        assert (await rest("GET", f"/containers/{created['Id']}/json"))["Mounts"][0]["Name"] == "rows"
+        await rest("POST", "/containers/create", {**body, "HostConfig": {"Binds": ["cache:/c"]}}, status=409)

@@ -1,0 +1,135 @@
+"""Compose commands change only what they select, in order, and with the current inputs."""
+
+import threading
+import time
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from pyswarm.objects import Cluster, Node, TaskState, TaskStatus, alive
+from pyswarm.rules.tasks import live
+from pyswarm.specs import Placement
+from tests.unit import docker_engine
+from tests.unit.cli_manager import CliManager
+from tests.unit.timing import DEADLINE
+
+pytestmark = pytest.mark.timeout(DEADLINE)
+
+COMPOSE = """
+name: shop
+services:
+  db: {image: db, volumes: [/data], environment: [A=old]}
+  web: {image: web, depends_on: [db], scale: 2, secrets: [key]}
+  tool: {image: tool, profiles: [tools]}
+  built: {image: registry.invalid/app, build: ., profiles: [built]}
+secrets: {key: {file: key}}
+"""
+
+
+def act_as_agent(manager, done):
+    while not done.wait(0.02):
+        tasks = manager.objects(lambda view: [task for task in view.tasks() if alive(task.status.state)])
+        manager.stopping.append({t.service_name for t in tasks if t.desired_state > TaskState.RUNNING})
+        for task in tasks:
+            state = min(task.desired_state, TaskState.SHUTDOWN)
+            if task.node_id and state > task.status.state:
+                now, command = time.time(), task.spec.container.args
+                status = TaskStatus(state=state, container_id=task.id, started_at=now, timestamp=now)
+                if command and state == TaskState.RUNNING:
+                    code = int(command[-1])
+                    status = replace(
+                        status, state=TaskState.FAILED if code else TaskState.COMPLETE, exit_code=code
+                    )
+                manager.report(task, status)
+
+
+@pytest.fixture
+def shop(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
+    Path("compose.yml").write_text(COMPOSE)
+    Path("key").write_text("old")
+    objects = [Cluster(id="c" * 25), *(node for node in docker_engine.world(0.0) if isinstance(node, Node))]
+    with CliManager(tmp_path, live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
+        manager.played.answers |= {
+            "image.inspect": {"Id": "sha256:a"},
+            "task.stopping": {},
+            "task.restart": {},
+        }
+        manager.stopping, done = [], threading.Event()
+        agent = threading.Thread(target=act_as_agent, args=(manager, done))
+        agent.start()
+        try:
+            manager("compose", "--profile", "tools", "up", "-d")
+            yield manager
+        finally:
+            done.set()
+            agent.join()
+
+
+def tasks(shop, name):
+    return shop.objects(lambda view: {t.id: t for t in view.tasks() if name in t.service_name and live(t)})
+
+
+def test_renewing_volumes_spares_dependencies(shop):
+    before = tasks(shop, "db").keys()
+    shop("compose", "up", "-d", "-V", "--force-recreate", "web")
+    assert tasks(shop, "db").keys() == before
+
+
+@pytest.mark.parametrize("command", ["stop", "down"])
+def test_stopping_follows_profiles_order_and_timeout(shop, command):
+    shop("compose", "up", "-d", "--no-deps", "web")
+    shop("compose", command, "-t", "40")
+    assert tasks(shop, "tool")
+    assert list(dict.fromkeys(tuple(names) for names in shop.stopping if names)) == [
+        ("shop_web",),
+        ("shop_db",),
+    ]
+    assert [args["timeout"] for verb, args in shop.played.asked if verb == "task.stopping"] == [40] * 3
+
+
+@pytest.mark.parametrize("command", ["start", "restart", "up -d"])
+def test_only_the_exited_replica_is_replaced(shop, command):
+    exited, healthy = tasks(shop, "web").values()
+    shop.report(exited, replace(exited.status, state=TaskState.COMPLETE, exit_code=0))
+    shop("compose", *command.split())
+    assert healthy.id in tasks(shop, "web") and len(tasks(shop, "web")) == 2
+
+
+def test_a_completed_dependency_does_not_abort(shop):
+    Path("compose.yml").write_text("""
+name: shop
+services:
+  migrate: {image: a, command: exit 0}
+  test: {image: a, command: exit 3, depends_on: {migrate: {condition: service_completed_successfully}}}
+""")
+    shop("compose", "up", "--exit-code-from", "test", "test", code=3)
+
+
+def test_an_anonymous_volume_belongs_to_its_project_and_node(shop):
+    db = shop.objects(lambda view: view.service_named("shop_db"))
+    assert db.spec.task.container.mounts[0].source.startswith("shop_")
+    moved = replace(db.spec.task, placement=Placement(constraints=(f"node.id=={docker_engine.NODE2}",)))
+    shop.note(db, spec=replace(db.spec, task=moved))
+    assert "has the data of /data on node" in shop("compose", "up", "-d", code=1).stderr
+
+
+def test_run_updates_dependencies(shop):
+    Path("compose.yml").write_text(COMPOSE.replace("A=old", "A=new"))
+    shop("compose", "run", "-d", "web")
+    assert "A=new" in shop.objects(lambda view: view.service_named("shop_db")).spec.task.container.env
+
+
+@pytest.mark.parametrize(("command", "name"), [("run -d web", "-run-"), ("restart", "web")])
+def test_an_edited_secret_takes_effect(shop, command, name):
+    Path("key").write_text("new")
+    shop("compose", *command.split())
+    (secret,) = {task.spec.container.secrets[0].source_name for task in tasks(shop, name).values()}
+    assert secret.startswith("shop_key-")
+
+
+def test_pull_always_includes_an_image_that_can_be_built(shop):
+    shop("compose", "--profile", "built", "create", "--pull", "always", "built")
+    assert "image.pull" in dict(shop.played.asked)
