@@ -11,9 +11,9 @@ from cli.compose import stack_guard
 from cli.compose.session import Scope, report_step
 from cli.compose.state import Container, containers, is_one_off, short_name
 from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
-from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import TaskState
+from pyswarm.objects.anonymous_volumes import ANONYMOUS, SLOT
 from pyswarm.rules.node_paths import pinned_node
 from pyswarm.rules.tasks import fits_nowhere, never_fits_pinned_node
 from pyswarm.rules.up_to_date import up_to_date
@@ -53,8 +53,10 @@ async def refuse_leaving_data(scope: Scope, spec: ServiceSpec) -> None:
     old = next((service.spec for service in scope.services if service.spec.name == spec.name), spec)
     if not is_project_service(old) or (home := pinned_node(old)) in ("", pinned_node(spec)):
         return
-    left = {volume.spec.name for volume in await scope.client.volumes() if volume.node_id == home}
-    left |= {mount.source for mount in old.task.container.mounts if ANONYMOUS in mount.volume_labels}
+    anonymous = {mount.source for mount in old.task.container.mounts if ANONYMOUS in mount.volume_labels}
+    recorded = {volume.spec.name: volume.node_id for volume in await scope.client.volumes()}
+    # A record comes first: the volume may have been moved or restored.
+    left = {name for name in (*anonymous, *recorded) if recorded.get(name.replace(SLOT, "1"), home) == home}
     if paths := [mount.target for mount in spec.task.container.mounts if mount.source in left]:
         raise Conflict(f"{spec.name} has the data of {paths[0]} on node {home}: connect to that manager")
 

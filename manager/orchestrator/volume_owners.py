@@ -14,7 +14,7 @@ from manager.scheduler.usage import volumes_of
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Service, Volume, VolumeOwner
 from pyswarm.project_volumes import project_volumes
-from pyswarm.stack_names import stack_of
+from pyswarm.stack_names import member_key, stack_of
 from pyswarm.volume_owners import claimed_owner, with_owner
 from pyswarm.workloads import is_project_service
 
@@ -62,7 +62,8 @@ def _credible_claim(view: View, volume: Volume) -> VolumeOwner | None:
 
 def _project_owner(view: View, volume: Volume) -> VolumeOwner | None:
     """Return the replica of a Compose project whose spec mounts the volume. `migrate` creates such volumes."""
-    name, stack = _GENERATED_NAME.fullmatch(volume.spec.name), stack_of(volume)
+    stack = stack_of(volume)
+    name = _GENERATED_NAME.fullmatch(member_key(stack, volume.spec.name))
     if name is None or not name["slot"]:
         return None
     services = (service.spec for service in view.services() if stack_of(service) == stack)
