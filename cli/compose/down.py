@@ -120,11 +120,8 @@ async def _remove_volumes(scope: Scope, external: set[str]) -> None:
     for volume in await scope.client.volumes():
         if stack_of(volume) != scope.name:
             continue
-        if (
-            reason := "it is in use"
-            if volume.spec.name in in_use
-            else kept_by_down(volume, declared, external)
-        ):
+        reason = "it is in use" if volume.spec.name in in_use else kept_by_down(volume, declared, external)
+        if reason:
             report_step("Volume", volume.spec.name, f"Kept: {reason}")
             continue
         report_step("Volume", volume.spec.name, "Removing")

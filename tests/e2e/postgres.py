@@ -84,10 +84,12 @@ class Clients:
 
     def __init__(self, address: str, connect_timeout: int = 2) -> None:
         """The short default lets the clients get over a dead machine quickly."""
+        # A query whose machine loses power gets neither an answer nor a reset.
+        keepalives = "keepalives_idle=5 keepalives_interval=5 tcp_user_timeout=30000"
         self._psql = [
             "psql",
             "-qAtX",
-            f"host={address} port={PORT} user=postgres connect_timeout={connect_timeout}",
+            f"host={address} port={PORT} user=postgres connect_timeout={connect_timeout} {keepalives}",
         ]
         self.acknowledged: dict[int, float] = {}
         """The time at which the database acknowledged each number."""
