@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Collection, Mapping
 
 from compose.errors import Position, Report, near_miss
 from compose.tree import Node, below, child_path, mapping, sequence
+from pyswarm.hostport import parse_ip
 
 
 def check(root: Node, report: Report, disabled: Mapping[str, Node]) -> None:
@@ -78,7 +78,7 @@ class _Checker:
             more = sequence(settings.get("link_local_ips"))
             given |= {f"link_local_ips[{index}]": address for index, address in enumerate(more)}
             for key, address in given.items():
-                if address is not None and not _is_address(address.text()):
+                if address is not None and parse_ip(address.text()) is None:
                     self._report.error(
                         f'"{address.text()}" is not an IP address', f"{item_path}.{key}", address.pos
                     )
@@ -357,11 +357,3 @@ def _is_set(node: Node | None) -> bool:
 
 def _above(node: Node | None, limit: int) -> bool:
     return node is not None and isinstance(node.value, int) and node.value > limit
-
-
-def _is_address(text: str) -> bool:
-    try:
-        ipaddress.ip_address(text)
-    except ValueError:
-        return False
-    return True

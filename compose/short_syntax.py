@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import posixpath
 import re
 from contextlib import suppress
@@ -12,6 +11,7 @@ from compose.shapes import in_quotes, shown, wrong_type, wrong_value
 from compose.tree import Node
 from compose.units import parse_integer
 from pyswarm.docker.ports import parse_port_range, split_port_mapping
+from pyswarm.hostport import parse_ip
 
 MAX_PORTS = 16_384
 PROTOCOLS = ("tcp", "udp", "sctp")
@@ -84,10 +84,8 @@ def _host_ip(text: str) -> str:
         raise ShortSyntaxError(f'"{shown(text)}" is an extra port number: write [ADDRESS:]PUBLISHED:TARGET')
     if ":" in text and address is text:
         raise ShortSyntaxError(f'"{shown(text)}" is not an address: write IPv6 addresses in brackets')
-    try:
-        ipaddress.ip_address(address.partition("%")[0])
-    except ValueError:
-        raise ShortSyntaxError(f'"{shown(text)}" is not an IP address') from None
+    if parse_ip(address.partition("%")[0]) is None:
+        raise ShortSyntaxError(f'"{shown(text)}" is not an IP address')
     return address
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from compose.builds import Build
 from compose.paths import is_remote
 from deployer.builds import context_archive
+from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.host import listed_files
 
@@ -38,7 +39,7 @@ def is_pointer(path: Path) -> bool:
 def listing(pointers: Iterable[Path], root: Path) -> str:
     """Return the first few paths, from `root`, for a message."""
     names = sorted({os.fsencode(os.path.relpath(path, root)).decode(errors="replace") for path in pointers})
-    return ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
+    return human.list_first(names, 3)
 
 
 def warnings(source: str, files: Iterable[Path]) -> list[str]:

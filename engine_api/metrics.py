@@ -27,6 +27,7 @@ from pyswarm.diagnosis import health
 from pyswarm.diagnosis.domains import has_domains
 from pyswarm.docker.container_state import is_lost, is_up
 from pyswarm.errors import PyswarmError
+from pyswarm.grouping import group_by
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, UsageCounters, Volume
 from pyswarm.rules.replica_counts import ServiceCounts, counts_of
 from pyswarm.rules.up_to_date import Known
@@ -232,9 +233,7 @@ def _service_health(scrape: Scrape) -> Iterator[Metric]:
         labels=("service_name", "reason"),
     )
     known = Known({node.id: node for node in scrape.nodes}, {each.id: each for each in scrape.services})
-    tasks: dict[str, list[Task]] = {}
-    for task in scrape.tasks:
-        tasks.setdefault(task.service_id, []).append(task)
+    tasks = group_by(scrape.tasks, lambda task: task.service_id)
     for service in scrape.services:
         service_tasks = tasks.get(service.id, [])
         found = health.of_service(

@@ -11,7 +11,7 @@ import socket
 import sys
 from collections.abc import Mapping, Sequence
 
-from pyswarm.concurrency import within
+from pyswarm.concurrency import readable, within
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 
 log = logging.getLogger(__name__)
@@ -38,25 +38,12 @@ async def serve(
         extra_descriptors or {}
     )
     while True:
-        await _wait_for_client(sockets)
+        await readable(*(listening.fileno() for listening in sockets.values()))
         if await _run(module, arguments, descriptors):
             log.error(
                 "the server process %s has failed; it will be restarted when the next client connects", module
             )
             await asyncio.sleep(RESTART_DELAY)
-
-
-async def _wait_for_client(sockets: Mapping[str, socket.socket]) -> None:
-    """Wait until a client connection is pending."""
-    loop = asyncio.get_running_loop()
-    pending = asyncio.Event()
-    for listening in sockets.values():
-        loop.add_reader(listening, pending.set)
-    try:
-        await pending.wait()
-    finally:
-        for listening in sockets.values():
-            loop.remove_reader(listening)
 
 
 async def _run(module: str, arguments: Sequence[str], descriptors: Mapping[str, int]) -> int:

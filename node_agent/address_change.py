@@ -16,7 +16,7 @@ import os
 import signal
 import socket
 from collections.abc import Iterable, Mapping
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import replace
 from typing import Any
 
@@ -136,5 +136,4 @@ def restart_daemons(config: NodeConfig) -> None:
 def restart_manager(config: NodeConfig) -> None:
     """Terminate this node's manager process, if it has one. Its supervisor starts it again."""
     if manager := supervisor.holder(config.run / "manager.lock"):
-        with suppress(ProcessLookupError):
-            os.kill(manager, signal.SIGTERM)
+        supervisor.send_signal(manager, signal.SIGTERM)

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -24,6 +23,7 @@ from pathlib import Path
 from node_agent import fence_watchdog
 from node_agent.fence_watchdog import FENCED, LAST_CONTACT, LOCK, Fenced, uptime
 from pyswarm.clock import in_step
+from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
 from pyswarm.host import durable, supervisor
 from pyswarm.host.daemons import wait_for
@@ -84,9 +84,7 @@ class Fence:
         while True:
             self._changed.clear()
             self.check()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(in_step(CHECK_PERIOD)):
-                    await self._changed.wait()
+            await within(in_step(CHECK_PERIOD), self._changed.wait())
 
     def check(self) -> None:
         """Stop the tasks that may soon fail over to another node, because this node has lost contact with the
@@ -113,8 +111,7 @@ class Fence:
         """Stop the watchdog process. Call this only when no container is left."""
         (self._directory / FENCED).unlink(missing_ok=True)
         if pid := supervisor.holder(self._directory / LOCK):
-            with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGTERM)
+            supervisor.send_signal(pid, signal.SIGTERM)
             wait_for(lambda: not supervisor.holder(self._directory / LOCK), CHECK_PERIOD)
 
     def _arm(self, fenced: Mapping[str, Fenced]) -> None:

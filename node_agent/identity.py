@@ -24,6 +24,7 @@ from node_agent.threads import in_thread
 from pyswarm import node_addresses
 from pyswarm.api import IssueResponse
 from pyswarm.clock import Clock, in_step
+from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.host import daemons
 from pyswarm.host.nodeconfig import NodeConfig, keep_node_key, write_private
@@ -85,11 +86,7 @@ class Identity:
                 pause = RETRY
             except PyswarmError as error:
                 log.warning("cannot change this node's role or certificate: %s", error)
-            try:
-                async with asyncio.timeout(pause):
-                    await self._wakeup.wait()
-            except TimeoutError:
-                pass
+            await within(pause, self._wakeup.wait())
 
     async def _step(self) -> None:
         trusted = await in_thread(self._trust, self._config())

@@ -98,6 +98,29 @@ async def within(seconds: float | None, wait: Awaitable[object]) -> bool:
     return True
 
 
+async def readable(*descriptors: int) -> None:
+    """Wait until one of the descriptors is readable: for a pidfd, until the process has exited; for a listening
+    socket, until a client connection is pending."""
+    loop, ready = asyncio.get_running_loop(), asyncio.Event()
+    for descriptor in descriptors:
+        loop.add_reader(descriptor, ready.set)
+    try:
+        await ready.wait()
+    finally:
+        for descriptor in descriptors:
+            loop.remove_reader(descriptor)
+
+
+async def writable(descriptor: int) -> None:
+    """Wait until the descriptor can be written."""
+    loop, ready = asyncio.get_running_loop(), asyncio.Event()
+    loop.add_writer(descriptor, ready.set)
+    try:
+        await ready.wait()
+    finally:
+        loop.remove_writer(descriptor)
+
+
 async def until_terminated(work: Awaitable[None]) -> None:
     """Run a process's main work until it finishes or SIGTERM cancels it."""
     async with run_concurrently(work) as (future,):

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import base64
 from functools import lru_cache
-from ipaddress import IPv4Network, ip_address
+from ipaddress import IPv4Network
 
 from pyswarm.compatibility import Feature, supports
+from pyswarm.hostport import parse_ip
 from pyswarm.objects import Node, NodeState, PeerEntry
 from pyswarm.specs import EncryptionMode
 
@@ -38,11 +39,8 @@ def is_private_address(address: str) -> bool:
 
     Unlike in `ipaddress`, the documentation ranges are public. So is 100.64.0.0/10: VPNs such as Tailscale use it,
     but so do providers for networks that their customers share. 198.18.0.0/15 is for labs, such as `pyswarm lab`."""
-    try:
-        parsed = ip_address(address)
-    except ValueError:
-        return False
-    return any(parsed in private for private in _PRIVATE_RANGES)
+    parsed = parse_ip(address)
+    return parsed is not None and any(parsed in private for private in _PRIVATE_RANGES)
 
 
 def is_private(node: Node) -> bool:

@@ -1,10 +1,19 @@
-"""Formats and parses `host:port`, in which an IPv6 address has brackets."""
+"""Parses IP addresses, and formats and parses `host:port`, in which an IPv6 address has brackets."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from pyswarm.errors import Invalid
+
+
+def parse_ip(text: str) -> IPv4Address | IPv6Address | None:
+    """Return the IP address, or None if the text is something else, such as a host name."""
+    try:
+        return ip_address(text)
+    except ValueError:
+        return None
 
 
 def join(host: str, port: int | str) -> str:

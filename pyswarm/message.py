@@ -158,6 +158,11 @@ def _rebuild(cls: Callable[..., Any], values: dict[str, Any]) -> Any:  # Any: an
     return cls(**values)
 
 
+def default_of(declared: dataclasses.Field[Any]) -> Any:  # Any: the field's type
+    """Return a field's default, or `dataclasses.MISSING` if it is required."""
+    return declared.default if declared.default_factory is dataclasses.MISSING else declared.default_factory()
+
+
 def own_fields(cls: Any) -> tuple[dataclasses.Field[Any], ...]:  # Any: whatever dataclasses.fields takes
     """Return the fields of a dataclass or an instance, except `unknown`."""
     return tuple(each for each in dataclasses.fields(cls) if each.name != _UNKNOWN)

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any
 
-from pyswarm.message import own_fields
+from pyswarm.message import default_of, own_fields
 from pyswarm.objects import Cluster, Config, Node, NodeDescription, Object, Secret, Service, Task, TaskState
 from pyswarm.transport import wire
 
@@ -88,7 +88,7 @@ def _writer(cls: type, in_list: bool) -> Write:
         _HIDDEN_IN_LISTS.get(cls, frozenset()) if in_list else frozenset()
     )
     steps = [
-        (field.name, _default(declared), _value(field, in_list))
+        (field.name, default_of(declared), _value(field, in_list))
         for field, declared in zip(wire.fields_of(cls), own_fields(cls), strict=True)
         if field.name not in left_out
     ]
@@ -102,14 +102,6 @@ def _writer(cls: type, in_list: bool) -> Write:
         return found
 
     return write
-
-
-def _default(field: dataclasses.Field[Any]) -> Any:
-    if field.default is not dataclasses.MISSING:
-        return field.default
-    return (
-        field.default_factory() if field.default_factory is not dataclasses.MISSING else dataclasses.MISSING
-    )
 
 
 def _value(field: wire.Field, in_list: bool) -> Write | None:

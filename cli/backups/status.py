@@ -90,8 +90,7 @@ def _unprotected(entries: Sequence[Protection], kind: str, plural: str) -> str:
     names = [
         _short_name(entry) for entry in entries if entry.kind == kind and entry.status == Status.UNPROTECTED
     ]
-    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
-    return f", nor are these {plural}: {', '.join(names[:MAX_NAMED])}{more}" if names else ""
+    return f", nor are these {plural}: {human.list_first(names, MAX_NAMED)}" if names else ""
 
 
 def findings(entries: Sequence[Protection]) -> Sequence[Finding]:

@@ -11,6 +11,7 @@ from cli.app import warn
 from cli.lazy import option_set
 from cli.parsing import values
 from pyswarm.errors import Invalid, Locked, PyswarmError, Unavailable
+from pyswarm.grouping import group_by
 from pyswarm.objects import Node, NodeState
 
 if TYPE_CHECKING:
@@ -128,10 +129,7 @@ def _add_and_remove(present: Any, added: Sequence[str], removed: Sequence[str], 
 
 def _by_kind(entries: Sequence[str]) -> dict[str, list[str]]:
     """Group entries by kind. A kind may have several named resources: `gpu=UUID1`, `gpu=UUID2`."""
-    found: dict[str, list[str]] = {}
-    for each in dict.fromkeys(entries):
-        found.setdefault(each.partition("=")[0], []).append(each)
-    return found
+    return group_by(dict.fromkeys(entries), lambda entry: entry.partition("=")[0])
 
 
 async def _settings(client: Client, node: Node, changed: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -36,6 +36,7 @@ from pyswarm.docker.container_state import LIVE, described, state
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.docker.labels import of_container
 from pyswarm.errors import PyswarmError
+from pyswarm.grouping import group_by
 from pyswarm.objects import Node, Task
 from pyswarm.remote.node_client import ask, ready
 from pyswarm.rules.tasks import last_made
@@ -169,10 +170,7 @@ async def ps(
 async def _containers(client: Client, tasks: Sequence[Task]) -> list[Task]:
     """Return one task for each container. A standalone container has a task for each run, and the last one counts."""
     containers = [task for task in tasks if task.status.container_id and workload_of(task) is not RUN]
-    runs: dict[str, list[Task]] = {}
-    for task in tasks:
-        if workload_of(task) is RUN:
-            runs.setdefault(task.service_id, []).append(task)
+    runs = group_by((task for task in tasks if workload_of(task) is RUN), lambda task: task.service_id)
     services = await client.services() if runs else ()
     return [*containers, *filter(None, (last_made(runs.get(service.id, ())) for service in services))]
 

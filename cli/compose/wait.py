@@ -23,6 +23,7 @@ from cli.removal import on_live_nodes
 from pyswarm.api.node_commands import Kill, StopLike
 from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.grouping import group_by
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.remote import node_client
 from pyswarm.rules.pending_reasons import change_key, pending_reason
@@ -222,9 +223,7 @@ def failure_heading(tasks: Sequence[Task], now: float) -> str:
 
     Returns "" if all containers may still start.
     """
-    slots: dict[str, list[Task]] = {}
-    for task in sorted(tasks, key=age_order):
-        slots.setdefault(slot_key(task), []).append(task)
+    slots = group_by(sorted(tasks, key=age_order), slot_key)
     if any(fits_nowhere(slot[-1]) for slot in slots.values()):
         return "no node can run these containers:"
     if any(fails_each_time(slot[-1], slot[-2] if len(slot) > 1 else None, now) for slot in slots.values()):

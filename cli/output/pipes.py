@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 import io
 import os
 import select
 from typing import IO
+
+from pyswarm.concurrency import writable
 
 
 async def write_all(stream: IO[bytes], data: bytes) -> None:
@@ -22,14 +23,5 @@ async def write_all(stream: IO[bytes], data: bytes) -> None:
     remaining = memoryview(data)
     while remaining:
         while not select.select((), (descriptor,), (), 0)[1]:
-            await _wait_until_writable(descriptor)
+            await writable(descriptor)
         remaining = remaining[os.write(descriptor, remaining[: select.PIPE_BUF]) :]
-
-
-async def _wait_until_writable(descriptor: int) -> None:
-    loop, writable = asyncio.get_running_loop(), asyncio.Event()
-    loop.add_writer(descriptor, writable.set)
-    try:
-        await writable.wait()
-    finally:
-        loop.remove_writer(descriptor)

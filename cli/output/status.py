@@ -13,6 +13,7 @@ from pyswarm.diagnosis.health import Level
 from pyswarm.diagnosis.overview import Overview
 from pyswarm.diagnosis.schedule_summary import ScheduleSummary
 from pyswarm.diagnosis.stacks import Problem, ServiceSummary, StackSummary
+from pyswarm.docker import human
 
 _COLORS: Mapping[Level, str] = {
     "healthy": "green",
@@ -142,8 +143,7 @@ def preview_problems(previews: Sequence[StackSummary]) -> list[Iterator[str]]:
 def waiting_branches(stack: StackSummary) -> Iterator[str]:
     if stack.preview_obstacle:
         names = stack.waiting_branches
-        more = f" and {len(names) - _SHOWN_BRANCHES} more" if names[_SHOWN_BRANCHES:] else ""
-        subject = f" of {', '.join(names[:_SHOWN_BRANCHES])}{more}" if names else ""
+        subject = f" of {human.list_first(names, _SHOWN_BRANCHES)}" if names else ""
         yield paragraph(f"No preview{subject}: {stack.preview_obstacle}", rest="  ")
 
 

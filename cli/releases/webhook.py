@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Sequence
 
 from pyswarm import hostport
@@ -38,7 +37,5 @@ def _domain_warning(domain: Domain) -> str:
 
 
 def _is_private(host: str) -> bool:
-    try:
-        return not ipaddress.ip_address(host.strip("[]")).is_global
-    except ValueError:
-        return False
+    address = hostport.parse_ip(host.strip("[]"))
+    return address is not None and not address.is_global

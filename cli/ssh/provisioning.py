@@ -5,7 +5,6 @@ skips what is already done and undoes its work if it fails."""
 
 from __future__ import annotations
 
-import ipaddress
 import re
 import tempfile
 import time
@@ -167,9 +166,8 @@ def _advertised(server: Server, request: Request) -> list[str]:
         return []
     if (listen := _host_in(request, "--listen-addr")) not in _ALL_ADDRESSES:
         return [f"--advertise-addr={listen}"]
-    try:
-        ip = ipaddress.ip_address(server.ip)
-    except ValueError:
+    ip = hostport.parse_ip(server.ip)
+    if ip is None:
         return []
     if ip.version == 6 and not ip.is_loopback and (ipv4 := server.ipv4()):
         return [f"--advertise-addr={ipv4}"]  # managers without IPv6 can then join

@@ -14,6 +14,7 @@ from deployer.binds.declared import Bind, below
 from deployer.binds.deployed import FILE_LABEL, PATH_LABEL, SENDS_LABEL, content_path
 from pyswarm.bundles import CONTENT
 from pyswarm.changed_files import STATIC_SUFFIXES, UNTIL_CHANGED_LABEL
+from pyswarm.grouping import group_by
 from pyswarm.specs import Driver, Mount, ServiceSpec, VolumeSpec, with_container
 from pyswarm.stack_names import stack_labels
 from pyswarm.validation.volume_groups import users_by_volume
@@ -34,10 +35,7 @@ class Layout:
 
     def senders(self) -> dict[str, list[Bind]]:
         """Return, for each tree that has a bundle, the binds whose files are in it."""
-        senders: dict[str, list[Bind]] = {}
-        for bind in filter(self._sends, self._facts.binds):
-            senders.setdefault(self.root(bind), []).append(bind)
-        return senders
+        return group_by(filter(self._sends, self._facts.binds), self.root)
 
     def entries(self, bind: Bind) -> dict[str, Source]:
         """Return a bind's part of its tree's bundle."""

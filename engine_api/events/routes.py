@@ -7,7 +7,7 @@ import json
 import math
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 
 from aiohttp import web
 
@@ -17,7 +17,7 @@ from engine_api.events.to_json import Message, checked, passes, time_nano
 from engine_api.http.own_node import own_node
 from engine_api.http.request import Call, Route, caller, start_stream
 from pyswarm.client import ending
-from pyswarm.concurrency import run_concurrently
+from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.remote.resuming import RetryWindow
 
@@ -59,9 +59,7 @@ async def events(call: Call) -> web.StreamResponse:
         replayed, last = asyncio.Event(), call.nanos("until") or math.inf
 
         async def of_clients() -> None:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(HISTORY_TIMEOUT if history else 0):
-                    await replayed.wait()
+            await within(HISTORY_TIMEOUT if history else 0, replayed.wait())
             await _write_history(history, last, write)
             async for message in local_events:
                 if not restricted:

@@ -20,6 +20,7 @@ from dataclasses import dataclass
 
 from pyswarm.clock import Clock
 from pyswarm.errors import PermissionDenied, Unavailable
+from pyswarm.hostport import parse_ip
 
 MAX_ENTRIES = 10_000
 """The maximum number of failure counters, and of remembered sign-in addresses."""
@@ -137,8 +138,7 @@ def unmapped(source: str) -> str:
 
 def _network(source: str) -> str:
     """Return the address, or its /64 for IPv6: one client usually has the whole prefix."""
-    try:
-        address = ipaddress.ip_address(unmapped(source))
-    except ValueError:
+    address = parse_ip(unmapped(source))
+    if address is None:
         return source
     return str(address) if address.version == 4 else str(ipaddress.ip_network((address, 64), strict=False))

@@ -12,6 +12,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from pyswarm.message import default_of
 from pyswarm.specs import ContainerSpec, Driver, Hook, Mount, TaskSpec, VolumeSpec
 
 HARMLESS = frozenset(
@@ -87,11 +88,7 @@ def _of_field(container: ContainerSpec, field: dataclasses.Field[Any]) -> Iterab
     value = getattr(container, field.name)
     if field.name in _FIELD_RULES:
         return _FIELD_RULES[field.name](value)
-    return () if value == _default(field) else (field.name,)
-
-
-def _default(field: dataclasses.Field[Any]) -> Any:
-    return field.default if field.default_factory is dataclasses.MISSING else field.default_factory()
+    return () if value == default_of(field) else (field.name,)
 
 
 def of_volume(spec: VolumeSpec, previous: VolumeSpec) -> list[str]:

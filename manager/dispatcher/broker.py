@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from pyswarm.api import AnswerInput, AnswerMessage, Demand
 from pyswarm.clock import IdSource
-from pyswarm.concurrency import first_result, run_concurrently
+from pyswarm.concurrency import first_result, run_concurrently, within
 from pyswarm.errors import NotFound, Outage, Unavailable
 
 QUEUE_SIZE = 256
@@ -59,9 +59,7 @@ class Conversation:
 
     async def answers(self) -> AsyncIterator[AnswerMessage]:
         """Yield the agent's messages until it ends its stream. Raises Unavailable if it never opens the stream."""
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(ANSWER_TIMEOUT):
-                await self._unless_closed(self.answered.wait())
+        await within(ANSWER_TIMEOUT, self._unless_closed(self.answered.wait()))
         if self.lost and not self.answered.is_set():
             raise Outage(f"the connection to node {self.node_name} was lost")
         if not self.answered.is_set():

@@ -18,6 +18,7 @@ from manager.state import Changed, View
 from pyswarm.api import Demand, LogMessage, LogsRequest, StoredFailure
 from pyswarm.concurrency import Background, run_concurrently, within
 from pyswarm.errors import NoSuchObject, PyswarmError
+from pyswarm.grouping import group_by
 from pyswarm.logs.batches import merged
 from pyswarm.objects import Node, NodeState, Object, Service, Task, TaskState
 
@@ -206,10 +207,7 @@ def _missing(node_id: str, tasks: Sequence[Task], error: PyswarmError) -> LogMes
 
 def by_node(tasks: Sequence[Task]) -> dict[str, list[Task]]:
     """Group tasks by node, keeping their order."""
-    nodes: dict[str, list[Task]] = {}
-    for task in tasks:
-        nodes.setdefault(task.node_id, []).append(task)
-    return nodes
+    return group_by(tasks, lambda task: task.node_id)
 
 
 def labelled(message: LogMessage, tasks: Mapping[str, Task]) -> LogMessage:

@@ -183,7 +183,9 @@ class Dispatcher:
         self._unseal = unseal
         self._probe_hosts = probe_hosts
         self._sessions: dict[str, Session] = {}
-        self.broker = LogBroker(ids, self._sessions.__contains__, self._node_name)
+        self.broker = LogBroker(
+            ids, self._sessions.__contains__, lambda id: controller.state.view.hostname(id)
+        )
         self.image_relay = ImageRelay(controller, self.broker)
         self._docker_socket = DockerSocket(controller, docker_socket)
         self.clones = CloneGuard(controller, clock, self._sessions.get, local_boot_id)
@@ -200,11 +202,6 @@ class Dispatcher:
         self._peer_feed = PeerFeed(self._send, lambda node_id: abort_stream(self._streams[node_id]))
         self.peers = self._peer_feed.directory
         controller.observe(self._observe)
-
-    def _node_name(self, node_id: str) -> str:
-        """Return the node's hostname, or its id if the hostname is unknown."""
-        node = self._controller.state.view.get(Node, node_id)
-        return (node.description.hostname if node is not None else "") or node_id
 
     # ------------------------------------------------------------------------------ sessions
 

@@ -19,11 +19,9 @@ def check(request: IssueRequest) -> None:
     """Raise Invalid unless the addresses that would be called or stored are IP addresses."""
     called = (request.addr,) if request.callback_port else ()
     for host in filter(None, (*called, request.external_addr, request.manager_addr)):
-        try:
-            if "%" in host or ip_address(host).is_unspecified:
-                raise ValueError
-        except ValueError:
-            raise Invalid(f"cannot join: {host!r} is not a machine's IP address") from None
+        address = hostport.parse_ip(host)
+        if address is None or address.is_unspecified or "%" in host:
+            raise Invalid(f"cannot join: {host!r} is not a machine's IP address")
     if not 0 <= request.callback_port < 65536:
         raise Invalid(f"cannot join: {request.callback_port} is not a port")
 

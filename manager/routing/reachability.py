@@ -11,6 +11,7 @@ from manager.routing.proxy_nodes import proxy_nodes
 from manager.routing.targets import route_targets
 from manager.state import View
 from pyswarm.data_path import needs_tunnel
+from pyswarm.docker import human
 from pyswarm.objects import ProxyReport, ProxyTarget, Reason, Service, Task
 from pyswarm.specs import Route
 from pyswarm.status.codes import Code
@@ -112,5 +113,4 @@ class Reachability:
 
 
 def _listed(names: Collection[str]) -> str:
-    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
-    return ", ".join(sorted(names)[:MAX_NAMED]) + more
+    return human.list_first(sorted(names), MAX_NAMED)

@@ -35,6 +35,7 @@ from pyswarm.validation.constraints import (
     unmatched,
 )
 from pyswarm.validation.devices import is_name, kind_of, serves
+from pyswarm.validation.volume_groups import namespace_owners
 from pyswarm.workloads import FOLLOWS_AVAILABILITY
 
 BUILT_IN_DRIVERS = {
@@ -209,14 +210,8 @@ def _stopping(task: Task, view: View) -> frozenset[str]:
 
 
 def _namespace_owners(task: Task, view: View) -> tuple[tuple[str, frozenset[str]], ...]:
-    spec = task.spec.container
-    joined = dict.fromkeys(
-        mode.removeprefix("service:")
-        for mode in (spec.pids_mode, spec.ipc_mode, spec.uts_mode, spec.network_mode)
-        if mode.startswith("service:")
-    )
     found: list[tuple[str, frozenset[str]]] = []
-    for name in joined:
+    for name in dict.fromkeys(namespace_owners(task.spec)):
         service = view.by_name(Service, name)
         tasks = view.tasks_of_service(service.id) if service is not None else ()
         found.append((name, frozenset(t.node_id for t in tasks if t.status.state == TaskState.RUNNING)))

@@ -22,6 +22,7 @@ from typing import Protocol
 from manager.scheduler.filters import Request, dynamic_reason
 from manager.scheduler.usage import MAX_FAILURES, Usage
 from manager.state import View
+from pyswarm.grouping import group_by
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState
 from pyswarm.rules.tasks import live
 from pyswarm.specs import Placement
@@ -219,9 +220,7 @@ class Placer:
     ) -> _Pool:
         if not members or depth == len(members[0][0]):
             return _Ranked((id for _, id, _ in members if id in eligible), self._rank)
-        groups: dict[str, list[tuple[tuple[str, ...], str, int]]] = {}
-        for member in members:
-            groups.setdefault(member[0][depth], []).append(member)
+        groups = group_by(members, lambda member: member[0][depth])
         return _Tree(
             {
                 value: (sum(count for _, _, count in group), self._level(group, eligible, depth + 1))
@@ -323,9 +322,8 @@ def _removal_tree(
 ) -> _Branch:
     placement = service.spec.task.placement
     sign = -1 if placement.strategy == "binpack" else 1
-    by_node: dict[str, list[Task]] = {}
-    for task in sorted(candidates, key=lambda task: (task.slot, task.meta.created_at, task.id)):
-        by_node.setdefault(task.node_id, []).append(task)
+    ordered = sorted(candidates, key=lambda task: (task.slot, task.meta.created_at, task.id))
+    by_node = group_by(ordered, lambda task: task.node_id)
     descriptors = spread_descriptors(placement)
     entries: list[tuple[tuple[str, ...], str, _Leaf]] = []
     for node_id in sorted({*by_node, *(id for id, count in counts.items() if count > 0)}):
@@ -343,9 +341,7 @@ def _removal_level(entries: Sequence[tuple[tuple[str, ...], str, _Leaf]], sign: 
     if depth >= max(len(path) for path, _, _ in entries):
         children.update((node_id, leaf) for _, node_id, leaf in entries)
     else:
-        groups: dict[str, list[tuple[tuple[str, ...], str, _Leaf]]] = {}
-        for entry in entries:
-            groups.setdefault(entry[0][depth] if depth < len(entry[0]) else "", []).append(entry)
+        groups = group_by(entries, lambda entry: entry[0][depth] if depth < len(entry[0]) else "")
         # Levels of the preference tree are kept even, whichever strategy applies below them.
         children.update((value, _removal_level(group, sign, depth + 1)) for value, group in groups.items())
         sign = 1

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import os
 import signal
 import socket
@@ -82,8 +81,7 @@ class Settings:
         This only sends them SIGTERM. systemd or pyswarm's own supervisor then starts them again.
         """
         for pid in self._pids(manager, agent).values():
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGTERM)
+            supervisor.send_signal(pid, signal.SIGTERM)
 
 
 def _validate(changes: Mapping[str, Any]) -> Mapping[str, Any]:

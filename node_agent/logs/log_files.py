@@ -28,6 +28,7 @@ from node_agent.logs import inotify
 from node_agent.logs.exact_times import LineTimes, with_time
 from node_agent.threads import in_thread
 from pyswarm.clock import Clock, SystemClock
+from pyswarm.concurrency import within
 from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.logs.batches import Moments, texts
@@ -348,9 +349,7 @@ class Logs:
                     yield lines
                 if ended or (until and self._clock.now() > until):
                     return
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(_TICK):
-                        await changed.wait()
+                await within(_TICK, changed.wait())
         finally:
             self._unsubscribe(subscriptions)
 

@@ -15,7 +15,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import ipaddress
 import itertools
 import logging
 import secrets
@@ -32,6 +31,7 @@ from node_agent.network.netlink import family_of
 from node_agent.network.plan.resolv_conf import RESOLVER
 from node_agent.network.plan.service_names import Zone, linked, lookup, reverse_lookup, seen_by
 from pyswarm.concurrency import Background
+from pyswarm.hostport import parse_ip
 
 _log = logging.getLogger(__name__)
 
@@ -176,10 +176,8 @@ def reverse_address(name: str) -> str | None:
         text = ":".join(nibbles[start : start + 4] for start in range(0, len(nibbles), 4))
     else:
         return None
-    try:
-        return str(ipaddress.ip_address(text))
-    except ValueError:
-        return None
+    address = parse_ip(text)
+    return None if address is None else str(address)
 
 
 def answer(query: Query, zones: Sequence[Zone], rotation: int, limit: int, stack: str = "") -> bytes | None:

@@ -9,7 +9,6 @@ their networks while either is running."""
 from __future__ import annotations
 
 import contextlib
-import ipaddress
 import os
 import threading
 from collections.abc import Mapping, Sequence
@@ -45,6 +44,7 @@ from node_agent.network.task_links import NO_IPV6, TaskLinks
 from node_agent.network.tunnel import Tunnel
 from node_agent.network.vxlan_devices import VxlanDevices
 from pyswarm.errors import Fatal, Invalid, PyswarmError
+from pyswarm.hostport import parse_ip
 
 T = TypeVar("T")
 _MAX_PREFIX = 11
@@ -94,12 +94,8 @@ class Fabric:
     def __init__(self, directory: Path, *, node_id: str, addr: str, port: int, prefix: str) -> None:
         if not prefix.isalnum() or len(prefix) > _MAX_PREFIX:
             raise Invalid(f"invalid network prefix {prefix!r}: use at most {_MAX_PREFIX} letters and digits")
-        try:
-            ipaddress.ip_address(addr)
-        except ValueError:
-            raise Invalid(
-                f"invalid data path address {addr!r}: specify this node's IP address for VXLAN"
-            ) from None
+        if parse_ip(addr) is None:
+            raise Invalid(f"invalid data path address {addr!r}: specify this node's IP address for VXLAN")
         self._directory = directory
         self._path = directory / "fabric"
         self._port = port

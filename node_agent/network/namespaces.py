@@ -30,7 +30,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 T = TypeVar("T")
 
 
-def _check(result: int, operation: str) -> int:
+def check_call(result: int, operation: str) -> int:
     if result < 0:
         code = ctypes.get_errno()
         raise OSError(code, f"{operation}: {os.strerror(code)}")
@@ -68,9 +68,9 @@ def create(path: Path, work: Callable[[], T]) -> T:
     path.touch(exist_ok=True, mode=0o600)
 
     def enter() -> None:
-        _check(_libc.unshare(_CLONE_NEWNET), "unshare(CLONE_NEWNET)")
+        check_call(_libc.unshare(_CLONE_NEWNET), "unshare(CLONE_NEWNET)")
         source = f"/proc/self/task/{threading.get_native_id()}/ns/net".encode()
-        _check(_libc.mount(source, os.fsencode(path), b"none", _MS_BIND, None), f"mount {path}")
+        check_call(_libc.mount(source, os.fsencode(path), b"none", _MS_BIND, None), f"mount {path}")
 
     try:
         return _run_in_new_thread(enter, work)
@@ -94,7 +94,7 @@ def run_in(path: Path, work: Callable[[], T]) -> T:
 
     def enter() -> None:
         with opened(path) as descriptor:
-            _check(_libc.setns(descriptor, _CLONE_NEWNET), f"setns {path}")
+            check_call(_libc.setns(descriptor, _CLONE_NEWNET), f"setns {path}")
 
     return _run_in_new_thread(enter, work)
 
@@ -103,7 +103,7 @@ def drop(path: Path) -> None:
     """Unmount the namespace, which is destroyed once its last process and socket are gone. Idempotent."""
     with contextlib.suppress(FileNotFoundError):
         while is_mounted(path):
-            _check(_libc.umount2(os.fsencode(path), _MNT_DETACH), f"umount {path}")
+            check_call(_libc.umount2(os.fsencode(path), _MNT_DETACH), f"umount {path}")
         path.unlink()
 
 
@@ -119,10 +119,10 @@ def write_sysfs(path: str, value: str) -> None:
     """Write a sysfs file of this thread's namespace. /sys shows the host's devices, so this uses a mount of its own,
     which is attached nowhere and ends with its descriptor."""
     with contextlib.ExitStack() as stack:
-        context = _check(_libc.syscall(_SYS_FSOPEN, b"sysfs", _FSOPEN_CLOEXEC), "fsopen")
+        context = check_call(_libc.syscall(_SYS_FSOPEN, b"sysfs", _FSOPEN_CLOEXEC), "fsopen")
         stack.callback(os.close, context)
-        _check(_libc.syscall(_SYS_FSCONFIG, context, _FSCONFIG_CMD_CREATE, None, None, 0), "fsconfig")
-        mount = _check(_libc.syscall(_SYS_FSMOUNT, context, _FSMOUNT_CLOEXEC, 0), "fsmount")
+        check_call(_libc.syscall(_SYS_FSCONFIG, context, _FSCONFIG_CMD_CREATE, None, None, 0), "fsconfig")
+        mount = check_call(_libc.syscall(_SYS_FSMOUNT, context, _FSMOUNT_CLOEXEC, 0), "fsmount")
         stack.callback(os.close, mount)
         Path(f"/proc/self/fd/{mount}", path).write_text(value)
 

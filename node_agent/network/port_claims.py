@@ -13,7 +13,7 @@ from node_agent.interfaces import PortInUse
 from node_agent.network import port_owners
 from node_agent.network.attached_tasks import AttachedTask
 from node_agent.network.plan.addresses import is_v4
-from node_agent.network.plan.published_ports import bound_host
+from node_agent.network.plan.published_ports import bound_host, port_key
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host.limits import is_scarce
 from pyswarm.objects import IngressPort, Task
@@ -47,7 +47,7 @@ class PortClaims:
         return bool(self._taken)
 
     def taken(self, port: PortConfig) -> bool:
-        return bool(self._taken) and _key(port) in self._taken
+        return bool(self._taken) and port_key(port) in self._taken
 
     def reserve(
         self,
@@ -81,11 +81,11 @@ class PortClaims:
                 # The kernel chose the port, and could choose it again once it is free.
                 chosen = not port.published_port
                 port = replace(port, published_port=item.getsockname()[1]) if chosen else port
-                self._held[_key(port)] = item if chosen else _keep_or_close(item)
+                self._held[port_key(port)] = item if chosen else _keep_or_close(item)
                 bound.append(port)
         except BaseException:
             for port in bound:
-                self._free(_key(port))
+                self._free(port_key(port))
             raise
         return tuple(bound)
 
@@ -93,7 +93,7 @@ class PortClaims:
         """Keep a socket bound to every published port, so that no other program can bind the port. Such a program
         would never receive any traffic, because the nftables rules forward it to the tasks.
         """
-        keys = {_key(port): port for port in wanted}
+        keys = {port_key(port): port for port in wanted}
         self.release(frozenset(keys))
         self._not_held &= keys.keys()
         taken: set[tuple[str, str, int]] = set()
@@ -187,14 +187,10 @@ def port_in_use(port: PortConfig) -> PortInUse:
     return PortInUse(f"port {_text(port)} of this node is in use by {listener}", listener.program)
 
 
-def _key(port: PortConfig) -> tuple[str, str, int]:
-    return bound_host(port.host_ip), port.protocol, port.published_port
-
-
 def _overlap(one: PortConfig, other: PortConfig) -> bool:
     """Return whether two ports conflict on one node: the same protocol and port, with overlapping addresses."""
     hosts = {bound_host(one.host_ip), bound_host(other.host_ip)}
-    return _key(one)[1:] == _key(other)[1:] and (len(hosts) == 1 or "" in hosts)
+    return port_key(one)[1:] == port_key(other)[1:] and (len(hosts) == 1 or "" in hosts)
 
 
 def _text(port: PortConfig) -> str:

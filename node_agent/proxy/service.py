@@ -16,9 +16,8 @@ from node_agent.proxy import probes, ui_link
 from node_agent.proxy.driver import Driver
 from node_agent.proxy.haproxy import HAProxy
 from node_agent.proxy.layout import Endpoint, task_endpoints
-from node_agent.runtime import processes
 from pyswarm.clock import in_step
-from pyswarm.concurrency import first_result, unbroken, within
+from pyswarm.concurrency import first_result, readable, unbroken, within
 from pyswarm.errors import PyswarmError
 from pyswarm.host import supervisor
 from pyswarm.objects import ProxyReport, ProxyTable
@@ -167,7 +166,7 @@ class Proxy:
         with suppress(ProcessLookupError):
             descriptor = os.pidfd_open(pid)
             try:
-                await processes.readable(descriptor)
+                await readable(descriptor)
             finally:
                 os.close(descriptor)
         _log.warning("the proxy has exited: starting it again")

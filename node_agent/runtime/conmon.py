@@ -18,7 +18,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from node_agent.runtime.processes import read_pid, read_text, readable
+from node_agent.runtime.processes import read_pid, read_text
+from pyswarm.concurrency import readable
 from pyswarm.errors import Fatal, Invalid, Unavailable
 from pyswarm.host.deadline import IdleDeadline, any_busy
 

@@ -7,8 +7,8 @@ import socket
 from contextlib import suppress
 from pathlib import Path
 
-from node_agent.runtime.processes import readable
 from node_agent.socket_paths import short_address
+from pyswarm.concurrency import readable
 
 
 class ConsoleSocket:

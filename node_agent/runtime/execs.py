@@ -27,9 +27,9 @@ from node_agent.interfaces import ExecEvent, ExecInput
 from node_agent.runtime import crun
 from node_agent.runtime.console_socket import ConsoleSocket
 from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS
-from node_agent.runtime.processes import kill_and_reap, writable
+from node_agent.runtime.processes import kill_and_reap
 from pyswarm.api import FOLLOWED
-from pyswarm.concurrency import first_result, run_concurrently
+from pyswarm.concurrency import first_result, run_concurrently, writable
 from pyswarm.docker.container_state import not_started
 from pyswarm.errors import Invalid
 

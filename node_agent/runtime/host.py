@@ -11,7 +11,6 @@ import shutil
 import stat
 import subprocess
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
@@ -19,6 +18,7 @@ from node_agent.runtime import apparmor, seccomp
 from node_agent.runtime.oci_spec.context import DEFAULT_SYSCTLS, DeviceNode, Host
 from node_agent.runtime.oci_spec.process import INFINITY, RLIMITS
 from pyswarm.errors import MissingProgram
+from pyswarm.host import oom_score
 from pyswarm.validation import capabilities
 
 INIT_PROGRAMS = ("/usr/bin/catatonit", "/usr/libexec/podman/catatonit", "/usr/bin/tini-static")
@@ -33,7 +33,7 @@ def read() -> Host:
     return Host(
         capabilities=held,
         hard_limits=None if "CAP_SYS_RESOURCE" in held else _hard_limits(),
-        oom_score_adj_min=-1000 if "CAP_SYS_RESOURCE" in held else _oom_score_adj(),
+        oom_score_adj_min=-1000 if "CAP_SYS_RESOURCE" in held else oom_score.read(os.getpid()),
         apparmor=facts.enabled.startswith("Y"),
         apparmor_profile=apparmor.load(facts),
         sysctls=frozenset(name for name in DEFAULT_SYSCTLS if Path("/proc/sys", *name.split(".")).exists()),
@@ -147,9 +147,3 @@ def _hard_limits() -> dict[str, int]:
 
 _UNNAMED_LIMITS = {"RLIMIT_LOCKS": 10}
 """Linux resource limits that Python's resource module has no name for."""
-
-
-def _oom_score_adj() -> int:
-    with suppress(OSError, ValueError):
-        return int(Path("/proc/self/oom_score_adj").read_text())
-    return 0

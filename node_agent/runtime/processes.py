@@ -9,32 +9,7 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
-
-async def readable(descriptor: int) -> None:
-    """Wait until the descriptor is readable (for a pidfd, until the process has exited)."""
-    loop = asyncio.get_running_loop()
-    future: asyncio.Future[None] = loop.create_future()
-    loop.add_reader(descriptor, _done, future)
-    try:
-        await future
-    finally:
-        loop.remove_reader(descriptor)
-
-
-async def writable(descriptor: int) -> None:
-    """Wait until the descriptor can be written."""
-    loop = asyncio.get_running_loop()
-    future: asyncio.Future[None] = loop.create_future()
-    loop.add_writer(descriptor, _done, future)
-    try:
-        await future
-    finally:
-        loop.remove_writer(descriptor)
-
-
-def _done(future: asyncio.Future[None]) -> None:
-    if not future.done():
-        future.set_result(None)
+from pyswarm.concurrency import readable, within
 
 
 def read_text(path: Path) -> str:
@@ -97,12 +72,7 @@ def alive(descriptor: int) -> bool:
 
 async def exits_within(descriptor: int, timeout: float) -> bool:
     """Return whether the process of a pidfd exits within `timeout` seconds."""
-    try:
-        async with asyncio.timeout(timeout):
-            await readable(descriptor)
-    except TimeoutError:
-        return False
-    return True
+    return await within(timeout, readable(descriptor))
 
 
 def kill_and_reap(process: subprocess.Popen[bytes]) -> None:

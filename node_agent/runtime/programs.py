@@ -12,7 +12,8 @@ from pathlib import Path
 
 from node_agent.runtime import host
 from node_agent.runtime.container import Container
-from node_agent.runtime.processes import exits_within, kill_and_reap, readable
+from node_agent.runtime.processes import exits_within, kill_and_reap
+from pyswarm.concurrency import readable
 from pyswarm.errors import Fatal, Invalid, Unavailable
 from pyswarm.host.limits import lacking
 

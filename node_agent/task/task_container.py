@@ -14,7 +14,7 @@ from node_agent.task.context import NodeContext, RunningTask
 from node_agent.task.lifecycle import STOP_PER_SPEC, HealthPolicy, StepFailed, StopOverrides, pull_error
 from node_agent.task.preparation import SHARED_MODES, Preparation
 from pyswarm.bundles import is_project_mount
-from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.concurrency import run_concurrently, until_first, within
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import TaskState
 from pyswarm.rules.stopping import grace_period
@@ -184,13 +184,10 @@ class TaskContainer:
     async def _wait_for_attach(self) -> None:
         """Wait for the client to attach to the container."""
         timeout = self._context.options.attach_timeout
-        try:
-            async with asyncio.timeout(timeout):
-                await self._runtime.attached(self._id)
-        except TimeoutError:
+        if not await within(timeout, self._runtime.attached(self._id)):
             raise Unavailable(
                 f"the container was not started, because no client attached to it within {timeout:.0f} seconds"
-            ) from None
+            )
 
     async def _start_process(self) -> float:
         """Start the container's process. Returns the time just before the start, which clients use as `since` for

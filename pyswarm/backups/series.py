@@ -14,6 +14,8 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
+from pyswarm.grouping import group_by
+
 Times = Mapping[str, Sequence[float]]
 """The Unix times of each series' backups."""
 
@@ -56,9 +58,7 @@ def latest_series(times: Times, own: str = "") -> Sequence[str]:
         for separator in reversed(list(re.finditer("[/+]", own))):
             if line := [series for series in times if _continues(series, own[: separator.start()])]:
                 return [_successor(line, times)]
-    lines: dict[str, list[str]] = {}
-    for series in times:
-        lines.setdefault(re.sub(r"(\+\w+)+$", "", series), []).append(series)
+    lines = group_by(times, lambda series: re.sub(r"(\+\w+)+$", "", series))
     heads = {line: _successor(members, times) for line, members in lines.items()}
     if heads.get("") == "" and any(line and not is_copy(line) for line in heads):
         del heads[""]  # made before 0.3.0, which had no series

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import ipaddress
 import shlex
 import socket
 from collections.abc import AsyncGenerator, Callable, Sequence
@@ -218,8 +217,8 @@ def with_ssh_managers(known: KnownNodes, managers: Sequence[Node], used: Address
     """
     reached = [known.logins[node.id] for node in managers if node.id in known.logins]
     others = (node.manager_status for node in managers if node.id not in known.logins)
-    hosts = (_ip(hostport.host_of(status.api)) for status in others if status is not None)
-    assumed = [str(replace(used, host=host)) for host in hosts if host]
+    hosts = (hostport.parse_ip(hostport.host_of(status.api)) for status in others if status is not None)
+    assumed = [str(replace(used, host=str(host))) for host in hosts if host]
     return replace(known, managers=(*reached, *assumed), preferred=str(used))
 
 
@@ -239,7 +238,7 @@ def grpc_target(addresses: Sequence[str]) -> str:
     for address in addresses:
         host, _, port = address.rpartition(":")
         host = host.strip("[]")
-        if _ip(host):
+        if hostport.parse_ip(host):
             found.append((host, port))
         elif len(addresses) > 1:
             with contextlib.suppress(OSError, UnicodeError):
@@ -249,11 +248,3 @@ def grpc_target(addresses: Sequence[str]) -> str:
     if not pairs:
         return f"dns:///{addresses[0]}"
     return hostport.grpc_target(hostport.join(ip, port) for ip, port in pairs)
-
-
-def _ip(text: str) -> str:
-    """Return the text if it is an IP address, otherwise ""."""
-    try:
-        return str(ipaddress.ip_address(text))
-    except ValueError:
-        return ""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from ipaddress import ip_address
 from itertools import groupby
 from typing import Literal
 
@@ -91,10 +90,8 @@ def _host_of(node: Node, entrance: Entrance) -> str:
 
 
 def _is_loopback(host: str) -> bool:
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
+    address = hostport.parse_ip(host)
+    return host == "localhost" if address is None else address.is_loopback
 
 
 def _of_ports(service: str, ports: Iterable[PortConfig], node_host: str) -> Iterator[Address]:

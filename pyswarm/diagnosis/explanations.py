@@ -334,8 +334,7 @@ def _shortfall(found: Service, progress: Progress, state: Health, cluster: Snaps
         names_replica = failure is not None and failure.code == Code.NOT_RESTARTED
         yield f"{plain_text(failure)}." if failure and names_replica else _sentence(failure or progress.why)
     for text, names in by_reason.items():
-        more = f" and {len(names) - 3} more" if len(names) > 3 else ""
-        yield f"{', '.join(names[:3])}{more}: {text}."
+        yield f"{human.list_first(names, 3)}: {text}."
 
 
 def _attempts(failed: Sequence[Task], tasks: Sequence[Task], cluster: Snapshot, said: str) -> Iterable[str]:

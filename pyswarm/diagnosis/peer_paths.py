@@ -131,8 +131,7 @@ class PathMap:
 
     def listed(self, node_ids: Iterable[str]) -> str:
         names = sorted((self.names[node_id] for node_id in node_ids), key=human.natural)
-        hidden = len(names) - _NAMES_SHOWN
-        return ", ".join(names[:_NAMES_SHOWN]) + (f" and {hidden} more" if hidden > 0 else "")
+        return human.list_first(names, _NAMES_SHOWN)
 
 
 def _severity(path: PeerPath) -> tuple[int, bool]:

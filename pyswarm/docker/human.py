@@ -83,6 +83,12 @@ def ellipsis(text: str, width: int) -> str:
     return text if len(text) <= width else text[: width - 1] + "…"
 
 
+def list_first(names: Sequence[str], limit: int) -> str:
+    """List up to `limit` names, and count the others: `a, b and 3 more`."""
+    more = f" and {len(names) - limit} more" if len(names) > limit else ""
+    return ", ".join(names[:limit]) + more
+
+
 def image(reference: str, full: bool = False) -> str:
     """Return an image reference without its digest, unless `full` is set."""
     name, separator, _ = reference.partition("@")

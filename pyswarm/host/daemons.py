@@ -151,11 +151,9 @@ def stop(config: NodeConfig) -> None:
         for name, lock in locks.items():
             if not (pid := supervisor.holder(lock)):
                 continue
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGTERM)
+            supervisor.send_signal(pid, signal.SIGTERM)
             if not wait_for(lambda pid=pid: deadline.expired() or not Path(f"/proc/{pid}").exists(), 25.0):
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
+                supervisor.send_signal(pid, signal.SIGKILL)
             if deadline.expired() and supervisor.holder(lock):
                 raise Unavailable(
                     f"the {name} (process {pid}) did not stop in time: see its log: {log_location(config, name)}"
@@ -173,8 +171,7 @@ def follow_role(config: NodeConfig, *, only_if_needed: bool = False) -> None:
         return
     if config.service_manager != "systemd":
         if pid := supervisor.holder(config.run / "supervisor.lock"):
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGHUP)
+            supervisor.send_signal(pid, signal.SIGHUP)
     elif config.role == "manager":
         start(config)
     else:

@@ -92,6 +92,12 @@ class Daemon:
                 signal.pidfd_send_signal(self.pidfd, number)
 
 
+def send_signal(pid: int, number: int) -> None:
+    """Send a signal to a process, unless it has exited."""
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(pid, number)
+
+
 def restart_count(run: Path, name: str) -> int:
     """Return how often the running supervisor has restarted a daemon, like systemd's NRestarts."""
     try:

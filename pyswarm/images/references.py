@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from pyswarm.errors import Invalid
+from pyswarm.hostport import parse_ip
 
 HUB_DOMAIN = "docker.io"
 """The default registry."""
@@ -149,9 +150,8 @@ def insecure(domain: str, allowed: Sequence[str]) -> bool:
     host = _host_of(domain)
     if domain in allowed or host in allowed or host == "localhost":
         return True
-    try:
-        address = ipaddress.ip_address(host)
-    except ValueError:
+    address = parse_ip(host)
+    if address is None:
         return False
     networks = [ipaddress.ip_network(entry, strict=False) for entry in allowed if "/" in entry]
     return address.is_loopback or any(address in network for network in networks)

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from pyswarm.errors import PyswarmError
+from pyswarm.grouping import group_by
 from pyswarm.objects import Task
 from pyswarm.rules.tasks import ended_at
 from pyswarm.status.reasons import task_error
@@ -36,10 +37,7 @@ async def past_failure(client: Client, name: str) -> Task | None:
 
 def by_cause(tasks: Iterable[Task]) -> list[list[Task]]:
     """Group failed tasks by their cause, keeping their order."""
-    groups: dict[str, list[Task]] = {}
-    for task in tasks:
-        groups.setdefault(_cause(task), []).append(task)
-    return list(groups.values())
+    return list(group_by(tasks, _cause).values())
 
 
 def describe(task: Task, host: str) -> str:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
-from ipaddress import ip_address, ip_network
+from ipaddress import ip_network
 
 from pyswarm.data_path import is_private_address
+from pyswarm.hostport import parse_ip
 from pyswarm.objects import Node
 from pyswarm.specs import PortConfig, ServiceSpec
 from pyswarm.validation.constraints import meets_placement
@@ -59,8 +60,7 @@ def _public_addresses(spec: ServiceSpec, port: PortConfig, nodes: Iterable[Node]
 
 
 def _is_public(address: str) -> bool:
-    try:
-        parsed = ip_address(address)
-    except ValueError:
+    parsed = parse_ip(address)
+    if parsed is None:
         return False
     return not is_private_address(address) and not any(parsed in network for network in _UNROUTED)

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from pyswarm.compatibility import Feature, supports
 from pyswarm.data_path import is_legacy_manager, needs_tunnel
+from pyswarm.docker import human
 from pyswarm.objects import Cluster, Finding, Node, Reason
 from pyswarm.specs import ClusterSpec, EncryptionMode
 from pyswarm.status.codes import Code
@@ -42,11 +43,10 @@ def plain_text_finding(spec: ClusterSpec, nodes: Iterable[Node]) -> Finding | No
     names = sorted(node.hostname_or_id for node in plain if needs_tunnel("auto", node))
     if not names or len(plain) < 2:
         return None
-    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
     return Finding(
         check="encryption",
         text="traffic between nodes is not encrypted by default, although it uses public or translated addresses "
-        f"({', '.join(names[:MAX_NAMED])}{more})",
+        f"({human.list_first(names, MAX_NAMED)})",
         remedy="Encrypt it while services run: `pyswarm swarm update --data-path-encryption auto` "
         "(or `off` to accept this).",
     )

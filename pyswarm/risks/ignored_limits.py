@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 
+from pyswarm.docker import human
 from pyswarm.objects import Node, Service
 from pyswarm.risks.skipped_workers import MAX_NAMED
 from pyswarm.specs import ResourceRequirements
@@ -62,5 +63,4 @@ def limit_warnings(nodes: Collection[Node], services: Iterable[Service]) -> list
 
 
 def _listed(names: Collection[str]) -> str:
-    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
-    return ", ".join(sorted(names)[:MAX_NAMED]) + more
+    return human.list_first(sorted(names), MAX_NAMED)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
+from pyswarm.docker import human
 from pyswarm.objects import Node, Service
 from pyswarm.rules.tasks import is_global
 from pyswarm.specs import ServiceSpec
@@ -73,5 +74,4 @@ def _platform_note(nodes: Iterable[Node], spec: ServiceSpec) -> str:
 
 def _names(nodes: Iterable[Node]) -> str:
     names = sorted(node.hostname_or_id for node in nodes)
-    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
-    return ", ".join(names[:MAX_NAMED]) + more
+    return human.list_first(names, MAX_NAMED)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from pyswarm.grouping import group_by
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.rules.tasks import by_slot, is_job, last_made, of_service, running, wanted
 
@@ -53,7 +54,5 @@ def _done(service: Service, tasks: Iterable[Task]) -> int:
 
 def counts_of(services: Iterable[Service], tasks: Iterable[Task]) -> dict[str, ServiceCounts]:
     """Return the counts of several services by id, given the tasks of all of them."""
-    by_service: dict[str, list[Task]] = {}
-    for each in tasks:
-        by_service.setdefault(each.service_id, []).append(each)
+    by_service = group_by(tasks, lambda task: task.service_id)
     return {each.id: count_tasks(each, by_service.get(each.id, ())) for each in services}

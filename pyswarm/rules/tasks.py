@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from pyswarm.grouping import group_by
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, alive
 from pyswarm.specs import JOB_KINDS
 from pyswarm.status.codes import Code
@@ -46,10 +47,7 @@ def slot_key(task: Task) -> str:
 
 def by_slot(tasks: Iterable[Task]) -> list[list[Task]]:
     """Group tasks by slot, keeping their order."""
-    slots: dict[str, list[Task]] = {}
-    for task in tasks:
-        slots.setdefault(slot_key(task), []).append(task)
-    return list(slots.values())
+    return list(group_by(tasks, slot_key).values())
 
 
 def iteration_of(service: Service) -> int:

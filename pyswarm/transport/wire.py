@@ -25,7 +25,7 @@ from functools import cache
 from typing import Any, Literal, TypeVar, cast, get_args, get_origin
 
 from pyswarm.api import ListResponse
-from pyswarm.message import own_fields
+from pyswarm.message import default_of, own_fields
 from pyswarm.objects import INTERNAL_KINDS, KINDS, Assignments, Kind, Object
 from pyswarm.specs import PortConfig
 
@@ -73,14 +73,6 @@ def _proto_name(item: Any) -> str:
     return _SCALARS[item][0] if item in _SCALARS else item.__name__
 
 
-def _default(field: dataclasses.Field[Any]) -> Any:
-    if field.default is not _MISSING:
-        return field.default
-    if field.default_factory is not _MISSING:
-        return field.default_factory()
-    return _MISSING
-
-
 def _describe(field: dataclasses.Field[Any], hint: Any) -> Field:
     inner, nullable = _strip_optional(hint)
     origin = get_origin(inner)
@@ -97,7 +89,7 @@ def _describe(field: dataclasses.Field[Any], hint: Any) -> Field:
     if dataclasses.is_dataclass(item):
         return Field(field.name, "message", item, cast("type", item).__name__)
     zero = 0 if issubclass(item, IntEnum) else _SCALARS[item][1]
-    default = _default(field)
+    default = default_of(field)
     optional = "optional " if nullable or default not in (zero, _MISSING) else ""
     shape: Literal["enum", "scalar"] = "enum" if issubclass(item, IntEnum) else "scalar"
     return Field(field.name, shape, item, optional + _proto_name(item))
@@ -254,7 +246,7 @@ def _field_filler(field: Field) -> Callable[[Any, Any], None]:
 @cache
 def _filler(cls: type) -> _Filler:
     """Return a function that writes a `cls` into its protobuf message, omitting default values."""
-    defaults = {f.name: _default(f) for f in own_fields(cls)}
+    defaults = {f.name: default_of(f) for f in own_fields(cls)}
     steps = tuple((f.name, defaults[f.name], _field_filler(f)) for f in fields_of(cls))
 
     def fill(message: Any, obj: Any) -> None:
@@ -330,7 +322,7 @@ def _reader(cls: type, keep: bool = False) -> _Reader:
     required = {
         field.name: _zero(field)
         for field, declared in zip(fields_of(cls), own_fields(cls), strict=True)
-        if _default(declared) is _MISSING
+        if default_of(declared) is _MISSING
     }
 
     def read(message: Any) -> Any:

@@ -7,6 +7,7 @@ import ipaddress
 from collections.abc import Sequence
 
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields, invalid_field, path_text
+from pyswarm.hostport import parse_ip
 from pyswarm.specs import ClusterSpec, IpamPool, NetworkSpec
 
 IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
@@ -125,10 +126,9 @@ def _within(inner: IPNetwork, outer: IPNetwork) -> bool:
 
 
 def _check_address(text: str, subnet: IPNetwork, where: FieldPath) -> None:
-    try:
-        address = ipaddress.ip_address(text)
-    except ValueError:
-        raise invalid_field(where, f"{text!r} is not an IP address") from None
+    address = parse_ip(text)
+    if address is None:
+        raise invalid_field(where, f"{text!r} is not an IP address")
     if address not in subnet:
         raise invalid_field(where, f"{text} does not lie in the subnet {subnet}")
     if address == subnet.network_address or (subnet.version == 4 and address == subnet.broadcast_address):

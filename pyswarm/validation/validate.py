@@ -14,6 +14,7 @@ from pathlib import PurePosixPath
 from pyswarm.bundle_format import DIGEST
 from pyswarm.bundles import MAX_OWNERS
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields
+from pyswarm.hostport import parse_ip
 from pyswarm.specs import (
     AUTOSCALE_METRICS,
     ENCRYPTION_MODES,
@@ -265,11 +266,8 @@ def _cluster(spec: ClusterSpec) -> Problems:
 def _is_address(text: str) -> bool:
     """Return whether the text is `IP:PORT`, with an IPv6 address in brackets."""
     host, colon, port = text.rpartition(":")
-    try:
-        ipaddress.ip_address(host[1:-1] if host.startswith("[") and host.endswith("]") else host)
-    except ValueError:
-        return False
-    return bool(colon) and port.isdecimal() and 0 < int(port) < 65536
+    address = parse_ip(host[1:-1] if host.startswith("[") and host.endswith("]") else host)
+    return address is not None and bool(colon) and port.isdecimal() and 0 < int(port) < 65536
 
 
 def _pools(pools: Sequence[str]) -> Problems:
@@ -702,8 +700,4 @@ def _attachments(task: TaskSpec) -> Problems:
 
 def is_ip(text: str) -> bool:
     """Return whether the text is exactly an IPv4 or IPv6 address. Nodes write it into their nftables rules."""
-    try:
-        ipaddress.ip_address(text)
-    except ValueError:
-        return False
-    return re.fullmatch(r"[\w.:%-]+", text) is not None
+    return parse_ip(text) is not None and re.fullmatch(r"[\w.:%-]+", text) is not None

@@ -20,6 +20,7 @@ from node_agent.images.builds.dockerfile.modes import apply_mode
 from node_agent.storage.confined import path_in_root
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import Pattern, excluded, ignored_by
+from pyswarm.objects.anonymous_volumes import clean_path
 
 Layout = Mapping[PurePosixPath, Path]
 """Source files by their path in the copy. A directory comes before its contents."""
@@ -62,10 +63,10 @@ class SourceTree:
     def glob(self, source: str) -> Sequence[str]:
         """Return the names that a source matches. A source without wildcards matches itself, even if it is missing."""
         if not WILDCARD.search(source):
-            return [_clean(source)]
-        self.get(posixpath.dirname(WILDCARD.split(_clean(source))[0]))  # this much must exist
+            return [clean_path(source)]
+        self.get(posixpath.dirname(WILDCARD.split(clean_path(source))[0]))  # this much must exist
         names = [""]
-        for part in _clean(source).split("/")[1:]:
+        for part in clean_path(source).split("/")[1:]:
             pattern = re.sub(r"\\(.)", r"[\1]", part).replace("[^", "[!")
             names = [
                 f"{name}/{child.name}"
@@ -85,7 +86,7 @@ class SourceTree:
         layout: dict[PurePosixPath, Path] = {}
         top, exclude = None, ignored_by(options.exclude)
         for source in sources:
-            if not WILDCARD.search(source) and not self._exists(_clean(source)):
+            if not WILDCARD.search(source) and not self._exists(clean_path(source)):
                 raise _not_found(source)
             base, include = _split_pivot(source) if options.parents else (source, "")
             for name in (name for name in self.glob(base) if name not in skip):
@@ -187,11 +188,7 @@ def file_digest(path: Path, algorithm: str) -> str:
 
 
 def _not_found(name: str) -> Invalid:
-    return Invalid(f"{_clean(name)} does not exist, or is excluded by .dockerignore")
-
-
-def _clean(name: str) -> str:
-    return posixpath.normpath("/" + name.lstrip("/"))
+    return Invalid(f"{clean_path(name)} does not exist, or is excluded by .dockerignore")
 
 
 def _is_directory(path: Path) -> bool:
@@ -209,4 +206,4 @@ def _is_archive(path: Path) -> bool:
 def _split_pivot(source: str) -> tuple[str, str]:
     """Split a source of `COPY --parents` at `/./`, into the directory to copy from and the pattern to keep."""
     base, pivot, pattern = source.partition("/./")
-    return (base, _clean(pattern)[1:]) if pivot else ("/", _clean(source)[1:])
+    return (base, clean_path(pattern)[1:]) if pivot else ("/", clean_path(source)[1:])

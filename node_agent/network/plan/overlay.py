@@ -29,6 +29,7 @@ from node_agent.network.plan.data_path import (
 )
 from node_agent.network.plan.rules import Ruleset, balance, gateways_to_host
 from pyswarm.errors import Invalid
+from pyswarm.grouping import group_by
 from pyswarm.objects import IngressPort, Member, Network, NetworkTable, ServiceEntry
 from pyswarm.validation.lan_networks import Lan, lan_of
 
@@ -285,9 +286,7 @@ def serving(members: Sequence[Member]) -> list[Member]:
 def _vip_targets(
     table: NetworkTable, members: Sequence[Member], unreachable: Collection[str]
 ) -> dict[str, tuple[str, ...]]:
-    backends: dict[tuple[str, bool], list[Member]] = {}
-    for member in serving(members):
-        backends.setdefault((member.service_id, is_v4(member.address)), []).append(member)
+    backends = group_by(serving(members), lambda member: (member.service_id, is_v4(member.address)))
     return {
         vip: tuple(
             member.address

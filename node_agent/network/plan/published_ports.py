@@ -160,10 +160,10 @@ def plan_ports(
         )
         for port in (entry.port, *entry.more_ports):
             if port.published_port and _serves(port.host_ip):
-                wanted.setdefault(_key(port), (addresses, port.target_port))
+                wanted.setdefault(port_key(port), (addresses, port.target_port))
     for item in sorted(published, key=lambda item: (item.task_id, item.port.target_port)):
         if _serves(item.port.host_ip):
-            wanted.setdefault(_key(item.port), ((item.address,), item.port.target_port))
+            wanted.setdefault(port_key(item.port), ((item.address,), item.port.target_port))
     hosts = sorted({host for host, _, _ in wanted if host})
     alias = {host: node.bound_address(number) for number, host in enumerate(hosts)}
     ports: dict[str, str] = {}
@@ -281,7 +281,7 @@ def _serves(host_ip: str) -> bool:
     return not bound_host(host_ip) or (is_v4(host_ip) and is_ip(host_ip))
 
 
-def _key(port: PortConfig) -> tuple[str, str, int]:
+def port_key(port: PortConfig) -> tuple[str, str, int]:
     return (bound_host(port.host_ip), port.protocol, port.published_port)
 
 

@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from node_agent.network import link_messages, namespaces, netlink
+from node_agent.network.namespaces import check_call
 from node_agent.network.tunnel.settings import DeviceState, parse_dump
 from pyswarm.errors import Conflict, MissingProgram, Unavailable
 
@@ -167,11 +168,8 @@ def _enlarge_buffers_of(pid: int) -> None:
 
 def _duplicate_socket(process: int, descriptor: int) -> socket.socket:
     """Duplicate another process's socket (pidfd_getfd(2))."""
-    found = _libc.syscall(_PIDFD_GETFD, process, descriptor, 0)
-    if found < 0:
-        code = ctypes.get_errno()
-        raise OSError(code, f"cannot access another process's socket (pidfd_getfd): {os.strerror(code)}")
-    return socket.socket(fileno=found)
+    result = _libc.syscall(_PIDFD_GETFD, process, descriptor, 0)
+    return socket.socket(fileno=check_call(result, "cannot access another process's socket (pidfd_getfd)"))
 
 
 def _last_line(done: subprocess.CompletedProcess[str]) -> str:

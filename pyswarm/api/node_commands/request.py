@@ -6,13 +6,13 @@ import json
 import types
 import typing
 from collections.abc import Mapping, Sequence
-from dataclasses import MISSING, Field
+from dataclasses import MISSING
 from functools import cache
 from typing import Any, ClassVar, Generic, TypedDict, TypeVar, Union, cast
 
 from pyswarm.api import NodeCommand
 from pyswarm.errors import Invalid
-from pyswarm.message import Message, dataclass, own_fields
+from pyswarm.message import Message, dataclass, default_of, own_fields
 
 Answer = TypeVar("Answer")
 Ask = TypeVar("Ask", bound="NodeRequest[Any]")
@@ -37,12 +37,7 @@ class NodeRequest(Message, Generic[Answer]):
     def arguments(self) -> str:
         """Return the non-default fields as JSON."""
         given = {each.name: (getattr(self, each.name), each) for each in own_fields(self)}
-        return json.dumps({name: value for name, (value, each) in given.items() if value != _default(each)})
-
-
-def _default(argument: Field[Any]) -> object:
-    """Return an argument's default, or MISSING if it is required."""
-    return argument.default if argument.default_factory is MISSING else argument.default_factory()
+        return json.dumps({name: value for name, (value, each) in given.items() if value != default_of(each)})
 
 
 def read(request: type[Ask], arguments: str) -> Ask:
@@ -60,7 +55,7 @@ def read(request: type[Ask], arguments: str) -> Ask:
         raise Invalid(f"{request.verb}: unknown arguments {', '.join(unknown)}")
     values: dict[str, Any] = {name: given[name] for name in kinds if given.get(name) is not None}
     for each in own_fields(request):
-        if _default(each) is MISSING and values.get(each.name) in (None, ""):
+        if default_of(each) is MISSING and values.get(each.name) in (None, ""):
             raise Invalid(f"{request.verb}: the command needs the argument {each.name!r}")
     for name, value in values.items():
         if not isinstance(value, kinds[name]):

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from manager.dns_records.process.adapters.base import Adapter, Listed, quoted, require
 from manager.dns_records.process.adapters.json_api import JsonApi, if_not_found
 from manager.dns_records.zone import Change, Record
+from pyswarm.grouping import group_by
 
 _URL = "https://desec.io/api/v1"
 
@@ -40,9 +41,7 @@ class Desec(Adapter):
         self.queued.append(Change("set_ttl", record))
 
     def flush(self) -> None:
-        record_sets: dict[tuple[str, str], list[Change]] = {}
-        for change in self.queued:
-            record_sets.setdefault((change.record.name, change.record.type), []).append(change)
+        record_sets = group_by(self.queued, lambda change: (change.record.name, change.record.type))
         self.queued.clear()
         if record_sets:
             self.read()  # whole sets are replaced, so they must have what others have added since the listing

@@ -20,7 +20,7 @@ from hypothesis import strategies as st
 
 from proto import generate
 from pyswarm import api, objects, specs
-from pyswarm.message import Message, own_fields
+from pyswarm.message import Message, default_of, own_fields
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -69,7 +69,7 @@ def make(hint: Any, chance: random.Random, depth: int = 0) -> Any:
     if origin is not None:
         return {chance.choice(WORDS): chance.choice(WORDS) for _ in range(chance.choice((0, 2)))}
     if dataclasses.is_dataclass(hint):
-        if depth > 2 and all(wire._default(f) is not dataclasses.MISSING for f in own_fields(hint)):  # pyright: ignore[reportPrivateUsage]
+        if depth > 2 and all(default_of(f) is not dataclasses.MISSING for f in own_fields(hint)):
             return typing.cast("type", hint)()
         return instance(typing.cast("type", hint), chance, depth + 1)
     if issubclass(hint, enum.IntEnum):
@@ -89,7 +89,7 @@ def instance(cls: type, chance: random.Random, depth: int = 0) -> Any:
     values = {
         f.name: make(hints[f.name], chance, depth)
         for f in own_fields(cls)
-        if chance.random() < 0.7 or wire._default(f) is dataclasses.MISSING  # pyright: ignore[reportPrivateUsage]
+        if chance.random() < 0.7 or default_of(f) is dataclasses.MISSING
     }
     if (cls, "default_address_pool") in NEVER_EMPTY and not values.get("default_address_pool"):
         values.pop("default_address_pool", None)
@@ -109,7 +109,7 @@ def test_every_class_of_the_contract_round_trips(seed: int) -> None:
 def test_an_empty_message_decodes_to_all_defaults(cls: type) -> None:
     found = wire.from_bytes(cls, b"")
     for field in own_fields(cls):
-        default = wire._default(field)  # pyright: ignore[reportPrivateUsage]
+        default = default_of(field)
         if default is not dataclasses.MISSING:
             assert getattr(found, field.name) == default, field.name
         else:
@@ -122,7 +122,7 @@ def test_no_field_has_a_default_that_hides_a_value() -> None:
     default."""
     for cls in CLASSES:
         for field, dc in zip(wire.fields_of(cls), own_fields(cls), strict=True):
-            default = wire._default(dc)  # pyright: ignore[reportPrivateUsage]
+            default = default_of(dc)
             if field.shape in ("list", "map"):
                 known = default is dataclasses.MISSING or not default
                 assert known or (cls, field.name) in NEVER_EMPTY, f"{cls.__name__}.{field.name}"
