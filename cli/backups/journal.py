@@ -17,6 +17,7 @@ from pydantic import BaseModel, ValidationError
 from cli.backups.survivors import Verdicts
 from pyswarm.errors import Conflict, Fatal
 from pyswarm.host import durable, nodeconfig, supervisor
+from pyswarm.host.descriptors import closing_fd
 from pyswarm.host.nodeconfig import RESTORE_JOURNAL, NodeConfig
 
 SCRATCH = Path("/var/tmp")
@@ -75,7 +76,7 @@ def workspace(state: Path) -> Generator[Path]:
     with tempfile.TemporaryDirectory(prefix=prefix, dir=SCRATCH) as name:
         lock = supervisor.hold(Path(name, "lock"))
         assert lock is not None, "the directory is new"
-        try:
+        with closing_fd(lock):
             for other in SCRATCH.glob(f"{prefix}*"):
                 if other != Path(name) and other.lstat().st_uid == os.geteuid():
                     if pid := supervisor.holder(other / "lock"):
@@ -84,5 +85,3 @@ def workspace(state: Path) -> Generator[Path]:
                         )
                     shutil.rmtree(other, ignore_errors=True)
             yield Path(name)
-        finally:
-            os.close(lock)

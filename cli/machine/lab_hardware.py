@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from pyswarm.errors import Fatal
+from pyswarm.host.descriptors import closing_fd
 
 CGROUPS = Path("/sys/fs/cgroup")
 # From the kernel's include/uapi/linux/ext4.h.
@@ -53,15 +54,12 @@ class Disk:
         Raises Fatal if any other file system is at the mount point. The check and the shutdown use one descriptor, so
         not even a concurrent unmount can direct the shutdown at the host's file system.
         """
-        descriptor = os.open(self.mount_point, os.O_RDONLY | os.O_DIRECTORY)
-        try:
+        with closing_fd(os.open(self.mount_point, os.O_RDONLY | os.O_DIRECTORY)) as descriptor:
             if not self._backs(os.fstat(descriptor).st_dev):
                 raise Fatal(
                     f"cannot cut the power: {self.image} is not mounted at {self.mount_point}: create the lab again"
                 )
             fcntl.ioctl(descriptor, _EXT4_IOC_SHUTDOWN, struct.pack("I", _EXT4_GOING_FLAGS_NOLOGFLUSH))
-        finally:
-            os.close(descriptor)
 
     def _backs(self, device: int) -> bool:
         """Return whether `device` is a loop device for this disk's image."""

@@ -30,6 +30,7 @@ from pyswarm.concurrency import unbroken, within
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.host import full_disk
 from pyswarm.host.deadline import IdleDeadline, any_busy
+from pyswarm.host.descriptors import closing_fd
 from pyswarm.host.nodeconfig import write_private
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, require_program, spawn
 from pyswarm.transport.pki import KeyPair, revocation_list
@@ -290,7 +291,7 @@ class EtcdProcess:
         flags = arguments(self.config, version, force_new_cluster, settings)
         trusted = (self.config.directory / "tls/ca.pem").read_bytes()
         output = os.open(self.config.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
-        try:
+        with closing_fd(output):
             self._log_start = os.fstat(output).st_size
             self._process = await asyncio.create_subprocess_exec(  # noqa: TID251 - `stop` ends it
                 *(*DIE_WITH_PARENT, path, *flags),
@@ -302,8 +303,6 @@ class EtcdProcess:
                 start_new_session=True,
                 pass_fds=(self._lock,),
             )
-        finally:
-            os.close(output)
         self._started_at = asyncio.get_running_loop().time()
         self.trusted = trusted
         # On a full disk the manager must stay up, to tell its clients why etcd keeps exiting.

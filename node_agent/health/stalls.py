@@ -11,6 +11,7 @@ from pathlib import Path
 
 from pyswarm.clock import Clock, in_step
 from pyswarm.concurrency import SingleFlight, within
+from pyswarm.host.descriptors import closing_fd
 from pyswarm.objects import Finding
 
 PERIOD = 10.0
@@ -64,10 +65,8 @@ class StallDetector:
     def _write(self) -> None:
         # Overwriting in place costs one block, and no commit of the file system's journal.
         descriptor = os.open(self._directory / "write-test", os.O_WRONLY | os.O_CREAT | os.O_DSYNC, 0o600)
-        try:
+        with closing_fd(descriptor):
             os.write(descriptor, b"\n")
-        finally:
-            os.close(descriptor)
 
     def _finding(self) -> Finding:
         return Finding(

@@ -14,6 +14,7 @@ from node_agent.network.plan import etc_hosts
 from node_agent.network.plan.interfaces import TaskPlan
 from node_agent.network.plan.resolv_conf import ResolvConf, host_resolv_file, parse_resolv, resolv_file
 from pyswarm.container_ids import container_id
+from pyswarm.host.descriptors import closing_fd
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec
 
@@ -84,12 +85,9 @@ class ContainerFiles:
 
 def write(path: Path, text: str) -> None:
     """Write a world-readable file, regardless of the umask."""
-    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o644)
-    try:
+    with closing_fd(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o644)) as descriptor:
         os.fchmod(descriptor, 0o644)
         os.write(descriptor, text.encode())
-    finally:
-        os.close(descriptor)
 
 
 def _host_hosts(spec: ContainerSpec) -> str:

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from pyswarm.errors import Fatal
+from pyswarm.host.descriptors import closing_fd
 
 CURRENT = Path("/proc/thread-self/ns/net")
 """The path of the network namespace that the calling thread is in."""
@@ -82,11 +83,8 @@ def create(path: Path, work: Callable[[], T]) -> T:
 @contextlib.contextmanager
 def opened(path: Path) -> Generator[int]:
     """Open a descriptor of the namespace at `path` for the duration of the block."""
-    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    try:
+    with closing_fd(os.open(path, os.O_RDONLY | os.O_CLOEXEC)) as descriptor:
         yield descriptor
-    finally:
-        os.close(descriptor)
 
 
 def run_in(path: Path, work: Callable[[], T]) -> T:
@@ -138,10 +136,8 @@ def write_sysctls(values: Mapping[str, str]) -> None:
                 continue
             advice = _ADVICE.get(key, "the kernel was built without an option that overlay networks need")
             raise Fatal(f"this kernel has no sysctl {key}: {advice}") from None
-        try:
+        with closing_fd(descriptor):
             os.write(descriptor, value.encode())
-        finally:
-            os.close(descriptor)
 
 
 _ADVICE = {"net/bridge/bridge-nf-call-iptables": "load it with `modprobe br_netfilter`"}

@@ -28,6 +28,7 @@ from node_agent.proxy.syntax import JAIL
 from node_agent.runtime.processes import read_pid, read_text
 from node_agent.socket_paths import short_address
 from pyswarm.errors import MissingProgram, Unavailable
+from pyswarm.host.descriptors import closing_fd
 
 START_TIMEOUT = 120.0
 TIMEOUT = 10.0
@@ -195,14 +196,11 @@ def _run(argv: list[str], directory: Path, inherited: int) -> None:
 
 
 def _kill(pid: int) -> None:
-    descriptor = os.pidfd_open(pid)
-    try:
+    with closing_fd(os.pidfd_open(pid)) as descriptor:
         signal.pidfd_send_signal(descriptor, signal.SIGKILL)
         exit_ = select.poll()
         exit_.register(descriptor, select.POLLIN)
         exit_.poll(TIMEOUT * 1000)
-    finally:
-        os.close(descriptor)
 
 
 def _account() -> tuple[str, str]:

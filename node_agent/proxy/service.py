@@ -20,6 +20,7 @@ from pyswarm.clock import in_step
 from pyswarm.concurrency import first_result, readable, unbroken, within
 from pyswarm.errors import PyswarmError
 from pyswarm.host import supervisor
+from pyswarm.host.descriptors import closing_fd
 from pyswarm.objects import ProxyReport, ProxyTable
 from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
 
@@ -163,11 +164,7 @@ class Proxy:
         """Wait until HAProxy exits. Waits forever if none runs."""
         if not (pid := self._haproxy.pid):
             await asyncio.Event().wait()
-        with suppress(ProcessLookupError):
-            descriptor = os.pidfd_open(pid)
-            try:
-                await readable(descriptor)
-            finally:
-                os.close(descriptor)
+        with suppress(ProcessLookupError), closing_fd(os.pidfd_open(pid)) as descriptor:
+            await readable(descriptor)
         _log.warning("the proxy has exited: starting it again")
         await asyncio.sleep(RESTART_PAUSE)

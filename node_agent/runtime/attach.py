@@ -17,6 +17,7 @@ from typing import Literal
 from node_agent.interfaces import ExecEvent, ExecInput
 from node_agent.socket_paths import short_address
 from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.host.descriptors import closing_fd
 
 _PACKET = 1 << 16
 """Receive buffer size in bytes, larger than any packet from conmon."""
@@ -44,10 +45,8 @@ def resize(bundle: Path, rows: int, cols: int) -> None:
     """Set the size of the container's terminal."""
     with suppress(OSError):
         control = os.open(bundle / "ctl", os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-        try:
+        with closing_fd(control):
             os.write(control, f"{_RESIZE} {rows} {cols}\n".encode())
-        finally:
-            os.close(control)
 
 
 class Attachment:

@@ -22,6 +22,7 @@ from node_agent.runtime.processes import read_pid, read_text
 from pyswarm.concurrency import readable
 from pyswarm.errors import Fatal, Invalid, Unavailable
 from pyswarm.host.deadline import IdleDeadline, any_busy
+from pyswarm.host.descriptors import closing_fd
 
 CREATE_TIMEOUT = 120.0
 """Creating a container times out after conmon and the OCI runtime have been idle for this many seconds."""
@@ -97,19 +98,15 @@ async def start(request: Start, environment: dict[str, str]) -> int:
     Raises Invalid with the runtime's message if it rejects the container, Fatal if conmon itself fails to run, and
     Unavailable on a timeout. Cancelling the caller leaves conmon running."""
     reader, writer = os.pipe()
-    try:
-        try:
+    with closing_fd(reader):
+        with closing_fd(writer):
             process = _spawn(request, environment, writer)
-        finally:
-            os.close(writer)
         try:
             reply = await _read_first_line(reader, request)
         finally:
             # conmon's first process exits right after it forks, so it should be gone by now.
             if process.poll() is None:
                 await _reap(process)
-    finally:
-        os.close(reader)
     return _pid(reply, request)
 
 

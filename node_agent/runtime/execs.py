@@ -32,6 +32,7 @@ from pyswarm.api import FOLLOWED
 from pyswarm.concurrency import first_result, run_concurrently, writable
 from pyswarm.docker.container_state import not_started
 from pyswarm.errors import Invalid
+from pyswarm.host.descriptors import closing_fd
 
 _CHUNK = 1 << 16
 _MAX_DRAINED_READS = 256
@@ -118,24 +119,20 @@ class Exec:
 
     def _spawn_terminal(self, rows: int, cols: int) -> subprocess.Popen[bytes]:
         outer, inner = os.openpty()
-        try:
+        with closing_fd(inner):
             # The terminal inside the container does line editing and echo; this one only passes bytes through.
             tty.setraw(inner)
             _resize(outer, rows or DEFAULT_ROWS, cols or DEFAULT_COLS)
             self._use_terminal(outer)
             return self._popen(inner, inner, inner)
-        finally:
-            os.close(inner)
 
     def _spawn_with_console_socket(self) -> subprocess.Popen[bytes]:
         self._console = ConsoleSocket(self._command.pidfile.with_suffix(".sock"))
         errors, writer = os.pipe()
         self._listen(errors, "stdout")
-        try:
+        with closing_fd(writer):
             option = f"--console-socket={self._console.path.name}"
             return self._popen(subprocess.DEVNULL, writer, writer, option)
-        finally:
-            os.close(writer)
 
     async def _receive_terminal(self, console: ConsoleSocket) -> None:
         async def exited() -> None:

@@ -12,6 +12,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
+from pyswarm.host.descriptors import closing_fd
+
 _CONTEXT = re.compile(r"oom-kill:.*,(?:oom_memcg=(.*)|global_oom),task_memcg=(.*?),task=")
 _VICTIM = re.compile(r"(Memory cgroup o|O)ut of memory.*: Killed process (\d+) .*oom_score_adj:(-?\d+)")
 
@@ -66,7 +68,7 @@ def _records() -> Iterator[bytes]:
         descriptor = os.open("/dev/kmsg", os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     except OSError:
         return
-    try:
+    with closing_fd(descriptor):
         while True:
             try:
                 record = os.read(descriptor, 8192)
@@ -77,5 +79,3 @@ def _records() -> Iterator[bytes]:
             if not record:
                 return
             yield record
-    finally:
-        os.close(descriptor)

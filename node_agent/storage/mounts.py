@@ -15,6 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from pyswarm.errors import Fatal
+from pyswarm.host.descriptors import closing_fd
 
 MS_RDONLY = 0x1
 MS_NOSUID = 0x2
@@ -95,11 +96,8 @@ def rename_without_replacing(source: Path, target: Path) -> None:
 
 def sync_filesystem(directory: Path) -> None:
     """Write the file system that holds `directory` to the disk (syncfs(2))."""
-    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-    try:
+    with closing_fd(os.open(directory, os.O_RDONLY | os.O_DIRECTORY)) as descriptor:
         _checked(_libc.syncfs(descriptor), directory)
-    finally:
-        os.close(descriptor)
 
 
 def rebind(source: Path, pid: int, target: str, *, read_only: bool) -> None:
@@ -114,20 +112,15 @@ def rebind(source: Path, pid: int, target: str, *, read_only: bool) -> None:
 
 def _rebind(source: Path, pid: int, target: str, read_only: bool) -> None:
     tree = _call(_SYS_OPEN_TREE, _AT_FDCWD, os.fsencode(source), _OPEN_TREE_CLONE | os.O_CLOEXEC)
-    try:
-        space = os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)
-        try:
+    with closing_fd(tree):
+        with closing_fd(os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)) as space:
             _checked(_libc.unshare(_CLONE_FS))
             _checked(_libc.setns(space, _CLONE_NEWNS))
-        finally:
-            os.close(space)
         with suppress(OSError):
             unmount(target)
         _call(_SYS_MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(target), _MOVE_EMPTY_PATH)
         if read_only:
             mount("", target, "", MS_REMOUNT | MS_BIND | MS_RDONLY)
-    finally:
-        os.close(tree)
 
 
 def _call(number: int, *arguments: int | bytes) -> int:

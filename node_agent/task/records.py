@@ -24,6 +24,7 @@ from node_agent.threads import in_thread
 from pyswarm.concurrency import Background
 from pyswarm.data_path import needs_tunnel
 from pyswarm.host import durable
+from pyswarm.host.descriptors import closing_fd
 from pyswarm.host.limits import lacking
 from pyswarm.objects import Assignments, Task, TaskState, TaskStatus, terminal
 from pyswarm.transport import wire
@@ -81,10 +82,8 @@ def _write(path: str, data: bytes) -> None:
     except FileNotFoundError:
         Path(path).parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         fd = os.open(temporary, flags, 0o600)
-    try:
+    with closing_fd(fd):
         os.write(fd, data)
-    finally:
-        os.close(fd)
     os.replace(temporary, path)  # noqa: PTH105
 
 

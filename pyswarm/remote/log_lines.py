@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from pyswarm.api import LogMessage
@@ -103,10 +104,8 @@ def _keeps_no_logs(spec: TaskSpec | None) -> bool:
 
 async def find(client: Client, name: str) -> tuple[Service | None, Task | None]:
     """Find the service with that name, or else the task. Raises NotFound, naming both kinds."""
-    try:
+    with suppress(NotFound):
         return await client.get(Service, name), None
-    except NotFound:
-        pass
     try:
         return None, await client.get(Task, name)
     except NotFound:

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Sequence
+from contextlib import suppress
 
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields, invalid_field, path_text
 from pyswarm.hostport import parse_ip
@@ -108,10 +109,8 @@ def _check_pool(pool: IpamPool, spec: NetworkSpec, where: FieldPath) -> IPNetwor
 
 
 def _subnet(text: str, where: FieldPath) -> IPNetwork:
-    try:
+    with suppress(ValueError):
         return ipaddress.ip_network(text)
-    except ValueError:
-        pass
     try:
         masked = ipaddress.ip_network(text, strict=False)
     except ValueError:

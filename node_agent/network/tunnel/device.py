@@ -21,6 +21,7 @@ from node_agent.network import link_messages, namespaces, netlink
 from node_agent.network.namespaces import check_call
 from node_agent.network.tunnel.settings import DeviceState, parse_dump
 from pyswarm.errors import Conflict, MissingProgram, Unavailable
+from pyswarm.host.descriptors import closing_fd
 
 _CONTROL = Path("/var/run/wireguard")
 """Where wireguard-go has its control sockets."""
@@ -154,16 +155,13 @@ def enlarge_buffers(device: str) -> None:
 
 
 def _enlarge_buffers_of(pid: int) -> None:
-    process = os.pidfd_open(pid)
-    try:
+    with closing_fd(os.pidfd_open(pid)) as process:
         for path in Path(f"/proc/{pid}/fd").iterdir():
             if str(path.readlink()).startswith("socket:"):
                 with _duplicate_socket(process, int(path.name)) as theirs:
                     if theirs.type == socket.SOCK_DGRAM and theirs.family != socket.AF_UNIX:
                         theirs.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER)
                         theirs.setsockopt(socket.SOL_SOCKET, _SO_SNDBUFFORCE, _BUFFER)
-    finally:
-        os.close(process)
 
 
 def _duplicate_socket(process: int, descriptor: int) -> socket.socket:
