@@ -424,6 +424,11 @@ OWN_NETWORKS = ("host", "none")
 """Networks that every node has built in. Users attach services to them like any other network."""
 
 
+def keeps_logs(task: TaskSpec) -> bool:
+    """Return whether the container's output is kept: only the log driver `none` discards it."""
+    return task.log_driver is None or task.log_driver.name != "none"
+
+
 def attachments(task: TaskSpec) -> tuple[NetworkAttachmentSpec, ...]:
     """Return the networks that a task is attached to. If its `network_mode` is `host` or `none`, that mode is listed
     first, as if it were a network."""

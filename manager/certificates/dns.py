@@ -5,10 +5,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from ipaddress import IPv4Address, ip_address, ip_network
+from ipaddress import ip_address, ip_network
 
 from manager.certificates import schedule
 from manager.state import View
+from pyswarm.hostport import parse_ip
 from pyswarm.node_addresses import known_addresses
 from pyswarm.objects import Certificate, Reason
 from pyswarm.specs import ProxySettings
@@ -38,10 +39,8 @@ def hint(view: View, host: str, addresses: Sequence[str], error_type: str) -> Re
 
 
 def _is_public(address: str) -> bool:
-    try:
-        return IPv4Address(address).is_global
-    except ValueError:
-        return False
+    parsed = parse_ip(address)
+    return parsed is not None and parsed.version == 4 and parsed.is_global
 
 
 def _foreign(view: View, addresses: Sequence[str]) -> list[str]:

@@ -21,6 +21,7 @@ from pyswarm.api import FailuresRequest, LogMessage, LogsRequest, StoredFailure
 from pyswarm.logs.batches import unpacked
 from pyswarm.objects import Task, TaskState
 from pyswarm.rules.tasks import WENT_WRONG, ended_at
+from pyswarm.specs import keeps_logs
 from pyswarm.transport.wire import from_bytes, to_bytes
 
 log = logging.getLogger(__name__)
@@ -125,7 +126,7 @@ class FailureHistory:
         self._archive.add("failures", min(time, task.meta.updated_at), owner_of(task), name, data)
 
     async def _fetch_log(self, task: Task) -> tuple[LogMessage, ...]:
-        if task.spec.log_driver is not None and task.spec.log_driver.name == "none":
+        if not keeps_logs(task.spec):
             return ()
         source = Source(self._controller, self._broker, LogsRequest(tail=LOG_LINES, batches=True))
         lines, size = deque[LogMessage](), 0

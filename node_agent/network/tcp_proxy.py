@@ -15,7 +15,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import cast
 
-from pyswarm.concurrency import Background
+from pyswarm.concurrency import Background, within
 from pyswarm.host.limits import raise_file_limit
 
 IDLE = 60.0
@@ -249,9 +249,7 @@ async def _serve(control: socket.socket) -> None:
     loop.add_reader(control, read_control)
     control.send(SERVING)
     while not ended.is_set() and (proxy.busy or loop.time() - last < IDLE):
-        with suppress(TimeoutError):
-            async with asyncio.timeout(IDLE / 4):
-                await ended.wait()
+        await within(IDLE / 4, ended.wait())
     await proxy.close()
 
 

@@ -54,7 +54,7 @@ from pyswarm.docker import human
 from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.host.nodeconfig import CgroupDriver
 from pyswarm.objects import ContainerStats, Reason, Task
-from pyswarm.specs import ContainerSpec
+from pyswarm.specs import ContainerSpec, keeps_logs
 from pyswarm.validation.signals import signal_number
 
 log = logging.getLogger(__name__)
@@ -195,7 +195,7 @@ class Conmon:
             task_id=task_id,
             name=launch.task.name,
             bundle=directory,
-            log=None if _logless(launch) else logfile,
+            log=logfile if keeps_logs(launch.task.spec) else None,
             log_limit=_log_limit(launch),
             exits=self._exits,
             sockets=self._sockets,
@@ -631,11 +631,6 @@ def _log_limit(launch: Launch) -> int:
         return log_files.limits(launch.task.spec.log_driver).hard_limit
     except Invalid:  # such a task runs, but its log is not rotated
         return log_files.Limits().hard_limit
-
-
-def _logless(launch: Launch) -> bool:
-    driver = launch.task.spec.log_driver
-    return driver is not None and driver.name == "none"
 
 
 def _stdin_once(spec: ContainerSpec) -> bool:

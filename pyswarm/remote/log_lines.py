@@ -13,7 +13,7 @@ from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
 from pyswarm.objects import Service, Task
 from pyswarm.remote.failures import past_failure
-from pyswarm.specs import TaskSpec
+from pyswarm.specs import keeps_logs
 from pyswarm.stack_names import member_key, stack_filter, stack_of
 
 if TYPE_CHECKING:
@@ -80,7 +80,7 @@ async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], l
     for name in names:
         stack = await client.services([stack_filter(name)])
         if stack:
-            services += [each for each in stack if not _keeps_no_logs(each.spec.task)]
+            services += [each for each in stack if keeps_logs(each.spec.task)]
             continue
         try:
             service, task = await find(client, name)
@@ -88,7 +88,8 @@ async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], l
             service, task = None, await past_failure(client, name)
             if task is None:
                 raise
-        if _keeps_no_logs(service.spec.task if service else task.spec if task else None):
+        spec = service.spec.task if service else task.spec if task else None
+        if spec is not None and not keeps_logs(spec):
             raise Conflict(
                 f"{name}: configured logging driver does not support reading: the driver is `none`, which "
                 "keeps no logs"
@@ -96,10 +97,6 @@ async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], l
         services += [service] if service else []
         tasks += [task] if task else []
     return services, tasks
-
-
-def _keeps_no_logs(spec: TaskSpec | None) -> bool:
-    return spec is not None and spec.log_driver is not None and spec.log_driver.name == "none"
 
 
 async def find(client: Client, name: str) -> tuple[Service | None, Task | None]:

@@ -16,7 +16,6 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import hmac
-import ipaddress
 import os
 import re
 import secrets
@@ -35,6 +34,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from pyswarm.clock import base36
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.hostport import parse_ip
 
 Role = Literal["worker", "manager", "client", "user"]
 
@@ -423,10 +423,8 @@ def _names(subject: Subject) -> list[x509.GeneralName]:
         x509.DNSName(name) for name in (MANAGER_NAME, ETCD_NAME, subject.node_id, "localhost")
     ]
     for address in dict.fromkeys(("127.0.0.1", "::1", *subject.addresses)):
-        try:
-            names.append(x509.IPAddress(ipaddress.ip_address(address)))
-        except ValueError:
-            names.append(x509.DNSName(address))
+        parsed = parse_ip(address)
+        names.append(x509.DNSName(address) if parsed is None else x509.IPAddress(parsed))
     return names
 
 
