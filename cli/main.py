@@ -202,6 +202,11 @@ def cli(
     app.context, app.host, app.debug, app.log_level = context, host, debug, log_level
     app.state_dir = Path(state_dir or DEFAULT_STATE_DIR).absolute()
     app.run_dir = Path(run_dir or DEFAULT_RUN_DIR).absolute()
+    state_known = state_dir or os.access(app.state_dir / "node.json", os.F_OK)
+    if not state_known and os.access(app.run_dir / "node.json", os.R_OK):
+        from pyswarm.host.nodeconfig import find_state
+
+        app.state_dir = find_state(app.run_dir) or app.state_dir  # after `init --state-dir`
     if debug or log_level != "warning":
         import logging
 

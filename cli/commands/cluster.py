@@ -278,9 +278,9 @@ def _init_here(
     result = init_machine(options, settings)
     click.echo(f"Swarm initialized: current node ({result.node_id}) is now a manager.\n")
     if result.root_replaced:
-        click.echo(
+        warn(
             "The root CA was no longer usable and has been replaced. Run 'pyswarm leave --force' on every "
-            "other node and join it again.\n"
+            "other node and join it again."
         )
     click.echo(join_hint("worker", result.worker_token, result.address))
     click.echo(

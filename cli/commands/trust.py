@@ -243,5 +243,6 @@ async def _wait_until_unlocked(app: App) -> None:
         except (Locked, Unavailable) as error:
             manager_findings.refuse_damaged(app.run_dir)
             if deadline.expired():
-                raise Unavailable(f"the manager was unlocked but is not responding yet: {error}") from None
+                reason = "unlock the other managers too" if isinstance(error, Locked) else error
+                raise Unavailable(f"the manager was unlocked but is not responding yet: {reason}") from None
         await asyncio.sleep(POLL_INTERVAL)

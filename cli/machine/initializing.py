@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import errno
 import ipaddress
 import json
 import os
@@ -29,7 +28,7 @@ from pyswarm.client import Client
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.host import daemons, manager_findings, nodeconfig, tmpfs
-from pyswarm.host.addresses import family, is_local, source_towards
+from pyswarm.host.addresses import can_listen, family, is_local, source_towards
 from pyswarm.host.daemons import choose_service_manager, last_log_lines, start, stop
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
 from pyswarm.moved import moved_names
@@ -436,15 +435,9 @@ def check_ports(config: NodeConfig) -> None:
 def _port_in_use(address: str, port: int, flag: str) -> bool:
     """Return whether another program listens there. Raises Invalid, naming `flag`, if the address is not this
     machine's."""
-    with socket.socket(family(address), socket.SOCK_STREAM) as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind((address, port))
-        except OSError as error:
-            if error.errno == errno.EADDRNOTAVAIL:
-                raise Invalid(f"invalid {flag}: {address} is not an address of this machine") from None
-            return True
-    return False
+    if not is_local(address):
+        raise Invalid(f"invalid {flag}: {address} is not an address of this machine")
+    return not can_listen(address, port)
 
 
 def wait_ready(config: NodeConfig, *, unlocking: bool = False) -> InitResult:

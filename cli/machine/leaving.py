@@ -75,6 +75,8 @@ def leave(
     try:
         config = nodeconfig.load(state)
     except NotFound:
+        if actual := nodeconfig.find_state(run):  # its daemons still need `run`
+            raise Conflict(f"{state} has no node: use `pyswarm --state-dir {actual} leave`") from None
         if not purge:
             raise
         announce(_volume_warnings(state))
@@ -195,6 +197,8 @@ def _quorum_loss(remaining: Sequence[Node]) -> str | None:
 
 def _manager_leave_error(config: NodeConfig) -> str:
     """Return the error for a manager that leaves without --force, modelled on Swarm's."""
+    if (problem := nodeconfig.registration_problem(config)).lasting:
+        return f"the cluster rejects this manager, which needs `--force` to leave: {problem.text}"
     text = "you are attempting to leave the swarm on a node that is participating as a manager. "
     if (others := asyncio.run(_other_managers(config))) is None:
         return text + "The managers cannot be reached to check the quorum: use `--force` to leave anyway"

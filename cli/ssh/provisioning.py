@@ -18,6 +18,7 @@ import click
 from cli.app import App, warn, warn_of_ignored
 from cli.output.address_pools import pool_hint
 from cli.output.autolock import UNLOCK_HINT
+from cli.pruning import confirm_loss
 from cli.ssh import checks, firewall, payload
 from cli.ssh.checks import Facts
 from cli.ssh.server import AskPassword, Server, log_in
@@ -108,9 +109,12 @@ def init(app: App, address: Address, request: Request, *, context: str, data_pat
             ["init", *_advertised(server, request), *_external(server, request), *request.flags],
         )
     elif "--force-new-cluster" in request.flags:
+        # The server has no terminal on which to ask.
+        warning = "any other managers will give up their state: only a lost quorum needs this recovery"
+        confirm_loss([warning], force=False)
         job = _Job(server, facts, "Recreating the cluster", ["init", *request.flags])
-    if facts.member is not None:
-        warn_of_ignored(address.host, [flag for flag in request.flags if flag != "--force-new-cluster"])
+    else:
+        warn_of_ignored(address.host, request.flags)
     needed = firewall.ports(request.manager_ports, data_path_port)
     _provision([job], request, needed, progress, concurrency=1)
     if is_new_context:

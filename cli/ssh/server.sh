@@ -110,6 +110,12 @@ must() {
     }
 }
 
+# Like `must`, but then shows the command's error output as steps. Its standard output, which has tokens, is dropped.
+relay_warnings() {
+    must sh -c 'exec "$@" > /dev/null' sh "$@"
+    sed 's/^/pyswarm-step /' "$work/log" 2> /dev/null || true
+}
+
 # Registers a command that undoes a change. After a failure, these commands run in reverse order.
 on_failure() { undo=("$(printf '%q ' "$@")" "${undo[@]}"); }
 
@@ -269,7 +275,7 @@ provision() {
     open_firewall
     grant_access "$login"
     [ -z "$title" ] || step "$title"
-    must "$program" "$@" < <(printf '%s\n' "$input")
+    relay_warnings "$program" "$@" < <(printf '%s\n' "$input")
 }
 
 # ------------------------------------------------------------------------------ backup

@@ -17,7 +17,7 @@ from pyswarm.api.methods import RequestT, ResponseT, Unary
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.host import nodeconfig
-from pyswarm.host.addresses import is_local
+from pyswarm.host.addresses import can_listen, is_local
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.transport.rpc import Stub, channel
 
@@ -91,8 +91,8 @@ async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
     """Add this manager to the other managers' Raft group. Returns the running etcd process and the store's encryption
     key. Returns None if this manager is already a member, or is the first manager of a new cluster.
 
-    If the other managers refuse the join, it is retried indefinitely. If this node is demoted meanwhile, its agent
-    stops the manager process, which ends the retries.
+    If a port is taken or the others refuse the join, it is retried indefinitely. If this node is demoted meanwhile, its
+    agent stops the manager process, which ends the retries.
     """
     member = etcd_config(config)
     if joining.is_initialized(member) or bootstrap.is_first(config.state):
@@ -115,6 +115,10 @@ async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
     addresses = config.join_address, config.api_address
     while True:
         try:
+            # A voter that cannot listen exits, which can cost the other managers their quorum.
+            for port in (config.ports.join, config.ports.api):
+                if not all(can_listen(host, port) for host in (config.listen_addr, "127.0.0.1")):
+                    raise Conflict(f"port {port} is in use: stop the program that has it (see `ss -ltnp`)")
             process = await joining.join(
                 member, lambda: node_tls(config), manager_caller(config), save_response, addresses
             )

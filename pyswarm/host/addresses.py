@@ -28,6 +28,15 @@ def is_local(address: str) -> bool:
     return True
 
 
+def can_listen(address: str, port: int) -> bool:
+    """Return whether a TCP server could listen there now."""
+    with suppress(OSError), socket.socket(family(address), socket.SOCK_STREAM) as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        probe.bind((address, port))
+        return True
+    return False
+
+
 def source_towards(addresses: Iterable[str]) -> str:
     """Return this machine's address on the route to the first IP address that has a route, or "".
 

@@ -276,6 +276,12 @@ def recovered(run: Path) -> NodeConfig | None:
         return None
 
 
+def find_state(run: Path) -> Path | None:
+    """Return the state directory of the node that uses the directory `run`, if there is one."""
+    config = recovered(run)
+    return config.state if config and (config.state / "node.json").exists() else None
+
+
 @dataclass(frozen=True, slots=True)
 class RegistrationProblem:
     """Why a node's agent cannot register with a manager."""

@@ -182,6 +182,7 @@ def removal_warnings(
             until = f"you run `pyswarm volume update --node {hosts[replica.node_id]} {name}`"
             if volume.spec.failover is not None:
                 until = f"{host} has been down for the failover time of {volume.spec.failover:.0f} s"
+        until += f". Containers that still run on {host} stop with `pyswarm leave` there"
         warnings.append(text + (f". {users} stays down until {until}" if users else ""))
     return warnings
 

@@ -291,8 +291,9 @@ def test_a_cluster_whose_root_has_expired_is_recovered(tmp_path: Path) -> None:
         request = pki.create_request(config.cert("node.key"))
         nodeconfig.write_private(config.certs / "ca.pem", ended.cert)
         nodeconfig.write_private(config.certs / "node.pem", pki.sign(ended, request, subject, now - 86_400))
-        output = cluster.cli("init", "--force-new-cluster")
-        assert "join it again" in output and pki.join_token(config.cert("ca.pem"), "")[:-1] in output
+        result = cluster.run_cli("init", "--force-new-cluster")
+        assert result.returncode == 0 and "join it again" in result.stderr
+        assert pki.join_token(config.cert("ca.pem"), "")[:-1] in result.stdout
         until(lambda: "Ready" in cluster.cli("node", "ls"), "the node is ready")
         assert [t.id for t in cluster.wait_running("work", 1)] == [task.id]
         cluster.cli("service", "scale", "work=2")

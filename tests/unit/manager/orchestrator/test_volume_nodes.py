@@ -101,7 +101,7 @@ def test_removing_a_node_warns_of_lost_data_and_its_name_is_remembered():
         view.node("n1"), list(view.nodes()), list(view.volumes()), list(view.services())
     )
     assert "only copy of volume data" in warning
-    assert "db stays down" in warning
+    assert "db stays down" in warning and "stop with `pyswarm leave`" in warning
     remove_node(stage, "w1")
     stage.tick(60)
     assert waiting(stage).argument("node") == "w1"
