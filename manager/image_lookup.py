@@ -96,6 +96,17 @@ class Images:
         for spec in specs:
             answer = found.get(_key(spec))
             pin = answer["pinned"] if answer and _key(spec) in wanted else kept_pins.get(spec.name, "")
+            current = pinned_before[spec.name]
+            if answer and _key(spec) in needed and current and pin != current:
+                service = services[spec.name]
+                if await self._controller.read(partial(_is_leftover, answer, service)):
+                    pin, text = (
+                        current,
+                        f"service {spec.name} keeps its image, which was deployed after {pin}",
+                    )
+                    warnings.append(reason(Code.ERROR, detail=text))
+                elif service.spec.task.built_image and not spec.task.built_image:
+                    warnings.append(reason(Code.ERROR, detail=f"{pin} replaces the build of {spec.name}"))
             platforms = answer.get("platforms", ()) if answer else ()
             results.append(_with_platforms(_with_pin(spec, pin), services.get(spec.name), platforms))
         changed = [spec for spec in results if _has_new_digest(spec, services.get(spec.name))]
@@ -274,6 +285,16 @@ def _previous_pin(spec: ServiceSpec, service: Service | None) -> str:
     image = spec.task.container.image
     current = service.spec.task.container.image if service is not None else ""
     return current if "@" in current and "@" not in image and current.partition("@")[0] == image else ""
+
+
+def _is_leftover(answer: Resolved, service: Service, view: View) -> bool:
+    """Return whether a node's copy from before the last deploy or rollback stands in for a registry or the service's
+    build. A later copy was built or loaded to be run."""
+    live = (task for task in view.tasks_of_service(service.id) if task.status.state == TaskState.RUNNING)
+    deployed_at = min([service.meta.updated_at, *(task.meta.created_at for task in live)])
+    named_at = answer.get("created", 0.0)  # 0 in a registry's answer
+    stands_in = bool(answer.get("warning") or (service.spec.task.built_image and named_at))
+    return stands_in and named_at <= deployed_at
 
 
 def marked_as_built(spec: ServiceSpec, built: Collection[str]) -> ServiceSpec:

@@ -470,6 +470,8 @@ async def build(
     **limits: str | tuple[str, ...],
 ) -> None:
     """Build an image from a Dockerfile."""
+    if Path(path).is_dir() and Path(file).is_file():  # as in Docker, the working directory comes first
+        file = str(Path(file).absolute())
     request = BuildImage(
         context=path,
         dockerfile=file,

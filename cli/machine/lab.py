@@ -105,6 +105,7 @@ class Machine:
             "PYSWARM_STATE_DIR": str(self.state),
             "PYSWARM_RUN_DIR": str(self.run),
             "PYSWARM_LAB_MACHINE": self.name,
+            "PYSWARM_HOST": "",  # the caller's value names another cluster
         }
         with contextlib.suppress(FileNotFoundError):
             variables["PYSWARM_BOOT_ID"] = (self.directory / "boot_id").read_text()

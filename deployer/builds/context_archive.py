@@ -43,10 +43,13 @@ def pack(
     file = tempfile.TemporaryFile()  # noqa: SIM115 - the caller closes it
     try:
         with tarfile.open(fileobj=file, mode="w", format=tarfile.PAX_FORMAT) as tar:
-            for path in members(context, dockerfile):
+            ignore_file = ignore_file_of(context, str(extra or dockerfile))
+            for path in included(context, ignore_file) if extra else members(context, dockerfile):
                 add_to_archive(tar, path, path.relative_to(context).as_posix())
             if extra is not None:
-                tar.add(extra, arcname=dockerfile)
+                _add_file(tar, dockerfile, extra.read_bytes())
+                # The user's rules are already applied, so the node must drop only these two files.
+                _add_file(tar, f"{dockerfile}.dockerignore", f"{dockerfile}*".encode())
             for folder, given in extra_contexts:
                 source = given.resolve()
                 for path in (source, *members(source, "")):
@@ -62,11 +65,15 @@ def pack_dockerfile(text: bytes) -> IO[bytes]:
     """Return an archive that contains only a Dockerfile, for `image build -`."""
     file = io.BytesIO()
     with tarfile.open(fileobj=file, mode="w") as tar:
-        info = tarfile.TarInfo("Dockerfile")
-        info.size = len(text)
-        tar.addfile(info, io.BytesIO(text))
+        _add_file(tar, "Dockerfile", text)
     file.seek(0)
     return file
+
+
+def _add_file(tar: tarfile.TarFile, name: str, content: bytes) -> None:
+    info = tarfile.TarInfo(name)
+    info.size = len(content)
+    tar.addfile(info, io.BytesIO(content))
 
 
 async def read_chunks(file: IO[bytes]) -> AsyncIterator[bytes]:

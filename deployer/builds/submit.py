@@ -129,11 +129,10 @@ async def _build_from_mirror(
     context_dir = Path(request.context)
     context_archive.require_directories(context_dir, extra_contexts)
     name, outside = _dockerfile(request)
-    text = request.dockerfile_inline or dockerfile_text(
-        context_dir, str(outside.absolute()) if outside else name
-    )
+    path = str(outside) if outside else name
+    text = request.dockerfile_inline or dockerfile_text(context_dir, path)
     list_files = listings.context if listings else partial(asyncio.to_thread, LocalContext)
-    context = await list_files(context_dir, name, extra_contexts)
+    context = await list_files(context_dir, path, extra_contexts)
     if not text or not context.can_be_mirrored:
         return None
     question = replace(request, context="-", dockerfile=name, dockerfile_inline=text, mirror=context.name)
@@ -194,5 +193,5 @@ def _dockerfile(request: BuildImage) -> tuple[str, Path | None]:
     if not inside.is_file():
         raise Invalid(f"unable to evaluate the Dockerfile: {inside} does not exist")
     if not inside.resolve().is_relative_to(context_dir.resolve()):
-        return ".pyswarm.Dockerfile", inside
+        return ".pyswarm.Dockerfile", inside.absolute()
     return inside.resolve().relative_to(context_dir.resolve()).as_posix(), None

@@ -13,7 +13,7 @@ from pyswarm.images.wildcards import join_with_wildcards
 
 DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
 _MAX_PATTERN = 4096
-_TOKEN = re.compile(r"\*\*/?|\[[^\]]*\]|.", re.DOTALL)
+_TOKEN = re.compile(r"\*\*/?|\[(?:\\.|[^\]\\])*\]|\\?.", re.DOTALL)
 _SLASH = re.compile("/")
 
 
@@ -74,8 +74,8 @@ class Pattern:
 
 def _character(token: str, pattern: str) -> str:
     """Return the regular expression for one character of a pattern: a literal, `?` or a class such as `[a-z]`."""
-    if len(token) == 1:
-        return "[^/]" if token == "?" else re.escape(token)
+    if len(token) == 1 or token[0] == "\\":
+        return "[^/]" if token == "?" else re.escape(token[-1])
     try:
         return re.compile(token.replace("[!", "[^")).pattern
     except re.error as error:

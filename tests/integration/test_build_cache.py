@@ -13,6 +13,7 @@ import pytest
 
 from compose.builds import Build
 from deployer.builds import images as deploy_images
+from deployer.builds.context_sync import LocalContext
 from node_agent.images.assembly import Images
 from node_agent.images.store.program import Buildah
 from pyswarm.api.node_commands import BuildImage
@@ -189,10 +190,13 @@ async def test_a_deploy_builds_on_its_own_image_after_another_took_the_name(
     assert [await _file(images, name) for name in ("target", "copied")] == ["live\n", "live\n"]
 
 
-async def test_buildahs_cache_does_not_undo_a_build_without_cache(lab: Lab, images: Images) -> None:
+@pytest.mark.parametrize("first", ['CMD ["x"]', "COPY busybo[x] /"])
+async def test_buildahs_cache_does_not_undo_a_build_without_cache(
+    lab: Lab, images: Images, first: str
+) -> None:
     run = "RUN read v </proc/sys/kernel/random/uuid; echo $v >/out"
     await build_from_client(lab, images, _request(lab, SHELL, "base"))
-    text, results = f'FROM base\nCMD ["x"]\n{run}\nCOPY app /\nENTRYPOINT ["y"]\n', list[str]()
+    text, results = f'FROM base\n{first}\n{run}\nCOPY app /\nENTRYPOINT ["y"]\n', list[str]()
     for content, no_cache in (("1", False), ("1", True), ("22", False)):
         (lab.context / "app").write_text(content)
         await build_from_client(lab, images, _request(lab, text, no_cache=no_cache))
@@ -200,10 +204,11 @@ async def test_buildahs_cache_does_not_undo_a_build_without_cache(lab: Lab, imag
     assert results[0] not in results[1:]
 
 
-async def test_a_wildcard_copies_names_with_brackets(lab: Lab, images: Images) -> None:
+@pytest.mark.parametrize("step", ["COPY *.js", "ADD *.js", "COPY [[]id].js", "COPY busybox *.js"])
+async def test_a_wildcard_copies_names_with_brackets(lab: Lab, images: Images, step: str) -> None:
     for name in ("[id].js", "index.js"):
         (lab.context / name).write_text(name)
-    await build_from_client(lab, images, _request(lab, "FROM scratch\nCOPY *.js /w/\n"))
+    await build_from_client(lab, images, _request(lab, f"FROM scratch\n{step} /w/\n"))
     assert await _file(images, "w/[id].js") == "[id].js"
 
 
@@ -212,3 +217,30 @@ async def test_pull_warns_of_a_base_that_was_built_here(lab: Lab, images: Images
     await build_from_client(lab, images, _request(lab, SHELL, "base"))
     await build_from_client(lab, images, _request(lab, "FROM base\n", pull=True), lines.append)
     assert any("base is not pulled" in line for line in lines)
+
+
+@pytest.mark.parametrize("mirrored", [True, False])
+async def test_an_outside_dockerfile_has_its_own_ignore_file(
+    lab: Lab, images: Images, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mirrored: bool
+) -> None:
+    monkeypatch.setattr(LocalContext, "can_be_mirrored", mirrored)
+    (tmp_path / "Outside").write_text("FROM scratch\nCOPY . /s\n")
+    (tmp_path / "Outside.dockerignore").write_text("\\.env\n\\#*\\#\n\\[id\\]\n.dockerignore\n")
+    context = tmp_path / "sources"
+    context.mkdir()
+    for name in (".env", "#a#", "[id]", "kept", ".dockerignore"):
+        (context / name).write_text("kept")
+    await build_from_client(
+        lab, images, BuildImage(context=str(context), dockerfile="../Outside", tags=("app",))
+    )
+    root = await images.for_tasks.mount(await images.for_tasks.ensure("app", "never", ""))
+    assert [path.name for path in (root / "s").iterdir()] == ["kept"]
+
+
+async def test_a_build_that_stands_in_for_a_registry_has_a_warning(lab: Lab, images: Images) -> None:
+    handler = partial(SimpleHTTPRequestHandler, directory=str(lab.context))
+    with serving(server := ThreadingHTTPServer(("127.0.0.1", 0), handler)):
+        name = f"127.0.0.1:{server.server_port}/app"
+        await build_from_client(lab, images, _request(lab, SHELL, name))
+        pin = await images.transfer.lookups.pin(name)
+    assert "may be out of date" in pin.warning and pin.named_at

@@ -65,15 +65,15 @@ class RegistryCommands:
             found = await in_thread(self._lookups.built_here, reference)
             if found is None:
                 raise NotFound(f"no image {reference} was built on this node")
-            pin, created = Pin(found[0]), found[1]
+            pin = Pin(found[0], named_at=found[1])
         else:
-            pin, created = await self._lookups.pin(reference, request.auth), 0.0
+            pin = await self._lookups.pin(reference, request.auth)
         pinned = f"{tagged(reference.partition('@')[0])}@{pin.digest}"
         platforms = list(await self._lookups.platforms(pinned, request.auth))
         return {
             "pinned": pinned,
             "digest": pin.digest,
-            "created": created,
+            "created": pin.named_at,
             "platforms": platforms,
             "warning": pin.warning,
         }

@@ -101,7 +101,7 @@ class SourceTree:
         for name in layout:
             if name.parent in layout and not _is_directory(layout[name.parent]):
                 raise Invalid(f"{name.parent} is a directory in one source, but not in another")
-        return {_DIRECTORY: top or self.root} | {_DIRECTORY / name: path for name, path in layout.items()}
+        return in_directory(top or self.root, layout)
 
     def digest(self, layout: Layout, mode: str) -> str:
         """Return a digest of what `copy` would write, apart from the times."""
@@ -180,6 +180,10 @@ class SourceTree:
                         yield entry, top / entry
             if (has_exceptions or not is_excluded) and (name.startswith(prefix) or prefix.startswith(name)):
                 pending += [(f"{name}/{child.name}", child) for child in self._children(path)]
+
+
+def in_directory(top: Path, layout: Layout) -> Layout:
+    return {_DIRECTORY: top} | {_DIRECTORY / name: path for name, path in layout.items()}
 
 
 def file_digest(path: Path, algorithm: str) -> str:

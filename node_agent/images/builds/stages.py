@@ -129,8 +129,7 @@ class StageBuilder:
             for start, end in pairwise((done, *stops, len(inputs))):
                 stages = {name: self._built[name] for each in reads[start:end] for name in each.stages}
                 rest = resume.resumed(translation, number, start, end, image_id, stages)
-                if not all(inputs) or resume.last_resumable(steps) < len(inputs):
-                    rest = await self._mark_generations(rest, base)
+                rest = await self._mark_generations(rest, base)
                 if mounting:
                     rest = await self._preserve_targets(rest)
                 if start in bare:

@@ -27,7 +27,7 @@ from node_agent.images.builds.dockerfile.inputs import (
 )
 from node_agent.images.builds.dockerfile.stage import short_digest
 from node_agent.images.builds.remote_context import download, fetch_context, is_remote
-from node_agent.images.builds.source_tree import Layout, SourceTree, file_digest
+from node_agent.images.builds.source_tree import Layout, SourceTree, file_digest, in_directory
 from node_agent.images.builds.step_cache import StepCache
 from node_agent.images.store.library import Library
 from node_agent.images.store.stripping import stripped
@@ -82,8 +82,16 @@ class StepSources:
         if self._cache.find(key):
             return Selected(direct=selection.sources)
         async with self._open(selection.origin) as tree:
-            names = [name for path in selection.sources for name in await in_thread(tree.glob, path)]
-        if any(map(WILDCARD.search, names)) and selection.instruction.upper().startswith("COPY"):
+            try:
+                names = [name for path in selection.sources for name in await in_thread(tree.glob, path)]
+            except Invalid:  # beside a plain source, buildah accepts a pattern whose directory is missing
+                if all(map(WILDCARD.search, selection.sources)):
+                    raise
+                return Selected(direct=selection.sources)
+            has_wildcards = any(map(WILDCARD.search, names))
+            is_add = selection.instruction.upper().startswith("ADD")
+            unpacks = has_wildcards and is_add and await in_thread(tree.archives, selection.sources)
+        if has_wildcards and not unpacks:
             return await self._select(selection)  # buildah would read these names as patterns
         if names and selection.origin not in self._contexts:
             await self._cache.record({key: selection.origin})  # spares the next build the mount
@@ -103,6 +111,8 @@ class StepSources:
                 await asyncio.to_thread(tree.archives, sources) if selection.unpack and not remote else ()
             )
             layout = await asyncio.to_thread(tree.select, ("*",) if remote else sources, options, archives)
+            if selection.into_directory and len(layout) == 1 and WILDCARD.search(str(*layout)):
+                layout = in_directory(tree.root, layout)  # hides the name from buildah's matching
             image = await self._image_of(tree, layout, options.mode) if layout else ""
         if version and image and not archives:
             await self._cache.record({key: image})

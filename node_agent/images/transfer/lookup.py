@@ -11,7 +11,7 @@ from typing import Any
 
 from node_agent.images.store.auth import Credentials, decode_header
 from node_agent.images.store.library import Library
-from node_agent.images.store.manifests import is_from_registry, members_of
+from node_agent.images.store.manifests import members_of
 from node_agent.images.store.naming import made_here
 from node_agent.images.store.platforms import known_platforms, node_platforms
 from node_agent.images.store.registry import MANIFEST_TYPES, Manifest, Registry
@@ -29,9 +29,9 @@ class Pin:
 
     digest: str
     warning: str = ""
-    """A warning for the user, set if the registry could not be queried. `digest` then comes from an earlier pull or
-    push.
-    """
+    """A warning for the user, set if the registry could not be queried."""
+    named_at: float = 0.0
+    """If `digest` is that of this node's image, the Unix time at which it got the name."""
 
 
 class Lookups:
@@ -54,22 +54,18 @@ class Lookups:
         wanted = parse(reference)
         if wanted.digest:
             return Pin(wanted.digest)
-        local = self._library.store.find(reference)
-        if local is not None and await in_thread(self.built_here, reference):
-            return Pin(self._library.origins.digest(local, wanted))
+        if built := await in_thread(self.built_here, reference):
+            return Pin(built[0], named_at=built[1])
         try:
             return Pin(
                 await asyncio.to_thread(self._library.registry(wanted, decode_header(auth)).digest, wanted)
             )
         except PyswarmError as error:
-            if local is None:
+            if (local := self._library.store.find(reference)) is None:
                 raise
             digest = self._library.origins.digest(local, wanted)
-            if not is_from_registry((await in_thread(self._library.store.manifests, local)).get(digest, b"")):
-                return Pin(digest)
-            return Pin(
-                digest, f"image {reference} may be out of date: the copy on the node is used, because {error}"
-            )
+            named_at = await in_thread(self._library.names.since, local, wanted.made_name)
+            return Pin(digest, f"image {reference} may be out of date, because {error}", named_at)
 
     async def platforms(self, reference: str, auth: str = "") -> Sequence[str]:
         """Return the node platforms, such as `linux/amd64`, that can run an image.

@@ -639,6 +639,12 @@ def test_images(swarm: CliManager, tmp_path: Path) -> None:
         swarm("image", "build", "-t", "me", "-f", str(tmp_path / "D"), str(tmp_path)).stdout == "sha256:9\n"
     )
     assert swarm.played.asked[-1][1]["dockerfile"] == "D"
+    (tmp_path / "app").mkdir()
+    (tmp_path / "app/D").write_text("FROM other\n")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(tmp_path)
+        swarm("image", "build", "-f", "D", "app")
+    assert swarm.played.asked[-1][1]["dockerfile"] == ".pyswarm.Dockerfile"
     assert "path '/nonexistent' not found" in swarm("image", "build", "/nonexistent", code=1).stderr
     swarm.played.answers["system.df"] = {
         "images": {"total": 2, "active": 1, "size": 1000, "reclaimable": 250}

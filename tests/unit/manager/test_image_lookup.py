@@ -246,3 +246,18 @@ async def test_pull_policy_always_warns_of_a_built_image() -> None:
     async with leading(objects=[ready("n1")]) as leader:
         _, (warning,) = await Images(leader.controller, Nodes(NEW)).pinned([spec], "always")
     assert "is not pulled" in warning.text
+
+
+@pytest.mark.parametrize(
+    ("built", "warning", "age", "digest"),
+    [([], "outage", 1, OLD), ([], "outage", -1, NEW), (["app:1"], "", 1, OLD), (["app:1"], "", -1, NEW)],
+)
+async def test_only_a_later_local_copy_replaces_the_deployed_image(built, warning, age, digest) -> None:
+    deployed = Service(id="s1", spec=marked_as_built(web(f"app:1@{OLD}"), built))
+    async with leading(objects=[deployed, ready("n1")]) as leader:
+        stored = await leader.controller.read(lambda view: view.get(Service, "s1"))
+        assert stored is not None
+        nodes = Nodes(NEW)
+        nodes.extra = {"warning": warning, "created": stored.meta.updated_at - age}
+        image, warnings = await pinned(leader, nodes, "app:1", keep=True)
+    assert image == f"app:1@{digest}" and warnings

@@ -85,6 +85,7 @@ class Selection:
     sources: tuple[str, ...]
     options: CopyOptions
     unpack: bool
+    into_directory: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -329,8 +329,8 @@ class _Translator:
             f"--from={self._source(flag.removeprefix('--from='))[0]}" if flag.startswith("--from=") else flag
             for flag in flags
         ]
-        may_be_empty = all(WILDCARD.search(path) and not URL.match(path) for path in paths[:-1])
-        if len(paths) > 1 and (may_be_empty or options != CopyOptions()):
+        has_patterns = any(map(WILDCARD.search, paths[:-1])) and not any(map(URL.match, paths[:-1]))
+        if len(paths) > 1 and (has_patterns or options != CopyOptions()):
             lines = list(self._copy_selected(instruction, options, flags, paths, stage))
             # A step that copies nothing still appears in the output, and creates a pending WORKDIR.
             yield from lines or [f"COPY --from={CONTEXT} {EMPTY} ./"]
@@ -362,9 +362,12 @@ class _Translator:
         reference = next((flag.removeprefix("--from=") for flag in flags if flag.startswith("--from=")), "")
         other_flags = [flag for flag in flags if not flag.startswith("--from=")]
         unpack = instruction.keyword == "ADD" and options != CopyOptions()
+        into_directory = target.rpartition("/")[2] in ("", ".")
         # ADD may mix URLs, archives and plain files, and a later source overwrites an earlier one.
         for group in [(pattern,) for pattern in patterns] if unpack else [tuple(patterns)]:
-            selection = Selection(instruction.text, self._origin(reference), group, options, unpack)
+            selection = Selection(
+                instruction.text, self._origin(reference), group, options, unpack, into_directory
+            )
             selected = require(self._inputs.selections, selection)
             if selected.image:
                 yield _copy_line(
