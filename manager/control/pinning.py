@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.control.permissions import Permissions
@@ -62,7 +62,14 @@ class ImagePinning:
             specs, warnings = await pin(services, "always")
             kept = await self.controller.read(partial(_find_kept_images, request, specs))
             for index, spec in enumerate(specs):
-                if image := kept.get(spec.name):
+                tag, _, digest = services[index].task.container.image.partition("@")
+                has_tag = ":" in tag.rpartition("/")[2]  # validation refuses `auto_update` without one
+                if spec.auto_update and digest and has_tag and tag not in request.built_images:
+                    # Otherwise each check would undo the file's digest, and each deploy would restore it.
+                    specs[index] = replace(spec, auto_update=None)
+                    text = f"service {spec.name}: auto_update is off while its `image` has a digest"
+                    warnings.append(reason(Code.ERROR, detail=text))
+                elif image := kept.get(spec.name):
                     warnings.append(reason(Code.ERROR, detail=SKIPPED.format(spec.task.container.image)))
                     [specs[index]], _ = await pin([with_container(spec, image=image)], "never")
             return specs, warnings

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import pairwise
@@ -37,9 +37,7 @@ MIN_ROUND_INTERVAL = 1.0
 MAX_REJECTED = 100
 MAX_CHECKS = 16
 """The most stacks whose tags are checked at the same time."""
-SKIPPED = (
-    "image {} is skipped, because its deploy failed or was rolled back: `pyswarm stack deploy` retries it"
-)
+SKIPPED = "image {} is skipped, because its deploy failed or was undone: `pyswarm stack deploy` retries it"
 
 
 def _image(spec: ServiceSpec) -> str:
@@ -66,16 +64,27 @@ def _blamed_images(view: View, revision: StackRevision, other: StackRevision) ->
     return [image for image in images if culprit and _tag(image) == _tag(_image(culprit.spec))] or images
 
 
-def _rejected_images(view: View, service: Service) -> Iterator[str]:
-    """Yield the images that are blamed for a failed deploy of the service's stack, or were rolled back."""
+def _rejected_images(view: View, service: Service) -> list[str]:
+    """Return the images that are blamed for a failed deploy of the service's stack, or that a user replaced.
+
+    A failed commit rejects none, since its own changes may be the cause: the next check tries the image alone."""
+    images, edited, failed_commit = list[str](), False, False
     for before, revision in pairwise(view.revisions(recorded_stack(service.spec))):
-        if revision.state == "failed" and service.spec.name in revision.changed:
-            yield from _blamed_images(view, revision, before)
+        if before.rolled_back_by == revision.number:
+            continue
+        if service.spec.name in revision.changed:
+            edited = revision.trigger == "service"
+            failed_commit = revision.trigger == "git" and revision.state == "failed"
+            if revision.state == "succeeded":
+                images = [image for image in images if image not in revision.images]
+            elif revision.state == "failed" and not failed_commit:
+                images += _blamed_images(view, revision, before)
         if revision.restores:
-            yield from _blamed_images(view, before, revision)
-    status = service.update_status
-    if status is not None and status.state.startswith("rollback") and service.previous_spec is not None:
-        yield _image(service.previous_spec)
+            images += _blamed_images(view, before, revision)
+    rolled_back = service.update_status is not None and service.update_status.state.startswith("rollback")
+    if service.previous_spec is not None and (edited or rolled_back) and not failed_commit:
+        images.append(_image(service.previous_spec))
+    return images
 
 
 def watch_of(view: View, service: Service) -> ImageWatch:
@@ -88,18 +97,26 @@ def watch_of(view: View, service: Service) -> ImageWatch:
 
 
 def find_skipped(stack: str, specs: Sequence[ServiceSpec], view: View) -> dict[str, str]:
-    """Return, by name, the current image of each service that no unattended deploy may give its digest in `specs`."""
-    watched = {service.spec.name: service for service in _watched(view)}
-    running = {name: _image(service.spec) for name, service in watched.items()}
-    moved = {s.name: _image(s) for s in specs if s.name in running and _image(s) != running[s.name]}
-    skipped = {name for name, image in moved.items() if image in watch_of(view, watched[name]).rejected}
-    updated = moved.keys() - skipped
+    """Return, by name, the image to use for each service that no unattended deploy may give its digest in `specs`.
+
+    A digest that one service skips is skipped by the whole stack, since the others may need its `pre_deploy`."""
+    watched = [service for service in _watched(view) if recorded_stack(service.spec) == stack]
+    running = {service.spec.name: _image(service.spec) for service in view.services()}
+    followed = {_tag(_image(service.spec)): _image(service.spec) for service in watched}
+    kept = {image: _image(s.spec) for s in watched for image in watch_of(view, s).rejected}
+    moved = {spec.name: _image(spec) for spec in specs if _image(spec) != running.get(spec.name)}
+    updated = {name for name, image in moved.items() if image not in kept}
     for before, revision in pairwise(view.revisions(stack)):
-        culprit = _culprit(view, revision)
-        # A failed deploy's other images wait for the culprit's next one, since they may need its migration.
-        if culprit and culprit.spec.name not in updated and _image(culprit.spec) in before.images:
-            skipped |= {name for name in updated if moved[name] in set(revision.images) - set(before.images)}
-    return {name: running[name] for name in skipped if _tag(moved[name]) == _tag(running[name])}
+        culprit, added = _culprit(view, revision), set(revision.images) - set(before.images)
+        old = _image(culprit.spec) if culprit and culprit.spec.name not in updated else None
+        # A failed image's companions wait for the culprit's next one, since they may need its migration.
+        if old and old in before.images and _tag(old) in map(_tag, added):
+            kept = {image: followed[_tag(image)] for image in added if _tag(image) in followed} | kept
+    return {
+        name: running[name] if _tag(running.get(name, "")) == _tag(image) else kept[image]
+        for name, image in moved.items()
+        if image in kept and image != kept[image] and _tag(image) == _tag(kept[image])
+    }
 
 
 def _outdated(view: View) -> tuple[list[ImageWatch], list[ImageWatch]]:
@@ -163,10 +180,8 @@ class ImageUpdater:
             self._changed.set()
 
     def _due_at(self, service: Service) -> float:
-        every, retrying = (
-            service.spec.auto_update or RETRY_DELAY,
-            0 < self._failures.get(service.id, 0) <= SILENT_RETRIES,
-        )
+        every = service.spec.auto_update or RETRY_DELAY
+        retrying = 0 < self._failures.get(service.id, 0) <= SILENT_RETRIES
         return self._checked.get(service.id, -math.inf) + (min(every, RETRY_DELAY) if retrying else every)
 
     async def _round(self) -> float:

@@ -6,8 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from manager.auth.rbac import Access
 from manager.control.pinning import ImagePinning
-from manager.releases import auto_update
+from manager.releases import auto_update, deploys
 from manager.releases.auto_update import ImageUpdater
 from pyswarm.api import DeployRequest, Release
 from pyswarm.objects import GitSource, ImageWatch
@@ -132,13 +133,13 @@ def test_a_commit_skips_a_rejected_digest_unless_a_user_asks_for_it(swarm):
     check(swarm)
     pinning = ImagePinning(swarm.parts.controller, None, swarm.parts.images)
 
-    def pin(image: str, *, requested: bool = False) -> tuple[str, int]:
+    def pin(image: str, *, requested: bool = False, **changes) -> tuple[str, int]:
         def start(tx):
             source = tx.view.get(GitSource, "shop") or GitSource(id="shop", attempt="a")
             tx.put(replace(source, requested=requested))
 
         swarm._call(start)
-        web = with_container(specs(swarm)["shop_web"], image=image)
+        web = with_container(replace(specs(swarm)["shop_web"], **changes), image=image)
         request = DeployRequest(
             stack="shop", services=(web,), resolve_image="always", release=Release(git_attempt="a")
         )
@@ -146,7 +147,47 @@ def test_a_commit_skips_a_rejected_digest_unless_a_user_asks_for_it(swarm):
         return spec.task.container.image, len(warnings)
 
     assert pin("app:latest") == (pinned(1), 1)
-    assert pin(pinned(BAD)) == pin("app:latest", requested=True) == (pinned(BAD), 0)
+    assert pin("app:latest", name="shop_db", auto_update=None) == (pinned(1), 1)
+    assert pin("app:latest", name="shop_new") == (pinned(1), 1)
+    assert pin("app:latest", requested=True) == (pinned(BAD), 0)
+    assert pin(pinned(BAD)) == (pinned(BAD), 1)
+
+
+@pytest.mark.parametrize("culprit", ["web", "db"])
+def test_a_failed_commit_rejects_no_digest(swarm, culprit):
+    good = {name: with_container(spec, image=pinned(2)) for name, spec in specs(swarm).items()}
+    name = f"shop_{culprit}"
+    broken = good | {name: with_container(good[name], env=("CRASH=1",))}
+    release = Release(trigger="git", atomic=True)
+    request = DeployRequest(stack="shop", services=tuple(broken.values()), release=release)
+    swarm._call(lambda tx: deploys.deploy(tx, swarm.parts.factory, request, Access()))
+    eventually(lambda: [r.state for r in history(swarm)] == ["succeeded", "failed", "succeeded"])
+    assert swarm.objects(lambda view: auto_update.find_skipped("shop", list(good.values()), view)) == {}
+
+
+def test_a_digest_in_the_file_wins_over_the_tag(swarm, project):
+    write(project, {"web": service(image=pinned(1), **{"x-pyswarm": {"auto_update": {"every": "1h"}}})})
+    assert "auto_update is off" in swarm("stack", "deploy", "--atomic", "shop").stderr
+    push(swarm, 2)
+    assert check(swarm)[:2] == [pinned(1), pinned(2)]
+
+
+def test_a_digest_that_a_user_replaced_is_not_restored(swarm):
+    push(swarm, 2)
+    check(swarm)
+    swarm("service", "update", "--image", pinned(1), "shop_web")
+    assert check(swarm) == check(swarm) == [pinned(1), pinned(2), pinned(1)]
+
+
+def test_a_successful_retry_clears_a_rejection(swarm):
+    push(swarm, 2)
+    check(swarm)
+    swarm("stack", "rollback", "shop")
+    check(swarm)
+    swarm("stack", "deploy", "--atomic", "shop")
+    for version in (3, 2):
+        push(swarm, version)
+        assert check(swarm)[0] == pinned(version)
 
 
 def test_a_skipped_digest_is_reported_until_auto_update_is_removed(swarm, project, monkeypatch):
