@@ -126,6 +126,14 @@ class StaleConnections:
                     _reset(connection, fabric, host)
 
 
+def delete_untranslated(host: Conntrack, ports: PortPlan, sources: Collection[str]) -> None:
+    """Delete the UDP flows to `ports` or from `sources` that may have begun while the host had no NAT rules."""
+    published = _host_ports(ports)
+    for family in (socket.AF_INET, socket.AF_INET6):
+        flows = [c for c in host.connections(_UDP, family) if c.answers_from == c.destination]
+        host.delete([c for c in flows if c.destination_port in published or c.source in sources])
+
+
 def _delete_on_host(table: Conntrack, family: int, outbound: Iterable[Connection]) -> None:
     """Delete the host's entries for these outbound UDP flows, whose source address differs there."""
     flows = {(c.source_port, c.destination, c.destination_port) for c in outbound}

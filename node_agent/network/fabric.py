@@ -16,7 +16,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
 
-from node_agent.network import link_messages, namespaces, netlink, nft
+from node_agent.network import conntrack_cleanup, link_messages, namespaces, netlink, nft
 from node_agent.network.conntrack_cleanup import Plans, StaleConnections, TrackedConnections
 from node_agent.network.fabric_changes import (
     FAMILY_TABLE,
@@ -362,7 +362,11 @@ class Fabric:
             self._open_handles.nft.run(
                 nft.replace(table, fixed, parts) + nft.reject_chain_commands(table, False, any_lost(state))
             )
+        had_nat = self._host.has_nat()
         self._host.write(state.ports)
+        if not had_nat:
+            sources = self.node.fabric_address, self.node.fabric_address6
+            conntrack_cleanup.delete_untranslated(self._host.tracked.table, state.ports, sources)
 
     def use_port(self, port: int) -> None:
         """Switch the overlay networks to another UDP port. This deletes their VXLAN devices, so they cannot reach other
@@ -391,7 +395,7 @@ class Fabric:
                 fixed.append("IP forwarding")
                 self._listing = None  # the rules may have to close more pairs of interfaces
             before = self._list_tables()
-            if before != self._listing or not self._listing_confirmed:
+            if before != self._listing or not self._listing_confirmed or not self._host.has_nat():
                 self._write_tables(self._state)
                 after = self._list_tables()
                 self._listing, self._listing_confirmed = after, after == self._listing

@@ -11,6 +11,7 @@ import contextlib
 import logging
 import re
 import subprocess
+from collections.abc import Iterator
 from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
 
@@ -25,12 +26,15 @@ _DEFAULT_DENY = (
 )
 """Matches a drop policy (Docker, ufw) or a rule that refuses every packet (Oracle Cloud's images). A chain that refuses
 only some packets is left alone, so that its rules also apply to containers."""
+_PRELUDE = (
+    r'(^| )log\b|("|xt_)(NF)?LOG\b|^((meta l4proto|ip protocol) \S+|ct state new) counter .{,11}(?i:reject)'
+)
+"""Matches a rule that is part of a default refusal directly after it: it logs, or chooses the kind of rejection."""
+_JUMP = r"(?:counter )?(?:jump|goto) (?!DOCKER-USER)(\S+)"
+"""Matches an unconditional jump. Whatever DOCKER-USER refuses is meant for containers."""
 _FIREWALLD = "inet firewalld"
 _CHAINS = {"ip filter": "FORWARD", "ip6 filter": "FORWARD", _FIREWALLD: "filter_FORWARD"}
 """The forward chains of iptables and firewalld, by table."""
-_OUTPUT_DENY = {"ip": rf"{_DEFAULT_DENY}|ip daddr 169\.254\.0\.0/16 ", "ip6": _DEFAULT_DENY}
-"""Matches the OUTPUT chains of iptables, by family, that may block the host's connections to containers. Oracle Cloud's
-images reject most output to link-local addresses."""
 _ANY_LINK = rf"\w+-{TRANSIT}"
 _ZONE = "trusted"
 """The built-in firewalld zone whose interfaces may send anywhere."""
@@ -39,23 +43,13 @@ _ZONE = "trusted"
 def allow_link(rules: nft.Nft, link: str) -> None:
     """Exempt the network interface `link` from the default refusal of iptables and firewalld. Idempotent."""
     for table, chain in _CHAINS.items():
-        if not re.search(_DEFAULT_DENY, rules.listing_of_chain(table, chain)):
-            continue
-        listed = rules.list_rules(table, chain)
-        ours = [handle for handle, rule in listed.items() if _is_exception(rule, link)]
-        # Without the other agents' exceptions, so that two agents do not keep moving theirs.
-        others = {
-            key: rule for key, rule in listed.items() if not _is_exception(rule, f"({link}|{_ANY_LINK})")
-        }
-        refusal = _find_refusal(rules, table, others)
-        order = [*(key for key in listed if key in ours or key in others), None]
-        if ours and order[: order.index(refusal)][-2:] == ours:
-            continue
-        add = f"insert rule {table} {chain} position {refusal}" if refusal else f"add rule {table} {chain}"
-        commands = [f'{add} {side} "{link}" accept' for side in ("oifname", "iifname")]
-        commands += [f"delete rule {table} {chain} handle {handle}" for handle in ours]
+        chains = _read_chains(rules, table, chain)
+        places = set(_find_refusals(chains, chain))
+        if places and table == _FIREWALLD:  # it also refuses inside its zones
+            first = next(key for key, rule in chains[chain].items() if not _is_exception(rule, _ANY_LINK))
+            places = {(chain, first)}
         try:
-            rules.run("\n".join(commands))
+            rules.run("\n".join(_move_exceptions(table, chains, link, places)))
         except nft.NftError as exc:
             if table == _FIREWALLD and (_in_zone(rules, link) or _firewall_cmd(f"--add-interface={link}")):
                 continue
@@ -64,38 +58,77 @@ def allow_link(rules: nft.Nft, link: str) -> None:
             )
 
 
+def _read_chains(rules: nft.Nft, table: str, base: str) -> nft.Chains:
+    """Return the chains that may hold exceptions. The rules in firewalld's zones are its own."""
+    return rules.list_rules(f"chain {table} {base}" if table == _FIREWALLD else f"table {table}")
+
+
 def _is_exception(rule: str, link: str) -> bool:
     return bool(re.fullmatch(rf'[io]ifname "{link}" (counter.* )?accept', rule))
 
 
-def _find_refusal(rules: nft.Nft, table: str, listed: dict[int, str]) -> int | None:
-    """Return the handle of the rule that starts a chain's default refusal; None if only its policy refuses."""
-    for handle, rule in listed.items():
-        if handle == next(reversed(listed)) and (jump := re.match(r"(counter )?(jump|goto) (\S+)", rule)):
-            rule += rules.listing_of_chain(table, jump[3])  # it may log and drop whatever is left
-        # firewalld refuses inside its zones, and ufw in the chains that follow the user's rules.
-        if table == _FIREWALLD or re.search(rf"{_DEFAULT_DENY}|jump ufw6?-after-logging", rule):
-            return handle
-    return None
+def _expand_rule(chains: nft.Chains, rule: str) -> list[str]:
+    """Return the rules that an unconditional jump leads through, or else the rule itself. Omits exceptions."""
+    if jump := re.match(_JUMP, rule):
+        return [step for inner in chains.get(jump[1], {}).values() for step in _expand_rule(chains, inner)]
+    return [] if not rule or _is_exception(rule, _ANY_LINK) else [rule]
+
+
+def _find_refusals(chains: nft.Chains, chain: str) -> Iterator[tuple[str, int | None]]:
+    """Yield the chain and handle at which each default refusal that `chain` reaches begins."""
+    start = None
+    for handle, rule in chains.get(chain, {}).items():
+        for step in _expand_rule(chains, rule):
+            if re.search(_DEFAULT_DENY, step):
+                # A chain that only refuses is not entered, because explicit denials may jump to it too.
+                yield chain, start or handle
+                return
+            if not re.search(_PRELUDE, step):
+                start = None
+                if jump := re.match(_JUMP, rule):
+                    yield from _find_refusals(chains, jump[1])
+                break
+            start = start or handle
+
+
+def _move_exceptions(
+    table: str, chains: nft.Chains, link: str, places: set[tuple[str, int | None]]
+) -> Iterator[str]:
+    """Yield the commands that leave exceptions for `link` directly before `places`, and nowhere else."""
+    for chain, listed in chains.items():
+        ours: list[int | None] = []
+        for handle, rule in listed.items():
+            if _is_exception(rule, link):
+                ours.append(handle)
+            elif not _is_exception(rule, _ANY_LINK):  # or two agents would keep moving theirs
+                sides = ("oifname", "iifname") if (chain, handle) in places else ()
+                if len(ours) != len(sides):
+                    verb, at = ("insert", f"position {handle}") if handle else ("add", "")
+                    yield from (f'{verb} rule {table} {chain} {at} {side} "{link}" accept' for side in sides)
+                    yield from (f"delete rule {table} {chain} handle {old}" for old in ours)
+                ours = []
 
 
 def find_blocking() -> tuple[str, ...]:
     """Return the names of the firewalls that refuse to forward by default, and have no rule for the containers."""
-    listings: dict[str, str] = {}
+    blocking: list[str] = []
     with contextlib.suppress(PyswarmError), contextlib.closing(nft.Nft()) as rules:
         for table, chains in re.findall(r"(?ms)^table (i\w+ \S+) (.*?)^}", rules.run("list chains")):
             for chain in re.findall(r"chain (\S+) {[^}]*hook forward", chains):
-                if table != _FIREWALLD:  # its exception may be in a zone
-                    listings[f"nftables chain {table} {chain}"] = rules.listing_of_chain(table, chain)
+                if table != _FIREWALLD and " pyswarm_" not in table:  # firewalld's exception may be in a zone
+                    listed = _read_chains(rules, table, chain)
+                    path = [chain, *(name for name, _ in _find_refusals(listed, chain))]
+                    text = " ".join(rule for name in path for rule in listed.get(name, {}).values())
+                    if path[1:] and f"-{TRANSIT}" not in text:
+                        blocking.append(f"nftables chain {table} {chain}")
     for family in ("ip", "ip6"):
         with contextlib.suppress(OSError, subprocess.SubprocessError):
             if "filter" in Path(f"/proc/net/{family}_tables_names").read_text():  # or listing would create it
                 command = [f"{family}tables-legacy", "-S", "FORWARD"]
-                listings[command[0]] = subprocess.check_output(command, text=True, timeout=5)
-    deny = rf"{_DEFAULT_DENY}|FORWARD (-j )?(DROP|REJECT)"
-    return tuple(
-        name for name, text in listings.items() if re.search(deny, text) and f"-{TRANSIT}" not in text
-    )
+                text = subprocess.check_output(command, text=True, timeout=5)
+                if re.search("FORWARD (-j )?(DROP|REJECT)", text) and f"-{TRANSIT}" not in text:
+                    blocking.append(command[0])
+    return tuple(blocking)
 
 
 def allow_output(rules: nft.Nft, link: str, subnet: IPv4Network | IPv6Network) -> None:
@@ -106,7 +139,11 @@ def allow_output(rules: nft.Nft, link: str, subnet: IPv4Network | IPv6Network) -
     family = "ip" if subnet.version == 4 else "ip6"
     table, rule = f"{family} filter", f'{family} daddr {subnet} accept comment "{link}"'
     listing = rules.listing_of_chain(table, "OUTPUT")
-    if not re.search(_OUTPUT_DENY[family], listing) or re.search(f"daddr {subnet} .*accept", listing):
+    # Oracle Cloud's images reject most output to link-local addresses.
+    refuses = "ip daddr 169.254.0.0/16 " in listing or any(
+        _find_refusals(_read_chains(rules, table, "OUTPUT"), "OUTPUT")
+    )
+    if not refuses or re.search(f"daddr {subnet} .*accept", listing):
         return
     try:
         _delete_output_rules(rules, family, link)  # those for an earlier subnet
@@ -116,7 +153,7 @@ def allow_output(rules: nft.Nft, link: str, subnet: IPv4Network | IPv6Network) -
 
 
 def _delete_output_rules(rules: nft.Nft, family: str, link: str) -> None:
-    for handle, rule in rules.list_rules(f"{family} filter", "OUTPUT").items():
+    for handle, rule in rules.list_rules(f"chain {family} filter OUTPUT").get("OUTPUT", {}).items():
         if f'comment "{link}"' in rule:
             rules.run(f"delete rule {family} filter OUTPUT handle {handle}")
 
@@ -125,10 +162,8 @@ def leave(rules: nft.Nft, link: str) -> None:
     """Remove the accept rules for the network interface `link` from the host's own firewalls (iptables, firewalld).
     This undoes `allow_link` and `allow_output`."""
     for table, chain in _CHAINS.items():
-        for handle, rule in rules.list_rules(table, chain).items():
-            if _is_exception(rule, link):
-                rules.run(f"delete rule {table} {chain} handle {handle}")
-    for family in _OUTPUT_DENY:
+        rules.run("\n".join(_move_exceptions(table, _read_chains(rules, table, chain), link, set())))
+    for family in ("ip", "ip6"):
         _delete_output_rules(rules, family, link)
     if _in_zone(rules, link):
         _firewall_cmd(f"--remove-interface={link}")

@@ -250,6 +250,9 @@ class HostSide:
         if self.forwards6:
             self._nft.run(nft.change(f"ip6 {self._table}", old.host6, new.host6))
 
+    def has_nat(self) -> bool:
+        return "masquerade" in self._nft.listing_of_chain(f"ip {self._table}", "hide")
+
     def listing(self) -> Sequence[str]:
         """Return the kernel's listing of the host's nftables tables."""
         return [line for family in ("ip", "ip6") for line in self._nft.listing(f"{family} {self._table}")]

@@ -22,6 +22,8 @@ class NftError(PyswarmError):
     """nftables rejected a command. The message is nftables' own error text."""
 
 
+Chains = dict[str, dict[int | None, str]]
+"""Each chain's rules in order, by handle. The last entry, under None, is `policy drop` or empty."""
 FABRIC_TABLE = "pyswarm"
 _VNI = "@th,96,24"
 """The VNI of a VXLAN packet: 24 bits, after the UDP header and four bytes of flags (RFC 7348)."""
@@ -61,6 +63,7 @@ table ip {FABRIC_TABLE} {{
   map peers {{ type ifname . ether_addr : mark; }}
   map arrivals {{ type ipv4_addr : ipv4_addr; }}
   set subnets {{ type ifname . ipv4_addr; flags interval; }}
+  set lan_clients {{ type ipv4_addr . ipv4_addr . inet_proto; flags interval; }}
   set own {{ type ifname . ipv4_addr . ipv4_addr; }}
   set lost {{ type ifname . ipv4_addr; }}
   set same {{ type ifname . ifname; }}
@@ -110,6 +113,7 @@ table ip {FABRIC_TABLE} {{
     ct status dnat oifname . ip saddr . ip daddr @own masquerade
     {from_proxy} oifname . ip daddr . ip daddr != @own snat to {node.proxy_source}
     ct mark != 0 oifname . ip saddr @subnets masquerade
+    ct mark != 0 ip daddr . ip saddr . ip protocol @lan_clients masquerade
     oifname . ip daddr . ip daddr @own snat to oifname . ip saddr map @sources
     oifname "{TRANSIT}" udp sport @udp_ports ip saddr != @udp_backends masquerade to :1024-65535 random
     oifname "{TRANSIT}" ip saddr != {node.fabric_address} masquerade
@@ -411,14 +415,20 @@ class Nft:
         except NftError:
             return ""
 
-    def list_rules(self, family_table: str, chain: str) -> dict[int, str]:
-        """Return the chain's rules in order, by handle."""
+    def list_rules(self, subject: str) -> Chains:
+        """Return the rules of a table or chain, such as `table ip filter`; none if it does not exist."""
         self._library.nft_ctx_output_set_flags(self._context, _STATELESS | _HANDLE)
         try:
-            listing = self.listing_of_chain(family_table, chain)
+            listing = self.run(f"list {subject}")
+        except NftError:
+            return {}
         finally:
             self._library.nft_ctx_output_set_flags(self._context, _STATELESS)
-        return {int(handle): rule for rule, handle in re.findall(r"\t\t(.*) # handle (\d+)", listing)}
+        chains: Chains = {}
+        for name, body in re.findall(r"(?ms)^\tchain (\S+) (.*?)^\t}", listing):
+            chains[name] = {int(key): rule for rule, key in re.findall(r"\t\t(.*) # handle (\d+)", body)}
+            chains[name][None] = "policy drop" if "policy drop;" in body else ""
+        return chains
 
     def delete(self, family_tables: Sequence[str]) -> None:
         """Remove tables, whether they exist or not."""

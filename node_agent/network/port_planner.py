@@ -30,6 +30,7 @@ class _PortInputs:
     node: addresses.Node
     answers: Mapping[str, str]
     outgoing: Sequence[str]
+    lan_clients: Sequence[str]
     open6: Sequence[published_ports.Server]
     managers: ManagerPorts
     proxied: Mapping[Endpoint, int]
@@ -69,6 +70,7 @@ class PortPlanner:
             node=node,
             answers=published_ports.answer_addresses(tasks, tables),
             outgoing=published_ports.outgoing_addresses(tasks, tables),
+            lan_clients=[key for task in tasks for key in published_ports.find_lan_clients(task, tables)],
             open6=await asyncio.to_thread(self._listening.at_ipv6, servers) if servers else (),
             managers=self.managers,
             proxied=self.proxy_ports.ports,
@@ -99,7 +101,7 @@ class PortPlanner:
         if self.claims.any_taken:
             ingress = [entry for entry in single_ports(ingress) if not self.claims.taken(entry.port)]
         ports = published_ports.plan_ports(
-            ingress, published, inputs.node, inputs.answers, inputs.outgoing, inputs.open6
+            ingress, published, inputs.node, inputs.answers, inputs.outgoing, inputs.open6, inputs.lan_clients
         )
         ports = with_proxy_ports(ports, inputs.proxied, inputs.node, inputs.answers, inputs.reachable)
         return block_manager_ports(ports, inputs.managers)

@@ -129,9 +129,10 @@ report()
     [
         (_ORACLE_OUTPUT, ["0", "proxy port 1", "0"]),
         ("iptables -P OUTPUT DROP", ["0", "proxy port 1", "0"]),
+        ("iptables -N O; iptables -A OUTPUT -j O; iptables -A O -j DROP", ["0", "proxy port 1", "0"]),
         ("iptables -A OUTPUT -d 10.9.0.0/16 -j REJECT", ["proxy port other 0"] * 3),
     ],
-    ids=["oracle", "policy", "unrelated"],
+    ids=["oracle", "policy", "jump", "unrelated"],
 )
 def test_the_host_reaches_its_containers_through_an_output_chain(rules: str, expected: list[str]) -> None:
     command = ["unshare", "--net", "sh", "-ec", f'{_LINK}{rules}\n"$0" -c "$1"', sys.executable, _SEND]
@@ -149,7 +150,7 @@ def test_the_exception_moves_between_explicit_denials_and_the_default_refusal(la
     refusal = [f"-A FORWARD -j {last}"] if last else []
     listing = _run_script(f"""
         iptables -N ufw-after-logging-forward; iptables -N LOGDROP; iptables -A LOGDROP -j DROP
-        iptables -P FORWARD DROP
+        iptables -P FORWARD DROP; iptables -A ufw-after-logging-forward -m limit --limit 3/min -j LOG
         iptables -A FORWARD -o a-up -j ACCEPT; iptables -A FORWARD -i a-up -j ACCEPT
         iptables -A FORWARD -s 192.0.2.1 -j DROP
         {"".join(f"iptables {rule}" for rule in refusal)}
@@ -157,6 +158,26 @@ def test_the_exception_moves_between_explicit_denials_and_the_default_refusal(la
         iptables -S FORWARD""")
     accepted = [f"-A FORWARD -{side} {agent}-up -j ACCEPT" for agent in "ab" for side in "oi"]
     assert listing[1:] == ["-A FORWARD -s 192.0.2.1/32 -j DROP", *accepted, *refusal]
+
+
+@pytest.mark.parametrize(
+    "layout",
+    [
+        "-P FORWARD DROP;-A FORWARD -j FW;+FORWARD;-A FW -s 192.0.2.1/32 -j DROP;+FW;-A FW -j DROP",
+        "-P FORWARD DROP;-A FORWARD -j FW;-A FORWARD -s 192.0.2.1/32 -j DROP;+FORWARD;-A FW -j LOG",
+        "+FORWARD;-A FORWARD -j FW;-A FW -p tcp -j REJECT --reject-with tcp-reset;-A FW -j DROP",
+        "-A FORWARD -j DOCKER-USER;-A DOCKER-USER -j DROP",
+    ],
+)
+def test_exceptions_stand_only_before_default_refusals(layout: str) -> None:
+    """`+CHAIN` marks where an exception belongs."""
+    rules = layout.split(";")
+    listing = _run_script(f"""
+        iptables -N FW; iptables -N DOCKER-USER; iptables -A FORWARD -o a-up -j ACCEPT
+        {";".join(f"iptables {rule}" for rule in rules if rule[0] == "-")}
+        call "for _ in 1, 2: allow_link(nft.Nft(), 'a-up'); assert not find_blocking()"
+        iptables -S | sed -E '/^-N|^-P.*ACCEPT|-i a-up/d; s/-A (.*) -o a-up.*/+\\1/'""")
+    assert listing == rules
 
 
 def test_firewalls_without_an_exception_are_named() -> None:
@@ -172,3 +193,23 @@ def test_a_restored_output_exception_is_not_added_again() -> None:
         allow="allow_output(nft.Nft(), 'a-up', IPv4Network('192.0.2.0/24'))"
         iptables -P OUTPUT DROP; call "$allow"; iptables-save | iptables-restore; call "$allow"
         iptables -S OUTPUT | grep -c a-up""") == ["1"]
+
+
+_FLUSH_DURING_REPAIR = """
+from pathlib import Path
+from unittest.mock import patch
+from node_agent.network import fabric, nft
+
+node = fabric.Fabric(Path("network").absolute(), node_id="a", addr="192.0.2.1", port=4789, prefix="a")
+node.open()
+node.change({}, fabric.PortPlan(), {})
+with patch.object(fabric.HostSide, "write", lambda *_: nft.Nft().run("flush ruleset")):
+    node.repair({})
+    node.repair({})
+assert "nftables rules of the host" in node.repair({})
+"""
+
+
+def test_missing_rules_are_never_taken_as_correct(tmp_path: Path) -> None:
+    command = ["unshare", "--net", "--mount", sys.executable, "-c", _FLUSH_DURING_REPAIR]
+    subprocess.run(command, cwd=tmp_path, check=True)

@@ -161,6 +161,20 @@ async def test_repair_turns_forwarding_on_again(lab: Lab) -> None:
         assert lab.in_outside(lambda: tcp(machine.addr, 8080)) == f"web {OUTSIDE}"
 
 
+async def test_a_udp_flow_that_began_without_the_rules_recovers(lab: Lab) -> None:
+    machine = await _publish(lab, protocol="udp")
+    reload = (
+        "flush ruleset; table inet f { chain c { type filter hook input priority 0; ct state new accept; }; }"
+    )
+    with echo(machine, "web"), lab.in_outside(lambda: socket.socket(type=socket.SOCK_DGRAM)) as client:
+        client.settimeout(5)
+        machine.inside(lambda: subprocess.run(["nft", reload], check=True))
+        client.sendto(b"lost", (machine.addr, 8080))
+        await machine.call("repair")
+        client.sendto(b"hello", (machine.addr, 8080))
+        assert client.recv(100).startswith(b"web")
+
+
 async def test_a_loopback_port_is_closed_to_a_neighbour(lab: Lab) -> None:
     machine = await _publish(lab, host_ip="127.0.0.1")
     route = f"ip address flush dev lo; ip route add 127.0.0.1 via {machine.addr}"

@@ -73,6 +73,18 @@ async def test_containers_are_hosts_on_the_lan(lab: Lab) -> None:
         assert lab.in_outside(lambda: tcp("10.77.0.50")) == f"a {OUTSIDE}"
 
 
+async def test_a_published_port_answers_a_client_on_the_tasks_lan(lab: Lab) -> None:
+    one, lan, app = lab.machines[0], _lan(), Net("app", 4098, "10.0.1.0/24")
+    for net in (lan, app):
+        net.member("a", "web", one, 50)
+    a = task("a", app, lan, ports=[PortConfig(target_port=80, published_port=8080, publish_mode="host")])
+    await one.call("apply", tables(lan, app), (), by_id(a))
+    await one.call("attach", a)
+    await one.call("publish", a)
+    with echo(one, "a"):
+        assert lab.in_outside(lambda: tcp(one.addr, 8080, timeout=3)) == "a 10.0.1.1"
+
+
 async def test_a_missing_parent_interface_is_reported(lab: Lab) -> None:
     (one, _), lan = lab.machines, _lan("lan7")
     lan.member("a", "web", one, 50)

@@ -6,8 +6,9 @@ overlay networks.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import product
 from types import MappingProxyType
 
 from node_agent.network.plan.addresses import Node, is_v4, v4_addresses
@@ -16,6 +17,7 @@ from node_agent.network.plan.rules import Ruleset, balance
 from pyswarm.errors import Invalid
 from pyswarm.objects import IngressPort, NetworkTable, Task
 from pyswarm.specs import PortConfig
+from pyswarm.validation.lan_networks import lan_of
 from pyswarm.validation.validate import is_ip
 
 _MAX_DEDICATED_CHAINS = 16
@@ -82,6 +84,21 @@ def answer_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) 
     return {address: task_addresses for address, task_addresses in found.items() if address != task_addresses}
 
 
+def find_lan_clients(task: Task, tables: Mapping[str, NetworkTable]) -> Iterator[str]:
+    """Yield `task address . subnet . protocol` for the clients that the task would answer over its LAN, around NAT."""
+    networks = [tables[a.network_id].network for a in task.networks if a.network_id in tables]
+    lans = [pool.subnet for network in networks if lan_of(network.spec.driver) for pool in network.pools]
+    if (
+        lans
+        and len(networks) == len(task.networks)
+        and (inbound := default_route(task, tables, published=True)) is not None
+    ):
+        # With its default route on the LAN, a task has a source route, which only UDP replies miss.
+        protocols = ("tcp", "udp", "sctp") if inbound == default_route(task, tables) else ("udp",)
+        addresses = v4_addresses(task.networks[inbound].addresses)
+        yield from map(" . ".join, product(addresses, filter(is_v4, lans), protocols))
+
+
 def outgoing_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) -> list[str]:
     """Return the addresses, on the ingress network, of the tasks that may open outbound connections."""
     return [
@@ -141,6 +158,7 @@ def plan_ports(
     answers: Mapping[str, str] = MappingProxyType({}),
     outgoing: Iterable[str] = (),
     open6: Iterable[Server] = (),
+    lan_clients: Iterable[str] = (),
 ) -> PortPlan:
     """Plan the nftables rules for all published ports: the routing mesh's ports in `ingress`, and the host-mode ports
     in `published`.
@@ -191,6 +209,7 @@ def plan_ports(
                 "frontends": frontends,
                 "arrivals": dict(answers),
                 "outgoing": dict.fromkeys(outgoing, ""),
+                "lan_clients": dict.fromkeys(lan_clients, ""),
                 **_udp_sets(allowed),
             },
         ),
