@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from manager.bundles.references import mounted_bundles
 from manager.changes.factory import ObjectFactory
+from manager.changes.previews import own_settings
 from manager.planner import Transaction
 from manager.releases import content as contents
 from manager.releases import order, scope
@@ -46,6 +47,7 @@ def baseline(
 ) -> Baseline:
     """Return the stack as it is before a change. If the change is already staged, pass the earlier `services`."""
     complete_old_revisions(tx, factory, stack)
+    _complete_old_previews(tx, factory, stack)
     services = contents.services_of(tx.view, stack) if services is None else services
     revision = current(tx.view.revisions(stack))
     return Baseline(
@@ -132,6 +134,16 @@ def complete_old_revisions(tx: Transaction, factory: ObjectFactory, stack: str) 
                 )
             )
         before = after if revision.applied_at else before
+
+
+def _complete_old_previews(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
+    """Give revisions from before 0.7.0 the previews' present settings, so that a rollback can restore them."""
+    history, settings = tx.view.revisions(stack), own_settings(tx.view, stack)
+    if settings and (live := current(history)) and contents.unpack(factory, live.content).previews is None:
+        for revision in history:
+            content = contents.unpack(factory, revision.content)
+            if revision.applied_at and content.previews is None:
+                tx.put(with_content(factory, revision, replace(content, previews=settings)))
 
 
 def with_content(factory: ObjectFactory, revision: StackRevision, content: RevisionContent) -> StackRevision:

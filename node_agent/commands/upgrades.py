@@ -62,6 +62,8 @@ class Upgrades:
         """Handle `node.take`: store an uploaded package if its digest matches."""
         if Path(name).name != name or not name.endswith((".deb", ".whl")):
             raise Invalid(f"invalid package name {name!r}: use a file name that ends in .deb or .whl")
+        if (await in_thread(self._progress)).phase == "installing":  # the installer is reading the packages
+            raise Conflict("this node is already being upgraded: wait for that upgrade to finish")
         await in_thread(self._incoming.mkdir, parents=True, exist_ok=True, mode=0o700)
         await asyncio.to_thread(self._remove_old_packages)
         found, size = hashlib.sha256(), 0

@@ -15,7 +15,9 @@ import subprocess
 import sys
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass
+from importlib import metadata
 from pathlib import Path
 from typing import Literal
 
@@ -123,7 +125,7 @@ def perform(directory: Path) -> None:
 
 
 def _pack_previous(installed: packing.Installed, packages: Sequence[str], directory: Path) -> Sequence[str]:
-    """Pack the installed version of pyswarm so that the upgrade can be rolled back, and return the package files.
+    """Pack pyswarm and the dependencies that the upgrade replaces, for a rollback, and return the package files.
 
     Returns an empty list if the new version (`packages`) is a Debian package and the installed one is not. No copy is
     needed then, because the Debian package is installed next to the current installation and leaves it intact.
@@ -132,9 +134,17 @@ def _pack_previous(installed: packing.Installed, packages: Sequence[str], direct
         return []
     target = directory / "former"
     target.mkdir(exist_ok=True)
-    package = packing.pack(installed.kind, target)
-    durable.sync_all((package, target, directory))
-    return [str(package)]
+    previous = {packing.pack(installed.kind, target)}
+    if installed.kind != "deb":
+        report = directory / "report.json"  # also names what pip takes from `find-links`
+        _run(*_PIP, "--dry-run", "--report", str(report), *packages)
+        names = {entry["metadata"]["name"] for entry in json.loads(report.read_bytes())["install"]}
+        for name in names.union(Path(file).name.partition("-")[0] for file in packages) - {"pyswarm"}:
+            # A dependency that is new, incomplete or not from pip has no wheel to go back to.
+            with suppress(metadata.PackageNotFoundError, FileNotFoundError, packing.Unpackable):
+                previous.add(packing.repack(metadata.distribution(name), target))
+    durable.sync_all((*previous, target, directory))
+    return sorted(map(str, previous))
 
 
 def _roll_back(job: Job, previous: Sequence[str], reason: str) -> tuple[Phase, str]:

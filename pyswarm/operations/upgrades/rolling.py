@@ -187,12 +187,26 @@ class Upgrade:
             ready = [node for node in awaited if node.status.state == NodeState.READY]
             if (is_late := self._clock.monotonic() > end) or ready == awaited:
                 try:
-                    busy = [node for node in ready if (await self._phase(node))[0] in _UNFINISHED]
-                    return nodes, [n for n in busy if n.description.engine_version == self._packages.version]
+                    phases = {node.id: (await self._phase(node))[0] for node in ready}
+                    with contextlib.suppress(PermissionDenied):
+                        self._unlock_key = await self._client.unlock_key()
+                    if busy := next((node for node in ready if phases[node.id] == "installing"), None):
+                        await self._wait_installed(busy)
+                        return await self._survey_nodes(named)
+                    new = [n for n in ready if n.description.engine_version == self._packages.version]
+                    return nodes, [node for node in new if phases[node.id] == "trying"]
                 except Unavailable:
                     if is_late:
                         raise
             await asyncio.sleep(POLL_PERIOD)
+
+    async def _wait_installed(self, node: Node) -> None:
+        """Wait for another command's installation. Before 0.7.0, an upload overwrites the packages that it reads."""
+        self._on_event(NodeUpgrading(node, UpgradeStage.INSTALLING))
+        seconds = _TIME_LIMITS[UpgradeStage.INSTALLING] * self._timeout
+        phase, text = await self._wait_settled(node, seconds, ("installing",))
+        if not phase:
+            raise Conflict(f"an earlier upgrade of {node.hostname_or_id} has not finished: {text}")
 
     async def clean_up(self) -> None:
         """Remove the temporary container image that was used to upgrade the nodes without an upgrade command."""
@@ -263,9 +277,6 @@ class Upgrade:
         """Upgrade one node, and wait until it is healthy. Raises UpgradeFailed otherwise."""
         started_at = self._clock.monotonic()
         running = await self._running_tasks(step.node)
-        if step.node.manager_status:
-            with contextlib.suppress(PermissionDenied):
-                self._unlock_key = await self._client.unlock_key()
         self._on_event(NodeUpgrading(step.node, UpgradeStage.INSTALLING))
         if step.legacy:
             await legacy_upgrade.begin(self._client, step.node, self._timeout)
@@ -277,7 +288,7 @@ class Upgrade:
                 outcome + interruption_note(step.node, await self._interrupted(step, running))
             )
         await ask(self._client, ConfirmUpgrade(good=True), node=step.node.id)
-        phase, text = await self._wait_settled(step, SETTLE_TIMEOUT)
+        phase, text = await self._wait_settled(step.node, SETTLE_TIMEOUT)
         if phase in ("taken back", "failed"):  # the confirmation came too late
             raise UpgradeFailed(await self._roll_back(step, text))
         elapsed = self._clock.monotonic() - started_at
@@ -348,7 +359,7 @@ class Upgrade:
         self._on_event(NodeUpgrading(step.node, UpgradeStage.ROLLING_BACK))
         with contextlib.suppress(PyswarmError):
             await ask(self._client, ConfirmUpgrade(good=False, text=problem), node=step.node.id)
-        phase, text = await self._wait_settled(step, self._timeout + SETTLE_TIMEOUT)
+        phase, text = await self._wait_settled(step.node, self._timeout + SETTLE_TIMEOUT)
         if not phase:
             outcome, text = f"does not answer ({text})", ""
         elif phase == "failed":
@@ -357,20 +368,21 @@ class Upgrade:
             outcome = f"was rolled back to {step.node.description.engine_version if step.files else 'its old version'}"
         return f"{step.name} did not become healthy with {self._packages.version}, and {outcome}\n{text or problem}"
 
-    async def _wait_settled(self, step: Step, seconds: float) -> tuple[str, str]:
-        """Wait until the upgrade installer on the node has finished, and return the phase and message that it last
-        reported.
+    async def _wait_settled(
+        self, node: Node, seconds: float, busy: Sequence[str] = _UNFINISHED
+    ) -> tuple[str, str]:
+        """Wait until the node's installer has left the `busy` phases, and return its phase and message.
 
         After `seconds`, give up and return "" as the phase, with a message that explains why there is no result.
         """
         end = self._clock.monotonic() + seconds
         while True:
             try:
-                phase, text = await self._phase(step.node)
+                phase, text = await self._phase(node)
             except PyswarmError as error:
                 text = str(error)
             else:
-                if phase not in _UNFINISHED:
+                if phase not in busy:
                     return phase, text
                 text = "its installer is still running"
             if self._clock.monotonic() > end:

@@ -184,3 +184,15 @@ def test_the_installer_installs_what_its_check_found(tmp_path: Path, monkeypatch
     monkeypatch.setattr("sys.prefix", "/proc")  # syncing a busy disk is slow
     installing.install([str(app)])
     assert (tmp_path / "site/extra-1.0.dist-info").exists()
+
+
+def test_the_installer_keeps_the_dependencies_that_it_replaces(tmp_path, monkeypatch) -> None:
+    sent = [
+        wheel(tmp_path, "pyswarm", "99", "joserfc>=99"),
+        wheel(tmp_path, "click", "99"),
+        wheel(tmp_path, "new", "1"),
+    ]
+    monkeypatch.setenv("PIP_FIND_LINKS", str(wheel(tmp_path, "joserfc", "99").parent))
+    kept = installing._pack_previous(Installed("wheel", "1.0", "/x", ""), [*map(str, sent)], tmp_path)
+    assert sorted(Path(file).name.partition("-")[0] for file in kept) == ["click", "joserfc", "pyswarm"]
+    installing._run(*installing._PIP, "--dry-run", "--force-reinstall", "--no-deps", *kept)

@@ -7,19 +7,22 @@ import json
 import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from node_agent.commands.upgrades import Upgrades
 from node_agent.volumes.copies import mark_generation, stored_data
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import ConfirmUpgrade
 from pyswarm.clock import SystemClock
-from pyswarm.errors import Locked
+from pyswarm.errors import Conflict, Locked
 from pyswarm.objects import Generation, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, Task
 from pyswarm.operations.events import ignore
 from pyswarm.operations.upgrades.packages import Packages
 from pyswarm.operations.upgrades.rolling import Upgrade, UpgradeFailed
 from pyswarm.rules.generations import StoredData
+from pyswarm.self_update import installing
 
 
 class UnconfirmedManager:
@@ -32,7 +35,7 @@ class UnconfirmedManager:
     async def nodes(self) -> list[Node]:
         node = Node(
             id="m1",
-            description=NodeDescription(engine_version="2.0"),
+            description=NodeDescription(engine_version="1.0" if self.phase == "installing" else "2.0"),
             status=NodeStatus(state=next(self.states, NodeState.READY)),
             manager_status=ManagerStatus(reachability="reachable"),
         )
@@ -67,6 +70,37 @@ def test_a_repeated_upgrade_confirms_the_node(locked: bool) -> None:
     manager = UnconfirmedManager("done")
     asyncio.run(repeat_upgrade(manager, locked=locked))
     assert manager.phase == "done"
+
+
+class InstallingManager(UnconfirmedManager):
+    """A manager that still runs 1.0, and restarts locked at the third request."""
+
+    def __init__(self) -> None:
+        super().__init__("done")
+        self.phase, self.requests = "installing", 0
+
+    def command(self, inputs: AsyncIterator[NodeCommand]) -> AsyncIterator[NodeReply]:
+        self.requests += 1
+        if self.requests == 3:
+            self.phase, self.locked = "trying", True
+        return super().command(inputs)
+
+
+def test_a_repeated_upgrade_waits_for_the_installer() -> None:
+    manager = InstallingManager()
+    asyncio.run(repeat_upgrade(manager))
+    assert manager.phase == "done"
+
+
+def test_a_node_takes_no_package_while_it_installs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def upload() -> AsyncIterator[bytes]:
+        yield b"wheel"
+
+    (tmp_path / "program").mkdir()
+    installing.note(tmp_path / "program", "installing")
+    monkeypatch.setattr(installing, "holder", lambda lock: 1)
+    with pytest.raises(Conflict, match="already being upgraded"):
+        asyncio.run(Upgrades(SimpleNamespace(state=tmp_path)).receive_package("a.whl", "", upload()))
 
 
 def test_a_late_confirmation_is_no_success() -> None:

@@ -16,6 +16,7 @@ from manager.auth.rbac import Access
 from manager.bundles.shares import OverShare, check_share
 from manager.image_lookup import marked_as_built
 from manager.notifications.watcher import _report_deploys
+from manager.releases import content as contents
 from manager.routing import certificate_sources
 from manager.routing.previews import apply_settings
 from manager.routing.targets import proxy_service
@@ -476,3 +477,18 @@ def test_previews_leave_room_for_productions_files(manager, project):
         deploy_preview(manager, name, "-d")
     with pytest.raises(OverShare, match="the previews of shop"):
         manager._call(upload)
+
+
+def test_a_rollback_to_an_older_releases_revision_protects_the_previews_again(manager, project, monkeypatch):
+    def deploy(version, **guards):
+        top = {"x-pyswarm": {"previews": {"domain": "try.test", **guards}}}
+        write(project, {"web": service(environment=[f"V={version}"])}, name="blog", **top)
+        manager("deploy")
+
+    pack = contents.pack
+    with monkeypatch.context() as old:
+        old.setattr(contents, "pack", lambda factory, content: pack(factory, replace(content, previews=None)))
+        deploy(1, allow=["192.0.2.0/24"])
+    deploy(2)
+    manager("stack", "rollback", "blog")
+    assert manager.objects(lambda view: contents.snapshot(view, "blog").previews.allow) == ("192.0.2.0/24",)
