@@ -22,7 +22,7 @@ from manager.certificates.schedule import DAY, HOUR, Issued
 from manager.planner import Transaction
 from pyswarm.diagnosis.domains import utc
 from pyswarm.errors import Invalid
-from pyswarm.objects import Issuer
+from pyswarm.objects import Certificate, Issuer
 from pyswarm.transport import pki
 
 CLUSTER_CA = "cluster"
@@ -30,6 +30,7 @@ CLUSTER_CA = "cluster"
 LIFETIME = 90 * DAY
 """Seconds for which a certificate from the cluster CA is valid."""
 _PEM = serialization.Encoding.PEM
+_TLS_CURVES = ("secp256r1", "secp384r1", "secp521r1")
 _BLOCK = re.compile(rb"-----BEGIN ([A-Z ]+)-----.*?-----END \1-----", re.DOTALL)
 
 
@@ -94,6 +95,23 @@ def checked(text: bytes, host: str, now: float) -> Issued:
     if problem := pki.openssl_problem(issued.chain + issued.key.decode()):
         raise Invalid(f"OpenSSL refuses it ({problem}): look for SHA-1 or an RSA key below 2048 bits")
     return issued
+
+
+def check_replacement(old: Certificate, new: Issued, now: float) -> None:
+    """Raise Invalid if clients that accept the `old` certificate would refuse the `new` one."""
+    if now < new.not_before:
+        raise Invalid(f"the certificate is not valid before {utc(new.not_before)}, and takes over then")
+    chain = pki.load_certificates(new.chain.encode())
+    key = chain[0].public_key()
+    if isinstance(key, ec.EllipticCurvePublicKey) and key.curve.name not in _TLS_CURVES:
+        raise Invalid(f"clients do not support the curve {key.curve.name}")
+    issuers = [other for other in chain if other.subject == chain[0].issuer]
+    if issuers and all(issuer.not_valid_after_utc.timestamp() <= now for issuer in issuers):
+        raise Invalid("its issuer's certificate has expired")
+    # A root may sign directly, so only the old chain shows that this CA uses an intermediate.
+    had_intermediate = any(c.subject != c.issuer for c in pki.load_certificates(old.chain.encode())[1:])
+    if not issuers and had_intermediate and old.issuer == new.issuer:
+        raise Invalid("its issuer's certificate is missing: use the full chain")
 
 
 def _private_key(pem: bytes) -> PrivateKeyTypes:

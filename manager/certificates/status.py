@@ -13,7 +13,7 @@ from manager.orchestrator.certificates import due_at, is_paused
 from manager.routing import certificate_sources, dns_names, ui_domain
 from manager.routing.members import healthy
 from manager.routing.previews import served_route
-from manager.routing.proxy_nodes import proxy_nodes, understands_routes
+from manager.routing.proxy_nodes import proxy_nodes, runs_proxy, understands_routes
 from manager.routing.reachability import Reach, Reachability
 from manager.state import View
 from pyswarm.api import Domain, DomainState
@@ -117,6 +117,7 @@ class _Proxies:
         self._outdated = sorted(
             view.hostname(node.id) for node in proxy_nodes(view) if not supports(node, Feature.PROXY_OPTIONS)
         )
+        self._absent = [n.id for n in view.nodes() if runs_proxy(view, n) and not view.is_ready(n.id)]
         for node in proxy_nodes(view):
             name, report = view.hostname(node.id), reports.get(node.id, ProxyReport())
             for each in report.routes:
@@ -147,6 +148,9 @@ class _Proxies:
                     Code.OPTION_NEEDS_UPGRADE, nodes=", ".join(self._outdated), options=", ".join(options)
                 ),
             )
+        if self._absent and (route.allow or route.basic_auth):  # `sign_in` sets `basic_auth` too
+            nodes = ", ".join(sorted(map(self._view.hostname, self._absent)))
+            yield "warning", reason(Code.GUARD_UNCONFIRMED, nodes=nodes)
         if not self._proxies or len(stuck) < len(not_serving):
             yield "pending", reason(Code.PROXY_PENDING)
 

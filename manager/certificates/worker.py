@@ -197,8 +197,8 @@ class CertificateWorker:
         text = b"\n".join([await self._secret(name) for name in names])
         try:
             new = await asyncio.to_thread(pem.checked, text, record.id, now := self.clock.now())
-            if record.not_before <= now < min(record.not_after, new.not_before):  # only the old one works now
-                raise Invalid(f"the certificate is not valid before {utc(new.not_before)}")
+            if record.chain and record.not_before <= now < record.not_after:
+                pem.check_replacement(record, new, now)
             return new
         except Invalid as error:
             raise AttemptFailed(

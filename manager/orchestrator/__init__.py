@@ -24,6 +24,7 @@ from manager.orchestrator.reaper import TaskReaper
 from manager.orchestrator.rebalance import Rebalancer
 from manager.orchestrator.rotation import RootRotation
 from manager.orchestrator.services import ServiceOrchestrator
+from manager.orchestrator.task_routes import TaskRoutesReconciler
 from manager.orchestrator.volume_discovery import HomeFinder
 from manager.orchestrator.volume_drain import IdleVolumeDrain
 from manager.orchestrator.volume_migration import VolumeMoves
@@ -64,6 +65,7 @@ def reconcilers(
         CanaryReconciler(proxies if proxies is not None else {}),
         ServiceOrchestrator(),
         HandoverReconciler(proxies if proxies is not None else {}),
+        TaskRoutesReconciler(),
         CronOrchestrator(),
         Rebalancer(),
         TaskReaper(),

@@ -89,6 +89,8 @@ class DnsReconciler:
             nodes_by_hosts[hosts] = nodes_by_hosts.get(hosts, frozenset[str]()) | {node_id}
         records = dns_names.map_record_names(view)
         served = [({records.get(h, h) for h in hosts}, nodes) for hosts, nodes in nodes_by_hosts.items()]
+        for hosts, _ in served:
+            hosts.update(dict(dns_names.find_needed_names(view, hosts)))
 
         @cache
         def choose(previous: tuple[str, ...], *serving: frozenset[str]) -> tuple[str, ...]:

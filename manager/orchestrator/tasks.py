@@ -86,6 +86,7 @@ def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task
         layer=service.id if workload_of(service.spec) is RUN else "",
         route_ports=route_ports.of_spec(service.routed_spec),
         tls_ports=route_ports.tls_of_spec(service.routed_spec),
+        routes=route_ports.resolve_routes(service.routed_spec),
         proxied=bool(service.routes),
     )
 

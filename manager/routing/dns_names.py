@@ -3,7 +3,7 @@ I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
 
@@ -49,7 +49,20 @@ def hosts(view: View, settings: DnsSettings) -> dict[str, str]:
     ]
     routes.sort(key=lambda pair: (pair[0].preview_of, pair[1].path), reverse=True)
     stacks = {choose_record_name(view, service, route.host): stack_of(service) for service, route in routes}
+    stacks = {needed: stacks[name] for needed, name in find_needed_names(view, stacks)} | stacks
     return {name: stack for name, stack in stacks.items() if zone_of(settings, name)}
+
+
+def find_needed_names(view: View, names: Collection[str]) -> Iterator[tuple[str, str]]:
+    """Yield each name that must have records for the sake of one of `names`, together with that one."""
+    for name in names:
+        if (stored := view.get(DnsName, name)) and stored.alias_of:
+            yield stored.alias_of, name
+        parent = name
+        while parent := parent.partition(".")[2]:
+            # A wildcard does not answer for a name that has records below it (RFC 4592).
+            if wildcard_for(parent) in names:
+                yield parent, wildcard_for(parent)
 
 
 def is_public(address: str) -> bool:

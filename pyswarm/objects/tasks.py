@@ -9,7 +9,7 @@ from typing import Literal
 
 from pyswarm.message import Message, dataclass
 from pyswarm.objects.meta import Meta, Reason
-from pyswarm.specs import EndpointSpec, GenericResource, Mount, PortConfig, StrMap, TaskSpec
+from pyswarm.specs import EndpointSpec, GenericResource, Mount, PortConfig, Route, StrMap, TaskSpec
 
 
 class TaskState(IntEnum):
@@ -204,6 +204,8 @@ class Task(Message):
     """The name of the user who stopped the slot, if it is known."""
     shared_mounts: tuple[Mount, ...] = ()
     """The inherited volumes of other services that the task mounts. See `ContainerSpec.volume_sources`."""
+    routes: tuple[Route, ...] = ()
+    """The routes that led to the task when it was last up to date. It keeps their ports and protocols."""
 
     @property
     def short_id(self) -> str:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 from pyswarm.objects import Task
 from pyswarm.rules.tasks import running_since
-from pyswarm.specs import ServiceSpec
+from pyswarm.specs import Route, ServiceSpec
 
 _DEFAULT_PORT = 80
 _NOT_HTTP = frozenset(
@@ -33,6 +34,15 @@ def published_port(spec: ServiceSpec) -> int:
 def image_port(task: Task) -> int:
     """Return the lowest port that the task's image exposes and that may serve HTTP, or else 80."""
     return first_http(task.status.image_ports) or _DEFAULT_PORT
+
+
+def resolve_routes(spec: ServiceSpec) -> tuple[Route, ...]:
+    """Return `Task.routes` for an up-to-date task. Port 0 is the image's. Omits headers, which may be secret."""
+    return tuple(
+        replace(route, port=route.port or published_port(spec), request_headers={}, response_headers={})
+        for route in spec.domains
+        if not route.redirect
+    )
 
 
 def of_spec(spec: ServiceSpec) -> tuple[int, ...]:

@@ -202,6 +202,7 @@ class Code(StrEnum):
     # Why a domain is not ready.
     PROXY_PENDING = auto()
     PROXY_PROBLEM = auto()
+    GUARD_UNCONFIRMED = auto()
     ADDRESS_TAKEN = auto()
     DOMAIN_MOVING = auto()
     OVERLAY_BLOCKED = auto()

@@ -324,6 +324,7 @@ TEXT: dict[str, Template] = {
     # Domains and their certificates.
     Code.PROXY_PENDING: "waiting for the nodes' proxies",
     Code.PROXY_PROBLEM: "on {nodes}, {cause}",
+    Code.GUARD_UNCONFIRMED: "the managers cannot reach {nodes}, which may still serve it without its latest guard",
     Code.ADDRESS_TAKEN: "its requests go to service {service}, which has the same host and path",
     Code.DOMAIN_MOVING: "{previous} serves it until {service} is ready",
     Code.OVERLAY_BLOCKED: "{nodes} cannot reach its tasks on {node} over UDP port {port}",
@@ -606,6 +607,7 @@ ADVICE: Mapping[str, Template] = {
     Code.OVERLAY_BLOCKED: "Allow UDP port {port} in both directions between {node} and {nodes}.",
     Code.TASK_PORT_REFUSED: "Make the application listen on 0.0.0.0:{port}, or correct the domain's `port`.",
     Code.TASK_PORT_SILENT: "Check whether the application is stuck or overloaded.",
+    Code.GUARD_UNCONFIRMED: "If the guard has changed, reconnect or shut down {nodes}.",
     Code.ADDRESS_TAKEN: "Remove the domain from one of the two services.",
     Code.CANARY: "To end the canary now, run `pyswarm service promote {name}` or `pyswarm service rollback {name}`.",
     Code.CERTIFICATE_PAUSED: f"{TAKE_OVER}.",

@@ -225,7 +225,7 @@ def test_a_service_that_rolled_back_keeps_the_route_from_an_unready_one(names):
 def test_an_outdated_task_is_addressed_as_it_was_started(ports, route):
     cell = TrackedCluster()
     web = running_site(cell, "web")
-    task = replace(cell.rounds.tasks(web)[0], route_ports=ports)
+    task = replace(cell.rounds.tasks(web)[0], route_ports=ports, routes=())
     web = replace(web, spec=routed(web.spec, "a.test", **route), spec_version=web.spec_version + 1)
     cell.rounds.put(web, task)
     [entry] = ProxyTracker(cell.rounds.view).value.services
@@ -314,3 +314,60 @@ def test_a_task_from_before_the_first_domain_does_not_make_it_ready(swarm, relea
     )
     [domain] = swarm.objects(lambda view: status.domains(view, {}, 1.0, lambda _: True))
     assert (domain.state, domain.tasks, domain.reasons[0].text) == ("failed", 0, "listens on 8080, not 80")
+
+
+def at(port, host="a.test", **options):
+    return {"host": host, "port": port, "tls": "off", **options}
+
+
+def site_version(number, *routes):
+    return service(environment={"VERSION": str(number)}, **{"x-pyswarm": {"domains": list(routes)}})
+
+
+def backends(view):
+    [entry] = ProxyTracker(view).value.services
+    return " ".join(
+        f"{route.protocol}:{target.port_for(position, route)}"
+        for position, route in enumerate(entry.routes)
+        for target in entry.targets
+        if not route.redirect
+    )
+
+
+GUARD = {"allow": ["10.0.0.0/8"]}
+TO_A, TO_B = ({"host": f"{a}.test", "tls": "off", "redirect": f"{b}.test"} for a, b in ("ba", "ab"))
+
+
+@pytest.mark.parametrize(
+    ("history", "new", "expected"),
+    [
+        ([[at(81)]], [at(82), at(82, path="/api"), at(82, "b.test")], "http:81 http:81 http:81"),
+        ([[at(81)]], [at(81), at(82, path="/api")], "http:81 http:81"),
+        ([[at(81)]], [at(81), at(82, path="/api", protocol="h2c")], "http:81 h2c:82"),
+        ([[at(81)]], [at(82, "b.test")], "http:81"),
+        ([[at(81)]], [at(81), at(82, "b.test")], "http:81 http:82"),
+        ([[at(81), TO_A]], [at(81, "b.test"), TO_B], "http:81"),
+        ([[at(81)]], [at(82, "b.test"), TO_B], "http:81"),
+        ([[at(81)]], [at(81, protocol="h2c")], "http:81"),
+        ([[at(81, **GUARD)]], [at(82, "b.test")], "http:82"),
+        ([[at(81, **GUARD)]], [at(82, allow=["10.0.0.0/9"])], "http:81"),
+        ([[at(81)], [at(81, **GUARD)]], [at(82), at(81, "b.test", **GUARD)], "http:82 http:81"),
+        ([[at(81)], [at(81, protocol="h2c")]], [at(81, protocol="h2c")], "h2c:81"),
+    ],
+)
+def test_an_old_task_serves_as_it_last_did(swarm, release, held, history, new, expected):
+    for routes in history:
+        release(web=site_version(1, *routes))
+    held.add("shop_web")
+    release("--detach", web=site_version(2, *new))
+    assert swarm.objects(backends) == expected
+
+
+def test_a_task_of_an_unfinished_update_keeps_its_port_in_the_next(swarm, release, held):
+    watched = {"deploy": {"update_config": {"monitor": "1h"}}}
+    release(web=site_version(1, at(81)))
+    release("--detach", web=site_version(2, at(82)) | watched)
+    swarm.wait_for(lambda view: backends(view) == "http:82" or None)
+    held.add("shop_web")
+    release("--detach", web=site_version(3, at(82)) | watched)
+    assert swarm.objects(backends) == "http:82"

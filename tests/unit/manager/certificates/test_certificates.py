@@ -22,7 +22,16 @@ from manager.store import backup
 from pyswarm.api import Domain
 from pyswarm.diagnosis.domains import problem
 from pyswarm.errors import Invalid
-from pyswarm.objects import Certificate, Issuer, NodeDescription, ProxyReport, Reason, RouteTraffic, Service
+from pyswarm.objects import (
+    Certificate,
+    Issuer,
+    NodeDescription,
+    NodeState,
+    ProxyReport,
+    Reason,
+    RouteTraffic,
+    Service,
+)
 from pyswarm.specs import AcmeSettings, ProxySettings, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -417,3 +426,33 @@ def test_a_chain_that_the_nodes_would_reject_is_refused() -> None:
     good, weak = own(), subprocess.run(command.split(), capture_output=True, check=True).stdout
     with pytest.raises(Invalid, match="OpenSSL refuses"):
         pem.checked(good.chain.encode() + good.key + weak, HOST, time.time())
+
+
+def test_a_guarded_domain_names_the_nodes_that_may_lack_its_guard() -> None:
+    planning = Planning(HOST)
+    planning.issue()
+    planning.put(replace(NODE, id="away", status=replace(NODE.status, state=NodeState.DOWN)))
+    assert planning.domain().state == "idle"
+    planning.put(site(Route(host=HOST, allow=("10.0.0.0/8",))))
+    assert planning.domain().reasons[0].code == Code.GUARD_UNCONFIRMED
+
+
+def test_a_renewal_that_clients_would_refuse_replaces_nothing(tmp_path) -> None:
+    def issue(name: str, signer: str = "", days: int = 9, curve: str = "P-256") -> bytes:
+        command = f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:{curve} -nodes -keyout -"
+        command += f" -subj /CN={name} -days {days} -addext subjectAltName=DNS:{HOST}"
+        command += f" -CA {signer}" if signer else ""
+        text = subprocess.check_output(command.split(), cwd=tmp_path)
+        (tmp_path / name).write_bytes(text)
+        return text
+
+    issue("root")
+    middle, leaf = issue("middle", "root", days=1), issue("leaf", "middle")
+    odd, direct, now = issue("odd", curve="secp256k1"), issue("direct", "root"), time.time()
+    full = pem.checked(leaf + middle, HOST, now)
+    old = Certificate(id=HOST, chain=full.chain, issuer=full.issuer)
+    for text in (leaf + middle, direct):
+        pem.check_replacement(old, pem.checked(text, HOST, now), now)
+    for text, days, cause in ((leaf, 0, "missing"), (leaf + middle, 2, "expired"), (odd, 0, "curve")):
+        with pytest.raises(Invalid, match=cause):
+            pem.check_replacement(old, pem.checked(text, HOST, now), now + days * DAY)

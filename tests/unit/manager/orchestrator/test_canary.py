@@ -100,12 +100,11 @@ def test_old_tasks_keep_their_port_during_an_update_that_changes_it() -> None:
     service = replace(
         service,
         spec=replace(service.spec, domains=(added, replace(route, port=8080))),
-        previous_spec=replace(service.previous_spec, domains=(replace(route, port=3000),)),
     )
     table = proxy_service(stage.view, service, "ingress")
     sites, _ = layout.sites_of(table, {endpoint: endpoint for endpoint in layout.task_endpoints([table])})
     ports = [sorted(server.endpoint[1] for server in site.servers) for site in sites]
-    assert ports == [[9000] * 4, [3000, 3000, 3000, 8080]]
+    assert ports == [[80, 80, 80, 9000], [80, 80, 80, 8080]]
 
 
 @pytest.mark.parametrize(

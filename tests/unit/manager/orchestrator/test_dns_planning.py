@@ -241,3 +241,19 @@ def test_previews_share_one_wildcard_but_keep_the_records_that_they_have():
     site.advance(1.0)
     wanted = {name.id: name.wanted for name in site.view.all(DnsName)}
     assert wanted == {HOST: (A, B), hosts[0]: (A,), "*.try.example.com": (A,)}
+
+
+def test_a_name_keeps_its_records_while_a_served_alias_leads_to_it():
+    www = "www.example.com"
+    site = Site(A, hosts=(HOST, www))
+    site.put(replace(site.view.get(DnsName, www), alias_of=HOST), web(www))
+    assert site.wanted() == (A,) and not site.view.get(DnsName, HOST).unused_since
+    site.put(web())
+    assert site.view.get(DnsName, HOST).unused_since
+
+
+def test_a_name_that_a_deeper_one_hides_from_its_wildcard_gets_records():
+    site = Site(A, hosts=("*.example.com", f"api.{HOST}"))
+    assert site.wanted() == (A,)
+    site.put(web("*.example.com"))
+    assert site.view.get(DnsName, HOST).unused_since
