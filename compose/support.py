@@ -86,7 +86,7 @@ SUPPORT: Mapping[str, Support] = {
     ),
     "services.*.volumes_from": _differs(
         "the other service's mounts are added; volumes are shared on the same node, anonymous ones only in a "
-        "Compose-style stack"
+        "Compose-style stack or project"
     ),
     "services.*.networks.*.driver_opts": _warned(
         "driver options for a network interface are not supported: use sysctls"

@@ -9,23 +9,26 @@ from __future__ import annotations
 
 import asyncio
 import posixpath
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
+from graphlib import TopologicalSorter
 from typing import TYPE_CHECKING
 
-from cli.compose.session import Scope
+from cli.compose.session import Scope, note
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.clock import RandomIds
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import Service, Task
-from pyswarm.objects.anonymous_volumes import SLOT
+from pyswarm.objects.anonymous_volumes import SHARED_SLOT, SLOT, clean_path
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import remove_anonymous, remove_volume
+from pyswarm.rules.node_paths import pinned_node
 from pyswarm.specs import Mount, ServiceSpec, with_container
-from pyswarm.stack_names import member_name, stack_of
+from pyswarm.stack_names import member_key, member_name, stack_of
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
+    from compose.project import Project
 
 
 async def name_anonymous_volumes(
@@ -39,13 +42,49 @@ async def name_anonymous_volumes(
     paths = await asyncio.gather(*(_image_volume_paths(scope, id) for id in images.values()))
     declared = dict(zip(images, paths, strict=True))
     previous = {service.spec.name: service.spec for service in scope.services}
-    services = tuple(
-        with_names(
-            spec, previous.get(spec.name), declared.get(spec.task.container.image, ()), renew=renew(spec.name)
+    wanted = {spec.name: spec for spec in specs.services}
+    order = TopologicalSorter({spec.name: [d.service for d in spec.depends_on] for spec in specs.services})
+    for name in filter(wanted.__contains__, order.static_order()):
+        spec = with_shared(
+            scope.loaded(), wanted[name], previous | wanted, None if renew(name) else previous.get(name)
         )
-        for spec in specs.services
-    )
-    return replace(specs, services=services)
+        targets = declared.get(spec.task.container.image, ())
+        wanted[name] = with_names(spec, previous.get(name), targets, renew=renew(name))
+    return replace(specs, services=tuple(wanted.values()))
+
+
+def with_shared(
+    project: Project,
+    spec: ServiceSpec,
+    owners: Mapping[str, ServiceSpec],
+    previous: ServiceSpec | None = None,
+) -> ServiceSpec:
+    """Return the spec with the anonymous volumes of the first replica of each service in its `volumes_from`."""
+    service = project.services[member_key(project.name, spec.name)]
+    mounts = {mount.target: mount for mount in spec.task.container.mounts}
+    taken = {mount.target for mount in service.volumes}
+    taken |= {path for path, mount in mounts.items() if mount.source or mount.type != "volume"}
+    for key, _, access in (entry.partition(":") for entry in service.volumes_from):
+        for mount in _anonymous_mounts(owners.get(member_name(project.name, key))):
+            if clean_path(mount.target) in map(clean_path, taken):
+                continue
+            if mount.target in _own_volumes(previous):  # sharing would hide its data
+                note(
+                    f"{spec.name} keeps its own {mount.target}: `up -V SERVICE` shares that of {key} instead"
+                )
+                continue
+            source = mount.source.replace(SLOT, str(SHARED_SLOT))
+            mounts[mount.target] = replace(mount, source=source, read_only=mount.read_only or access == "ro")
+    return with_container(spec, mounts=tuple(mounts.values()))
+
+
+def _anonymous_mounts(spec: ServiceSpec | None) -> list[Mount]:
+    return [mount for mount in spec.task.container.mounts if ANONYMOUS in mount.volume_labels] if spec else []
+
+
+def _own_volumes(spec: ServiceSpec | None) -> dict[str, str]:
+    """Map paths to the names of a service's anonymous volumes, except those that it has from `volumes_from`."""
+    return {mount.target: mount.source for mount in _anonymous_mounts(spec) if SLOT in mount.source}
 
 
 async def _image_volume_paths(scope: Scope, image: str) -> Collection[str]:
@@ -61,11 +100,7 @@ def with_names(
 
     The names in the previously deployed spec are reused, unless `renew` asks for new volumes.
     """
-    known = {
-        each.target: each.source
-        for each in (previous.task.container.mounts if previous is not None else ())
-        if ANONYMOUS in each.volume_labels
-    }
+    known = _own_volumes(previous)
     if previous is not None and not known and previous.task == spec.task:
         # The service was deployed before anonymous volumes got names. Do not recreate its containers just to
         # add them.
@@ -90,19 +125,17 @@ def _name_mounts(spec: ServiceSpec, known: Mapping[str, str], declared: Collecti
     return with_container(spec, mounts=tuple(map(with_name, (*mounts, *declared_mounts))))
 
 
-async def remove(scope: Scope, services: Sequence[Service], tasks: Iterable[Task]) -> None:
+async def remove(scope: Scope, services: Sequence[Service], tasks: Sequence[Task]) -> None:
     """Remove the anonymous volumes of removed services, given their `tasks`."""
-    slots = {(task.service_id, task.slot) for task in tasks}
-    slots |= {(service.id, slot) for service in services for slot in range(1, service.spec.mode.replicas + 1)}
-    by_id = {service.id: service.spec.task.container.mounts for service in services}
-    names = {
-        mount.source.replace(SLOT, str(slot))
-        for id, slot in slots
-        for mount in by_id.get(id, ())
-        if ANONYMOUS in mount.volume_labels
-    }
-    for volume in await scope.client.volumes() if names else ():
-        if volume.spec.name in names:  # `migrate` has recorded it
-            await remove_volume(scope.client, volume)
-    if names:
-        await remove_anonymous(scope.client, names, await scope.node())
+    for service in services:
+        slots = {task.slot for task in tasks if task.service_id == service.id}
+        slots.update(range(1, service.spec.mode.replicas + 1))
+        names = {
+            name.replace(SLOT, str(slot)) for name in _own_volumes(service.spec).values() for slot in slots
+        }
+        if not names:
+            continue
+        for volume in await scope.client.volumes():
+            if volume.spec.name in names:  # `migrate` has recorded it
+                await remove_volume(scope.client, volume)
+        await remove_anonymous(scope.client, names, pinned_node(service.spec) or await scope.node())

@@ -14,12 +14,14 @@ from cli.compose.logs import LogFollower, Printer
 from cli.compose.placement import PlacementWatch
 from cli.compose.services import halt
 from cli.compose.session import Scope, coloured
-from cli.compose.state import Container, containers, exit_code, short_name, slots, stage
+from cli.compose.state import Container, container_of, containers, exit_code, short_name, slots, stage
 from cli.compose.wait import NotStarted, obstacles, signal_tasks, startup_status, unhealthy_task_ids
 from cli.signals import INTERRUPTS, handling
 from pyswarm.api import LogsRequest
 from pyswarm.concurrency import first_result, run_concurrently, until_first
 from pyswarm.objects import Service, alive
+from pyswarm.rules.restarts import followed
+from pyswarm.rules.up_to_date import up_to_date
 
 INTERRUPTED = 130
 MARGIN = 1.0
@@ -128,16 +130,22 @@ class Foreground:
         NotStarted."""
         services = self._services()
         selected = containers(services, self._scope.tasks)
-        for container in selected:
+        restarted = [
+            container_of(service, task)
+            for service in services
+            for task in self._scope.tasks
+            if task.service_id == service.id and up_to_date(service, task) and followed(task, service)
+        ]
+        for container in (*restarted, *selected):
             if container.task.id in self._codes or alive(container.task.status.state):
                 continue
-            if stage(container.task) == "failed" and not container.restarts:
+            if stage(container.task) == "failed":
                 continue
             self._codes[container.task.id] = exit_code(container.task)
             if container.task.status.timestamp and container.task.status.timestamp < self._since:
                 continue
             click.echo(f"{container.short} exited with code {exit_code(container.task)}")
-            if self._first_exited is None and not container.restarts and self._aborts_others(container):
+            if self._first_exited is None and self._aborts_others(container):
                 self._first_exited = container
         found = startup_status(services, self._scope.tasks, healthy=False, now=self._scope.app.now())
         if problems := obstacles(found, services, self._scope.tasks, self._unhealthy):

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Literal
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.specs import (
     PROJECT_LABEL,
+    Healthcheck,
     Mount,
     Placement,
     PortConfig,
@@ -52,8 +53,10 @@ def closure(project: Project, names: Iterable[str]) -> frozenset[str]:
         if name in found:
             continue
         found.add(name)
-        pending += sorted(checked(project, name).depends_on, reverse=True)
-    return frozenset(name for name in found if name in project.services)
+        for key, dependency in sorted(checked(project, name).depends_on.items(), reverse=True):
+            if dependency.required or key in project.services:
+                pending.append(key)
+    return frozenset(found)
 
 
 def checked(project: Project, name: str) -> ComposeService:
@@ -307,6 +310,7 @@ def one_off(spec: ServiceSpec, stack: str, overrides: OneOff) -> ServiceSpec:
                 dir=overrides.workdir or container.dir,
                 cap_add=(*container.cap_add, *overrides.cap_add),
                 cap_drop=(*container.cap_drop, *overrides.cap_drop),
+                healthcheck=Healthcheck(test=("NONE",)),  # failing the server's check would stop the command
                 tty=overrides.tty,
                 open_stdin=overrides.stdin,
                 attach_first=overrides.attached,

@@ -20,15 +20,16 @@ import click
 
 from cli.app import warn
 from cli.compose import local as local
+from cli.compose.anonymous_volumes import with_shared
 from cli.compose.files import settings
 from cli.compose.images import prepare
 from cli.compose.placement import PlacementWatch, Unschedulable
 from cli.compose.provider import providers, with_provider_variables
 from cli.compose.provider import run as provide
 from cli.compose.secret_versions import deploy_resources
-from cli.compose.services import UpOptions, bring_up
+from cli.compose.services import UpOptions, bring_up, handle_orphans
 from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
-from cli.compose.stack_guard import allow_stack_option
+from cli.compose.stack_guard import allow_stack_option, stack_services
 from cli.compose.state import containers, exit_code, stage
 from cli.compose.wait import NotStarted, blocked
 from cli.exec_streams import ConnectionLost, attach
@@ -171,6 +172,9 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
         settings().progress = "quiet"
     if needed and not options["no_deps"]:
         await bring_up(scope, local.select_services(specs, needed), UpOptions.from_flags(**options))
+    elif options["remove_orphans"] and not stack_services(scope.services):
+        await handle_orphans(scope, UpOptions(remove_orphans=True))
+    base = with_shared(project, base, {owner.spec.name: owner.spec for owner in scope.services})
     base = await deploy_resources(scope, specs, base)
     tty = not options["no_tty"] and not options["detach"] and terminals()
     stdin = not options["detach"] and bool(options["interactive"]) and (tty or has_input())

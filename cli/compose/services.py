@@ -26,7 +26,7 @@ from cli.compose.state import (
     service_containers,
     short_name,
 )
-from cli.compose.wait import set_stop_timeout, wait_until_started, wait_until_stopped
+from cli.compose.wait import set_stop_timeout, temporary_stop_timeout, wait_until_started, wait_until_stopped
 from cli.pruning import confirm_risks
 from cli.removal import wait_until_gone
 from pyswarm.api import DeployAction
@@ -117,17 +117,15 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         specs = _without_changes(scope, specs)
     for spec in specs.services:
         await refuse_leaving_data(scope, spec)
+    await handle_orphans(scope, options)
     risks = await check_writers(scope.client, *specs.services)
     if any(spec.domains for spec in (*specs.services, *(service.spec for service in scope.services))):
         risks += await check_openings(scope.client, specs.services)
     confirm_risks(risks, yes=options.yes or settings().dry_run)
     previous = {task.id for task in scope.tasks}
-    if options.timeout is not None and not settings().dry_run:
-        plan = await scope.client.deploy(replace(request(specs), dry_run=True))
-        replaced = [a.id for a in plan.actions if a.action == "update" or options.forces(a.name, scope.name)]
-        await set_stop_timeout(scope, replaced, options.timeout)
-    response = await scope.client.deploy(request(specs))
-    wanted = {each.name: each for each in specs.services}
+    wanted = {spec.name: spec for spec in specs.services}
+    async with temporary_stop_timeout(scope, wanted, None if settings().dry_run else options.timeout):
+        response = await scope.client.deploy(request(_with_restarts(scope, specs, options)))
     for each in response.actions:
         if each.kind != "service":
             _report(each)
@@ -136,7 +134,6 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
             _report_containers(scope, spec, changed=each.action != "unchanged", forced=forced)
     for text in without_announced(response, risks).warnings:
         note(text)
-    await _orphans(scope, options.remove_orphans)
     if settings().dry_run:
         return []
     await scope.refresh()
@@ -196,27 +193,27 @@ def _without_changes(scope: Scope, specs: StackSpecs) -> StackSpecs:
     return replace(specs, services=services)
 
 
-async def _confirm_removal(scope: Scope, services: Sequence[Service]) -> None:
-    """Say which private paths would fall to another service, and ask at a terminal."""
-    if any(service.spec.domains for service in services):
-        risks = await check_openings(scope.client, removed=[service.id for service in services])
-        confirm_risks(risks, yes=settings().dry_run)
+def _with_restarts(scope: Scope, specs: StackSpecs, options: UpOptions) -> StackSpecs:
+    """Return specs that also replace forced containers and exited dependencies. If that happened after the deploy,
+    a migration's previous run would meanwhile let its dependents start."""
+    wanted = {spec.name: spec for spec in specs.services}
+    awaited = {dependency.service for spec in specs.services for dependency in spec.depends_on}
+    for service in () if options.no_start else scope.services:
+        name, members = service.spec.name, service_containers(service, scope.tasks)
+        reruns = name in awaited and all(container.has_finished for container in members)
+        if members and name in wanted and (reruns or options.forces(name, scope.name)):
+            task = replace(wanted[name].task, force_update=service.spec.task.force_update + 1)
+            wanted[name] = replace(wanted[name], task=task)
+    return replace(specs, services=tuple(wanted.values()))
 
 
-async def _orphans(scope: Scope, remove: bool) -> None:
-
-    found = [each for each in scope.orphans() if not is_one_off(each)]
-    if not found:
-        return
-    if not remove:
-        names = ", ".join(sorted(each.spec.name for each in found))
+async def handle_orphans(scope: Scope, options: UpOptions) -> None:
+    """Warn of orphans, or remove them and wait: a renamed service must not share its volumes with its old self."""
+    orphans = [service for service in scope.orphans() if not is_one_off(service)]
+    if options.remove_orphans:
+        await discard(scope, orphans, options.timeout)
+    elif names := ", ".join(sorted(orphan.spec.name for orphan in orphans)):
         note(f"found orphan services ({names}) for this project: use --remove-orphans to remove them")
-        return
-    await _confirm_removal(scope, found)
-    for orphan in found:
-        if not settings().dry_run:
-            await scope.client.remove("service", orphan.id)
-        report_step("Service", short_name(orphan), "Removed")
 
 
 async def _recreate(
@@ -225,15 +222,11 @@ async def _recreate(
     """After the deploy, recreate the containers that have exited, or all if `options` force that.
 
     `previous` holds the task ids from before the deploy. A service that kept none of those tasks is skipped, because
-    the deploy has already given it new containers.
+    the deploy has already given it new containers. Managers before 0.7.0 ignore `_with_restarts`.
     """
     for service in services:
-        kept = [
-            t
-            for t in scope.tasks
-            if t.service_id == service.id and t.id in previous and up_to_date(service, t)
-        ]
-        if not kept:
+        tasks = (task for task in scope.tasks if task.service_id == service.id and task.id in previous)
+        if not any(up_to_date(service, task) for task in tasks):
             continue
         if options.forces(service.spec.name, scope.name):
             await scope.amend(service, lambda spec: spec, force=True)
@@ -350,7 +343,8 @@ async def discard(
     exited = [
         container.name for container in containers(services, tasks) if not alive(container.task.status.state)
     ]
-    await _confirm_removal(scope, services)
+    if any(service.spec.domains for service in services):  # a private path may fall to another service
+        confirm_risks(await check_openings(scope.client, removed=sorted(ids)), yes=settings().dry_run)
     await _stop_in_order(scope, services, timeout, remove=True)
     if services and not settings().dry_run:
         await wait_until_gone(scope.client, scope.name, services=ids)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Collection, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
 from cli.app import warn
@@ -64,35 +64,28 @@ def startup_status(
     """Classify the services' containers as done, waiting or failed.
 
     A container is done once it has started or, with `healthy`, once it is running and healthy. `completing` names the
-    services that are expected to exit; their containers are also done once they exit with 0. Containers that are being
+    services that are expected to exit; their containers are done only once they exit with 0. Containers that are being
     removed count as waiting until they have stopped.
     """
     done: list[Container] = []
     waiting: list[str] = []
     failed: list[str] = []
     keys: dict[str, object] = {}
+    ready = ("healthy",) if healthy else ("started", "healthy", "exited")
     for service in services:
         current = [c for c in service_containers(service, tasks) if up_to_date(service, c.task)]
+        must_complete = service.spec.name in completing
         for container in current:
-            completed = (
-                service.spec.name in completing
-                and container.task.status.state == TaskState.COMPLETE
-                and not exit_code(container.task)
-            )
+            task = container.task
+            completed = must_complete and task.status.state == TaskState.COMPLETE and not exit_code(task)
             problem = "" if completed else _problem(container, healthy)
             if problem:
                 failed.append(problem)
-            elif completed or stage(container.task) in (
-                ("healthy",) if healthy else ("started", "healthy", "exited")
-            ):
+            elif completed or (not must_complete and stage(task) in ready):
                 done.append(container)
             else:
                 waiting.append(_pending_line(container, now))
-                keys[waiting[-1]] = (
-                    container.name,
-                    container.task.status.state,
-                    change_key(pending_reason(container.task, now)),
-                )
+                keys[waiting[-1]] = (container.name, task.status.state, change_key(pending_reason(task, now)))
         waiting += [f"{service.spec.name}: no container yet"] * max(0, desired_count(service) - len(current))
         leaving = [t for t in tasks if t.service_id == service.id and t.desired_state == TaskState.REMOVE]
         waiting += [
@@ -275,12 +268,13 @@ async def wait_until_started(
                 await scope.refresh()
                 placement.check(scope, ids)
                 awaited = [service for service in scope.services if service.id in ids]
+                dependents = scope.services if healthy else awaited
                 found = startup_status(
                     awaited,
                     scope.tasks,
                     healthy=healthy,
                     now=scope.app.now(),
-                    completing=_depended_on(scope.services, "service_completed_successfully"),
+                    completing=_depended_on(dependents, "service_completed_successfully"),
                 )
                 for container in found.done:
                     if container.name not in reported:
@@ -301,11 +295,10 @@ async def wait_until_started(
                 elif timeout is None and asyncio.get_running_loop().time() - moved >= BLOCKED_TIMEOUT:
                     raise NotStarted("\n".join((reason, *found.waiting)))
                 if asyncio.get_running_loop().time() >= last_progress:
-                    for line in [
-                        each for each in found.waiting if found.keys.get(each, each) not in reported
-                    ]:
-                        reported.add(found.keys.get(line, line))
-                        warn(f"waiting for {line}")
+                    for line in found.waiting:
+                        if (key := found.keys.get(line, line)) not in reported:
+                            reported.add(key)
+                            warn(f"waiting for {line}")
                 await scope.wait_for_change()
     except TimeoutError:
         left = "\n".join(f"  {line}" for line in found.waiting)  # pyright: ignore[reportPossiblyUnboundVariable]
@@ -314,8 +307,28 @@ async def wait_until_started(
 
 async def set_stop_timeout(scope: Scope, ids: Collection[str], grace: float | None) -> None:
     """Replace the stop grace period of the services' current containers, unless `grace` is None."""
-    for task in await on_live_nodes(scope.client, scope.tasks) if grace is not None else ():
-        if task.service_id in ids and stage(task) in ("started", "healthy"):
+    if grace is not None:
+        await _send_stop_timeout(scope, [task for task in scope.tasks if task.service_id in ids], grace)
+
+
+@asynccontextmanager
+async def temporary_stop_timeout(
+    scope: Scope, names: Collection[str], grace: float | None
+) -> AsyncGenerator[None]:
+    """Apply `grace` to the containers of the named services that the block replaces or removes."""
+    try:
+        await set_stop_timeout(scope, [s.id for s in scope.services if s.spec.name in names], grace)
+        yield
+    finally:
+        for service in await scope.client.services(scope.label) if grace is not None else ():
+            tasks = (task for task in await scope.client.tasks(scope.label) if task.service_id == service.id)
+            kept = [t for t in tasks if t.desired_state == TaskState.RUNNING and up_to_date(service, t)]
+            await _send_stop_timeout(scope, kept, None)
+
+
+async def _send_stop_timeout(scope: Scope, tasks: Sequence[Task], grace: float | None) -> None:
+    for task in await on_live_nodes(scope.client, tasks):
+        if stage(task) in ("started", "healthy"):
             with suppress(NotFound):
                 await node_client.ask(scope.client, StopLike(task=task.id, timeout=grace), node=task.node_id)
 

@@ -51,7 +51,7 @@ async def start(client: Client, task: Task) -> bool:
     if newest is None or not newest.held:
         raise Conflict(
             f"container {task.name} belongs to the service {task.service_name}: "
-            "the service starts its containers automatically"
+            "the service starts its containers automatically, or with `pyswarm compose start` in a project"
         )
     service = await client.release_replica(task)
     successor = last_made(await tasks_in_slot(client, task))

@@ -344,7 +344,9 @@ def _deploy_service(tx: Transaction, spec: ServiceSpec) -> DeployAction:
     if found.retiring:
         found = replace(found, retiring=False)
         tx.put(found)
-    spec = replace(spec, task=replace(spec.task, force_update=found.spec.task.force_update))
+    # Only `compose up` raises the counter, to replace containers in the same transaction as its other changes.
+    if not is_project_service(spec) or spec.task.force_update < found.spec.task.force_update:
+        spec = replace(spec, task=replace(spec.task, force_update=found.spec.task.force_update))
     if (changed := changed_service(tx, found, with_stored_count(found, spec))) is not found:
         if not is_project_service(spec):
             for volume in replica_volumes.project_records(tx.view, found):

@@ -266,7 +266,7 @@ def test_progress_counts_done_waiting_and_failed_containers(project: Project, sp
     )
     once = {web.spec.name}
     found = compose_wait.startup_status([web], [up, ended], healthy=True, now=100.0, completing=once)
-    assert (len(found.done), found.failed) == (2, ()), "a service that others wait to complete may exit"
+    assert (len(found.done), found.failed) == (1, ()), "a service that others wait to complete must exit"
     ended = replace(ended, status=replace(ended.status, exit_code=3))
     found = compose_wait.startup_status([web], [up, ended], healthy=True, now=100.0, completing=once)
     assert found.failed == ("container shop-web-2 exited (3)",)

@@ -37,7 +37,7 @@ def act_as_agent(manager, done):
                 now, command = time.time(), task.spec.container.args
                 status = TaskStatus(state=state, container_id=task.id, started_at=now, timestamp=now)
                 if command and state == TaskState.RUNNING:
-                    code = int(command[-1])
+                    code = manager.exit_code or int(command[-1])
                     status = replace(
                         status, state=TaskState.FAILED if code else TaskState.COMPLETE, exit_code=code
                     )
@@ -58,6 +58,7 @@ def shop(tmp_path, monkeypatch):
             "task.restart": {},
         }
         manager.stopping, done = [], threading.Event()
+        manager.exit_code = None
         agent = threading.Thread(target=act_as_agent, args=(manager, done))
         agent.start()
         try:
@@ -133,3 +134,64 @@ def test_an_edited_secret_takes_effect(shop, command, name):
 def test_pull_always_includes_an_image_that_can_be_built(shop):
     shop("compose", "--profile", "built", "create", "--pull", "always", "built")
     assert "image.pull" in dict(shop.played.asked)
+
+
+def write_services(*services):
+    Path("compose.yml").write_text("\n  ".join(("name: shop\nservices:", *services)))
+
+
+def container_spec(shop, name):
+    return shop.objects(
+        lambda view: next(s for s in view.services() if name in s.spec.name)
+    ).spec.task.container
+
+
+@pytest.mark.parametrize(("image", "flag"), [("new", "-d"), ("old", "-d"), ("old", "--wait")])
+def test_up_waits_for_a_repeated_migration(shop, image, flag):
+    migrate = "migrate: {image: a, command: exit 0}"
+    app = "app: {image: old, depends_on: {migrate: {condition: service_completed_successfully}}}"
+    write_services(migrate, app)
+    shop("compose", "up", "-d")
+    shop.exit_code = 1
+    write_services(migrate, app.replace("old", image))
+    assert "migrate-1" in shop("compose", "up", flag, code=1).stderr.splitlines()[-1]
+    started = shop.objects(lambda view: [task for task in view.tasks() if task.status.started_at])
+    assert "new:latest" not in {task.spec.container.image for task in started}
+
+
+def test_orphans_are_gone_before_their_successor_starts(shop):
+    write_services("renamed: {image: db}")
+    steps = shop("compose", "up", "-d", "--remove-orphans").stderr
+    assert steps.index("shop-db-1  Removed") < steps.index("shop-renamed-1")
+
+
+def test_run_needs_neither_health_nor_an_optional_dependency(shop):
+    write_services(
+        "tool: {image: a, profiles: [tools]}",
+        "app: {image: a, depends_on: {tool: {condition: service_started, required: false}}}",
+    )
+    shop("compose", "run", "-d", "--remove-orphans", "app")
+    assert container_spec(shop, "-run-").healthcheck.test == ("NONE",)
+    assert not tasks(shop, "db")
+
+
+@pytest.mark.parametrize("command", ["up -d", "up -d --no-deps", "run -d"])
+def test_volumes_from_shares_anonymous_volumes(shop, command):
+    write_services("db: {image: db, volumes: [/data]}", "backup: {image: a, volumes_from: ['db:ro']}")
+    shop("compose", *command.split(), "backup")
+    (owned,), (shared,) = container_spec(shop, "shop_db").mounts, container_spec(shop, "backup").mounts
+    assert shared.read_only and shared.source == owned.source.replace("{{.Task.Slot}}", "1")
+
+
+def test_an_exit_aborts_despite_a_restart_policy(shop):
+    write_services("test: {image: a, command: exit 3, restart: always}")
+    shop("compose", "up", "--exit-code-from", "test", code=3)
+
+
+def test_a_kept_container_does_not_keep_the_timeout_of_up(shop):
+    kept = tasks(shop, "web")
+    shop("compose", "up", "-d", "-t", "0", "--scale", "web=3")
+    timeouts = {
+        args["task"]: args.get("timeout") for verb, args in shop.played.asked if verb == "task.stopping"
+    }
+    assert [timeouts.get(id) for id in kept] == [None, None]
