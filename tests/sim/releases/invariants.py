@@ -63,8 +63,19 @@ def _check_made_from(stack: StackModel, step: Step, request: Request) -> None:
     assert project is not None
     web = Version(f"{project.code}-{stack.name}", frozenset({f"STAGE={stack.name}"}), project.config)
     require("identity", versions["web"] == web, f"{request.user} made {web}, and got {versions['web']}")
-    api = map(Version, request.api_images if project.api_tag == "latest" else [project.api_tag])
+    images = set(request.api_images if project.api_tag == "latest" else [project.api_tag])
+    if request.kind == "git" and project.api_tag == "latest" and images & _undone_api_images(stack):
+        images.add(step.before.versions["api"].image)  # only a user retries an image
+    api = map(Version, images)
     require("identity", versions["api"] in api, f"{request.user} did not ask for api {versions['api']}")
+
+
+def _undone_api_images(stack: StackModel) -> set[str]:
+    return {
+        step.before.versions["api"].image
+        for step in stack.steps
+        if step.request and step.request.kind in ("undo", "rollback") and "api" in step.changed
+    }
 
 
 def _check_overwrites_nothing_later(stack: StackModel, step: Step, request: Request) -> None:
