@@ -74,44 +74,54 @@ class Images:
         pinned_before = {spec.name: _previous_pin(spec, services.get(spec.name)) for spec in specs}
         wanted = {_key(spec) for spec in specs if _must_pin(spec, resolve, pinned_before[spec.name])}
         explicit = {_key(spec) for spec in specs if _has_new_digest(spec, services.get(spec.name))}
-        answers = await self._resolve_all(sorted(wanted | explicit), to_build)
-        found = {key: answer for key, answer in answers.items() if not isinstance(answer, PyswarmError)}
-        needed = sorted(key for key in wanted if key[0] not in to_build)
-        failures = {key: error for key in needed if isinstance(error := answers[key], PyswarmError)}
+        answers = await self._resolve_all(sorted(wanted | explicit), to_build, _with_policy(specs, "never"))
+        resolved = {key: answer for key, answer in answers.items() if not isinstance(answer, PyswarmError)}
+        needed = {key: answers[key] for key in sorted(wanted) if key[0] not in to_build}
+        failures = {key: error for key, error in needed.items() if isinstance(error, PyswarmError)}
         kept_pins = pinned_before if keep or resolve == "changed" else {}
         await self._refuse_missing([spec for spec in specs if not kept_pins.get(spec.name)], failures)
-        warnings = [
-            reason(Code.IMAGE_UNRESOLVED, image=image, detail=answer)
-            for (image, _), answer in failures.items()
-        ]
-        warnings += [
-            reason(Code.ERROR, detail=text) for answer in found.values() if (text := answer.get("warning"))
-        ]
-        always = {_key(spec) for spec in specs if spec.task.container.pull_policy == "always"}
-        for image, _ in sorted(always.intersection(needed, found)):
-            if not isinstance(await self._last_build(image), PyswarmError):
-                text = f"image {image} is not pulled, because it was built or loaded here: use `image pull`"
-                warnings.append(reason(Code.ERROR, detail=text))
+        warnings = [warning async for warning in self._explain(needed, _with_policy(specs, "always"))]
         results: list[ServiceSpec] = []
         for spec in specs:
-            answer = found.get(_key(spec))
-            pin = answer["pinned"] if answer and _key(spec) in wanted else kept_pins.get(spec.name, "")
-            current = pinned_before[spec.name]
-            if answer and _key(spec) in needed and current and pin != current:
-                service = services[spec.name]
-                if await self._controller.read(partial(_is_leftover, answer, service)):
-                    pin, text = (
-                        current,
-                        f"service {spec.name} keeps its image, which was deployed after {pin}",
-                    )
-                    warnings.append(reason(Code.ERROR, detail=text))
-                elif service.spec.task.built_image and not spec.task.built_image:
-                    warnings.append(reason(Code.ERROR, detail=f"{pin} replaces the build of {spec.name}"))
+            answer, pin = resolved.get(_key(spec)), kept_pins.get(spec.name, "")
+            if answer and _key(spec) in wanted and answer["pinned"] != pin:
+                pin, text = await self._choose_pin(answer, spec, services[spec.name] if pin else None)
+                warnings += [reason(Code.ERROR, detail=text)] if text else []
             platforms = answer.get("platforms", ()) if answer else ()
             results.append(_with_platforms(_with_pin(spec, pin), services.get(spec.name), platforms))
         changed = [spec for spec in results if _has_new_digest(spec, services.get(spec.name))]
         await self._controller.read(lambda view: _refuse_unsupported_platforms(changed, view.nodes()))
         return results, warnings
+
+    async def _explain(
+        self, answers: Mapping[Key, Resolved | PyswarmError], always: Collection[Key]
+    ) -> AsyncIterator[Reason]:
+        """Yield a warning for each lookup that failed, or that skipped the registry despite `pull_policy: always`."""
+        for (image, auth), answer in answers.items():
+            if isinstance(answer, PyswarmError):
+                yield reason(Code.IMAGE_UNRESOLVED, image=image, detail=answer)
+            elif text := answer.get("warning"):
+                yield reason(Code.ERROR, detail=text)
+            elif (image, auth) in always and answer.get("created"):  # 0 in a registry's answer
+                text = f"image {image} is not pulled, because it was built or loaded here: use `image pull`"
+                yield reason(Code.ERROR, detail=text)
+
+    async def _choose_pin(
+        self, answer: Resolved, spec: ServiceSpec, service: Service | None
+    ) -> tuple[str, str | None]:
+        """Return the image to run, and any warning. `service` is given if it may keep its current image."""
+        if service and answer.get(
+            "warning"
+        ):  # the registry failed, so an older copy must not stand in for it
+            current = service.spec.task.container.image
+            build = await self._last_build(current)
+            deployed_at = await self._controller.read(partial(_deployed_at, service))
+            if answer["created"] <= (deployed_at if isinstance(build, PyswarmError) else build["created"]):
+                return current, f"service {spec.name} keeps its image, which is newer than {answer['pinned']}"
+        drops_build = service and service.spec.task.built_image and not spec.task.built_image
+        return answer[
+            "pinned"
+        ], f"{answer['pinned']} replaces the build of {spec.name}" if drops_build else None
 
     async def newest(self, specs: Sequence[ServiceSpec]) -> list[ServiceSpec]:
         """Pin specs that share a tag to its current digest. There is one lookup, since the tag may move between two.
@@ -174,12 +184,12 @@ class Images:
         return False
 
     async def _resolve_all(
-        self, keys: Sequence[Key], to_build: Collection[str]
+        self, keys: Sequence[Key], to_build: Collection[str], never_pulled: Collection[Key]
     ) -> Mapping[Key, Resolved | PyswarmError]:
         calls = _limited(
             partial(self._last_build, image)
             if image.partition("@")[0] in to_build
-            else partial(self._resolve, image, auth)
+            else partial(self._resolve, image, auth, (image, auth) in never_pulled)
             for image, auth in keys
         )
         return dict(zip(keys, await asyncio.gather(*calls), strict=True))
@@ -187,37 +197,33 @@ class Images:
     async def _last_build(self, image: str) -> Resolved | PyswarmError:
         """Resolve an image name to the newest image built under it on any manager, without asking a registry."""
         request = ResolveImage(reference=image, built=True)
-        return await self._newest_build(image) or await self.ask_node("", request, BUILT_TIMEOUT)
+        builds = await self._ask_managers(request)
+        return builds[0][1] if builds else await self.ask_node("", request, BUILT_TIMEOUT)
 
-    async def _resolve(self, image: str, auth: str) -> Resolved | PyswarmError:
-        """Resolve an image name to a digest. The newest image built under this name on any manager wins; if there is
-        none, the leader's node asks the registry."""
-        request = ResolveImage(reference=image, auth=auth)
-        return await self._newest_build(image) or await self.ask_node("", request, RESOLVE_TIMEOUT)
+    async def _resolve(self, image: str, auth: str, local: bool = False) -> Resolved | PyswarmError:
+        """Resolve an image name to a digest. The image that last got this name on any manager wins if it is a build,
+        or with `local`. Otherwise the registry is asked."""
+        copies = await self._ask_managers(ResolveImage(reference=image, built=True, local=True))
+        if copies and (local or copies[0][1].get("built", True)):
+            return copies[0][1]
+        # If a pull has superseded a build, the leader's node might still answer with that build.
+        node_id = copies[0][0] if any(copy.get("built", True) for _, copy in copies) else ""
+        return await self.ask_node(
+            node_id, ResolveImage(reference=image, auth=auth, local=local), RESOLVE_TIMEOUT
+        )
 
-    async def _newest_build(self, image: str) -> Resolved | None:
-        """Return the newest image with this name that was built on a manager's node, if any.
-
-        All managers are asked, because a build runs on whichever manager the user is connected to.
-
-        Returns None if there is only one manager. That manager is the leader, whose node the callers ask anyway.
-        """
-
-        def managers(view: View) -> list[str]:
-            return [id for id in _ready(view) if (node := view.get(Node, id)) and node.manager_status]
-
-        nodes = await self._controller.read(managers)
+    async def _ask_managers(self, request: ResolveImage) -> list[tuple[str, Resolved]]:
+        """Return the node id and answer of each manager that has the image, newest first. A build or pull runs on
+        whichever manager the user is connected to. A sole manager is skipped, since the callers ask its node anyway."""
+        nodes = await self._controller.read(
+            lambda view: sorted(n.id for n in view.nodes() if n.manager_status and view.is_ready(n.id))
+        )
         if len(nodes) < 2:
-            return None
-        request = ResolveImage(reference=image, built=True)
-        answers = await self._ask_nodes([(node, request) for node in nodes], BUILT_TIMEOUT)
-        builds = (answer for answer in answers if not isinstance(answer, PyswarmError))
-        return max(builds, key=lambda build: (build["created"], build["pinned"]), default=None)
-
-    async def _ask_nodes(
-        self, requests: Sequence[tuple[str, NodeRequest[Answer]]], seconds: float
-    ) -> Sequence[Answer | PyswarmError]:
-        return await asyncio.gather(*_limited(partial(self.ask_node, *each, seconds) for each in requests))
+            return []
+        answers = await asyncio.gather(*(self.ask_node(id, request, BUILT_TIMEOUT) for id in nodes))
+        pairs = zip(nodes, answers, strict=True)
+        copies = [(id, answer) for id, answer in pairs if not isinstance(answer, PyswarmError)]
+        return sorted(copies, key=lambda copy: (copy[1]["created"], copy[1]["pinned"]), reverse=True)
 
     async def ask_node(
         self, node_id: str, request: NodeRequest[Answer], seconds: float
@@ -287,14 +293,13 @@ def _previous_pin(spec: ServiceSpec, service: Service | None) -> str:
     return current if "@" in current and "@" not in image and current.partition("@")[0] == image else ""
 
 
-def _is_leftover(answer: Resolved, service: Service, view: View) -> bool:
-    """Return whether a node's copy from before the last deploy or rollback stands in for a registry or the service's
-    build. A later copy was built or loaded to be run."""
+def _deployed_at(service: Service, view: View) -> float:
     live = (task for task in view.tasks_of_service(service.id) if task.status.state == TaskState.RUNNING)
-    deployed_at = min([service.meta.updated_at, *(task.meta.created_at for task in live)])
-    named_at = answer.get("created", 0.0)  # 0 in a registry's answer
-    stands_in = bool(answer.get("warning") or (service.spec.task.built_image and named_at))
-    return stands_in and named_at <= deployed_at
+    return min([service.meta.updated_at, *(task.meta.created_at for task in live)])
+
+
+def _with_policy(specs: Iterable[ServiceSpec], policy: str) -> set[Key]:
+    return {_key(spec) for spec in specs if spec.task.container.pull_policy == policy}
 
 
 def marked_as_built(spec: ServiceSpec, built: Collection[str]) -> ServiceSpec:
@@ -310,9 +315,7 @@ def marked_as_built(spec: ServiceSpec, built: Collection[str]) -> ServiceSpec:
 
 
 def _with_pin(spec: ServiceSpec, image: str) -> ServiceSpec:
-    if not image:
-        return spec
-    return with_container(spec, image=image)
+    return with_container(spec, image=image) if image else spec
 
 
 def _has_new_digest(spec: ServiceSpec, service: Service | None) -> bool:

@@ -184,14 +184,13 @@ def _pack_context(request: BuildImage, extra_contexts: Sequence[tuple[str, Path]
 
 
 def _dockerfile(request: BuildImage) -> tuple[str, Path | None]:
-    """Return the Dockerfile's name in the context ("" for the default), and its path if it is outside the
-    context."""
-    context_dir, path = Path(request.context), Path(request.dockerfile)
+    """Return the Dockerfile's name in the context ("" for the default), and its path if it is outside or a link."""
     if not request.dockerfile or request.dockerfile_inline:
         return "", None
-    inside = path if path.is_absolute() else (context_dir / path if (context_dir / path).exists() else path)
-    if not inside.is_file():
-        raise Invalid(f"unable to evaluate the Dockerfile: {inside} does not exist")
-    if not inside.resolve().is_relative_to(context_dir.resolve()):
-        return ".pyswarm.Dockerfile", inside.absolute()
-    return inside.resolve().relative_to(context_dir.resolve()).as_posix(), None
+    context_dir = Path(request.context).resolve()
+    path = context_dir / request.dockerfile
+    if not path.is_file():
+        raise Invalid(f"unable to evaluate the Dockerfile: {path} does not exist")
+    if path.is_symlink() or not path.resolve().is_relative_to(context_dir):
+        return ".pyswarm.Dockerfile", path  # not resolved, since a link's ignore file is beside the link
+    return path.resolve().relative_to(context_dir).as_posix(), None

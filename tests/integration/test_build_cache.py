@@ -16,8 +16,9 @@ from deployer.builds import images as deploy_images
 from deployer.builds.context_sync import LocalContext
 from node_agent.images.assembly import Images
 from node_agent.images.store.program import Buildah
-from pyswarm.api.node_commands import BuildImage
+from pyswarm.api.node_commands import BuildImage, ResolveImage, build_secret
 from pyswarm.errors import Invalid
+from pyswarm.remote import node_client
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, link_to, open_images
 from tests.integration.registry_front import serving
@@ -243,4 +244,40 @@ async def test_a_build_that_stands_in_for_a_registry_has_a_warning(lab: Lab, ima
         name = f"127.0.0.1:{server.server_port}/app"
         await build_from_client(lab, images, _request(lab, SHELL, name))
         pin = await images.transfer.lookups.pin(name)
+        local = await node_client.ask(
+            link_to(images, lab.paths).client, ResolveImage(reference=name, local=True)
+        )
+    assert local["digest"] == pin.digest and not local.get("warning")
     assert "may be out of date" in pin.warning and pin.named_at
+
+
+@pytest.mark.parametrize("mirrored", [True, False])
+async def test_a_linked_dockerfile_has_its_own_ignore_file(lab, images, tmp_path, monkeypatch, mirrored):
+    monkeypatch.setattr(LocalContext, "can_be_mirrored", mirrored)
+    (context := tmp_path / "sources").mkdir()
+    (context / "real").write_text("FROM scratch\nCOPY . /s\n")
+    (context / "Dockerfile").symlink_to("real")
+    (context / "Dockerfile.dockerignore").write_text(".env")
+    (context / ".env").touch()
+    await build_from_client(
+        lab, images, BuildImage(context=str(context), dockerfile="Dockerfile", tags=("app",))
+    )
+    root = await images.for_tasks.mount(await images.for_tasks.ensure("app", "never", ""))
+    assert (root / "s/real").exists() and not (root / "s/.env").exists()
+
+
+async def test_the_dockerfile_is_relative_to_the_context(lab, images, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("api").mkdir()
+    Path("Dockerfile").write_text("FROM scratch\nCOPY . /\n")
+    request = BuildImage(context="api", dockerfile="Dockerfile", tags=("app",))
+    with pytest.raises(Invalid, match="api/Dockerfile does not exist"):
+        await build_from_client(lab, images, request)
+    Path("Dockerfile").rename("api/Dockerfile")
+    assert await build_from_client(lab, images, request)
+
+
+async def test_a_secret_is_named_after_its_target(lab, images):
+    text = f"{SHELL}\nRUN --mount=type=secret,target=/.npmrc read v </.npmrc; echo $v >/out\n"
+    await build_from_client(lab, images, _request(lab, text, secrets=(build_secret(".npmrc", b"x"),)))
+    assert await _file(images, "out") == "x\n"

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.store.library import Library
 from node_agent.images.store.mounts import Holders
-from node_agent.images.transfer.lookup import Lookups, Pin
+from node_agent.images.transfer.lookup import Lookups
 from node_agent.images.transfer.pull import Pulls
 from node_agent.images.transfer.push import Pushes
 from node_agent.threads import in_thread
@@ -61,13 +61,11 @@ class RegistryCommands:
 
     async def _resolve(self, request: ask.ResolveImage, exchange: Exchange) -> ask.Resolved:
         reference = request.reference
-        if request.built:
-            found = await in_thread(self._lookups.built_here, reference)
-            if found is None:
-                raise NotFound(f"no image {reference} was built on this node")
-            pin = Pin(found[0], named_at=found[1])
-        else:
-            pin = await self._lookups.pin(reference, request.auth)
+        build = await in_thread(self._lookups.built_here, reference)
+        pin = build or (await in_thread(self._lookups.pin_local, reference) if request.local else None)
+        if pin is None and request.built:
+            raise NotFound(f"no image {reference} was built on this node")
+        pin = pin or await self._lookups.pin(reference, request.auth)
         pinned = f"{tagged(reference.partition('@')[0])}@{pin.digest}"
         platforms = list(await self._lookups.platforms(pinned, request.auth))
         return {
@@ -76,6 +74,7 @@ class RegistryCommands:
             "created": pin.named_at,
             "platforms": platforms,
             "warning": pin.warning,
+            "built": build is not None,
         }
 
     async def _locate(self, request: ask.LocateImages, exchange: Exchange) -> ask.Located:

@@ -6,7 +6,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from node_agent.images.store.auth import Credentials, decode_header
@@ -55,17 +55,23 @@ class Lookups:
         if wanted.digest:
             return Pin(wanted.digest)
         if built := await in_thread(self.built_here, reference):
-            return Pin(built[0], named_at=built[1])
+            return built
         try:
             return Pin(
                 await asyncio.to_thread(self._library.registry(wanted, decode_header(auth)).digest, wanted)
             )
         except PyswarmError as error:
-            if (local := self._library.store.find(reference)) is None:
+            if (local := await in_thread(self.pin_local, reference)) is None:
                 raise
-            digest = self._library.origins.digest(local, wanted)
-            named_at = await in_thread(self._library.names.since, local, wanted.made_name)
-            return Pin(digest, f"image {reference} may be out of date, because {error}", named_at)
+            return replace(local, warning=f"image {reference} may be out of date, because {error}")
+
+    def pin_local(self, reference: str) -> Pin | None:
+        """Resolve a tag to this node's image with that name, if any."""
+        image, wanted = self._library.store.find(reference), parse(reference)
+        if image is None or wanted.digest:
+            return None
+        named_at = max(self._library.names.since(image, name) for name in wanted.local_names)
+        return Pin(self._library.origins.digest(image, wanted), named_at=named_at)
 
     async def platforms(self, reference: str, auth: str = "") -> Sequence[str]:
         """Return the node platforms, such as `linux/amd64`, that can run an image.
@@ -111,20 +117,14 @@ class Lookups:
         manifest = await asyncio.to_thread(registry.manifest, pinned)
         return manifest, await asyncio.to_thread(registry.platforms, pinned, manifest)
 
-    def built_here(self, reference: str) -> tuple[str, float] | None:
-        """Return the digest of the image `reference` and the time at which the image was tagged with that name.
-
-        Returns None unless this node has the image and it was built in the cluster, as opposed to pulled from a
-        registry.
-        """
+    def built_here(self, reference: str) -> Pin | None:
+        """Resolve a reference to this node's image, if that was built in the cluster and not pulled from a registry."""
         built, wanted = self._library.store.find(reference), parse(reference)
         if built is None or not made_here(
             built, wanted, self._library.store.manifests(built) if wanted.digest else None
         ):
             return None
-        if wanted.digest:
-            return wanted.digest, built.created
-        return self._library.origins.digest(built, wanted), self._library.names.since(built, wanted.made_name)
+        return Pin(wanted.digest, named_at=built.created) if wanted.digest else self.pin_local(reference)
 
     async def locate(self, references: Sequence[str]) -> Located:
         """Return which of these images of revisions are in the store."""

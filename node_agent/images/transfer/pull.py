@@ -196,6 +196,7 @@ class Pulls:
         if image is None:
             raise Invalid(absent(reference, "always"))
         await self._library.origins.note(image.id, wanted.repository, digest)
+        await self._library.names.given(wanted.pull_name)
         return Pulled(image.id, digest, before is None or before.id != image.id)
 
     async def _pull(

@@ -140,6 +140,7 @@ class Resolved(TypedDict):
     """The platforms (`os/architecture`) that can run the image; empty if unknown. Agents before 0.3.0 send neither this
     nor `warning`."""
     warning: NotRequired[str]
+    built: NotRequired[bool]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -149,6 +150,8 @@ class ResolveImage(NodeRequest[Resolved]):
     auth: str = ""
     built: bool = False
     """Resolve the image only if it was built in the cluster. The result's `created` is then its build time."""
+    local: bool = False
+    """Accept any image that has this name on the node, as if it were a build. Agents before 0.7.0 ignore this."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

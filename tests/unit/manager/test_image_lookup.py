@@ -14,7 +14,7 @@ from manager import image_lookup
 from manager.image_lookup import Images, marked_as_built
 from pyswarm.api import DeployRequest, NodeCommand, NodeReply
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
-from pyswarm.objects import NodeState, NodeStatus, Service, Task, TaskState
+from pyswarm.objects import ManagerStatus, NodeState, NodeStatus, Service, Task, TaskState
 from pyswarm.specs import ContainerSpec, Placement, Platform, ServiceSpec, TaskSpec, with_container
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader import Leader, leading, node, task
@@ -244,20 +244,63 @@ async def test_a_dry_run_of_a_deploy_that_skips_its_builds_asks_the_registry(mon
 async def test_pull_policy_always_warns_of_a_built_image() -> None:
     spec = ServiceSpec(name="web", task=TaskSpec(container=ContainerSpec(image="app", pull_policy="always")))
     async with leading(objects=[ready("n1")]) as leader:
-        _, (warning,) = await Images(leader.controller, Nodes(NEW)).pinned([spec], "always")
+        nodes = Nodes(NEW)
+        nodes.extra = {"created": 1.0}
+        _, (warning,) = await Images(leader.controller, nodes).pinned([spec], "always")
     assert "is not pulled" in warning.text
 
 
+def answering(answer):
+    """Return fake agents that reply with `answer(node id, question)`, where None means that there is no such image."""
+
+    async def nodes(messages, peer):
+        command = await anext(messages)
+        if result := answer(command.node, json.loads(command.args)):
+            yield NodeReply(kind="result", text=json.dumps(result))
+        else:
+            yield NodeReply(kind="error", text="no such image", error_class="NotFound")
+
+    return nodes
+
+
 @pytest.mark.parametrize(
-    ("built", "warning", "age", "digest"),
-    [([], "outage", 1, OLD), ([], "outage", -1, NEW), (["app:1"], "", 1, OLD), (["app:1"], "", -1, NEW)],
+    ("keep", "warning", "age", "build_age", "digest"),
+    [
+        (True, "outage", 2, None, OLD),
+        (True, "outage", -2, None, NEW),
+        (True, "outage", 2, 1, OLD),
+        (True, "outage", 2, 3, NEW),
+        (True, "", 2, 1, NEW),
+        (False, "outage", 2, None, NEW),
+    ],
 )
-async def test_only_a_later_local_copy_replaces_the_deployed_image(built, warning, age, digest) -> None:
-    deployed = Service(id="s1", spec=marked_as_built(web(f"app:1@{OLD}"), built))
+async def test_only_a_deploy_whose_registry_fails_rejects_an_older_copy(
+    keep, warning, age, build_age, digest
+):
+    deployed = Service(id="s1", spec=marked_as_built(web(f"app:1@{OLD}"), ["app:1"]))
     async with leading(objects=[deployed, ready("n1")]) as leader:
         stored = await leader.controller.read(lambda view: view.get(Service, "s1"))
         assert stored is not None
-        nodes = Nodes(NEW)
-        nodes.extra = {"warning": warning, "created": stored.meta.updated_at - age}
-        image, warnings = await pinned(leader, nodes, "app:1", keep=True)
-    assert image == f"app:1@{digest}" and warnings
+        copy = {"pinned": f"app:1@{NEW}", "warning": warning, "created": stored.meta.updated_at - age}
+        build = build_age and {"created": stored.meta.updated_at - build_age}
+        nodes = answering(lambda _, question: build if question.get("built") else copy)
+        (spec,), _ = await Images(leader.controller, nodes).pinned([web("app:1")], "always", keep=keep)
+    assert spec.task.container.image == f"app:1@{digest}"
+
+
+@pytest.mark.parametrize(
+    ("pulled_at", "policy", "source"), [(1, "", "build"), (3, "", "registry"), (3, "never", "pull")]
+)
+async def test_the_last_build_or_pull_on_any_manager_wins(pulled_at, policy, source):
+    def answer(node_id, question):
+        if node_id != "n2":
+            return {"pinned": "app@build", "created": 2}
+        if question.get("local"):
+            return {"pinned": "app@pull", "created": pulled_at, "built": False}
+        return None if question.get("built") else {"pinned": "app@registry", "created": 0}
+
+    managers = [replace(ready(id), manager_status=ManagerStatus()) for id in ("n1", "n2")]
+    async with leading(objects=managers) as leader:
+        images = Images(leader.controller, answering(answer))
+        (spec,), _ = await images.pinned([with_container(web("app"), pull_policy=policy)], "always")
+    assert spec.task.container.image == f"app@{source}"

@@ -102,6 +102,8 @@ def _fields(text: str, stage: Stage) -> dict[str, str]:
     fields = {name: stage.expand(value) for name, value in {"type": "bind", **mount_fields(text)}.items()}
     if "target" in fields:
         fields["target"] = posixpath.normpath(posixpath.join(stage.working_dir, fields["target"]))
+    if fields["type"] == "secret" and not fields.get("id"):
+        fields["id"] = posixpath.basename(fields.get("target", ""))
     if fields.get("required") == "":
         fields["required"] = "true"
     if fields["type"] == "cache" and fields.get("sharing") == "private":
@@ -152,7 +154,6 @@ def _secret_variable(name: str, fields: dict[str, str]) -> tuple[str, str]:
     if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", name):
         raise Invalid(f"RUN --mount=type=secret: env={name} is not a valid variable name")
     file = SECRET_VARIABLE + name
-    id = fields.get("id") or fields.get("target", "").rpartition("/")[2]
     read = f'{name}="$(cat {file}; echo .)"; export {name}="${{{name}%.}}"'
-    mount = mount_flag({**fields, "id": id, "target": file, "mode": "0444"})
+    mount = mount_flag({**fields, "target": file, "mode": "0444"})
     return mount, f"if [ -e {file} ]; then {read}; fi 2>/dev/null; "

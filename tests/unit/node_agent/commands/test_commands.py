@@ -45,6 +45,9 @@ class Images:
     async def pull(self, reference: str, *, auth: str, progress: Any) -> None:
         raise NotFound(reference)
 
+    def built_here(self, reference: str) -> None:
+        return None
+
     async def pin(self, reference: str, auth: str) -> Pin:
         return Pin("sha256:" + "0" * 64)
 

@@ -54,7 +54,7 @@ RELEASED = {
     "image.prune": "all before labels without keep",
     "image.pull": "reference auth platform bars",
     "image.push": "reference auth bars",
-    "image.resolve": "reference auth built",
+    "image.resolve": "reference auth built local",
     "image.rm": "references force",
     "image.save": "reference",
     "image.search": "term limit auth",
