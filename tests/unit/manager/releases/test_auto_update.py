@@ -113,7 +113,7 @@ def test_the_users_of_a_tag_are_due_together(swarm):
 def test_an_image_that_failed_with_another_is_deployed_with_its_fix(swarm, project, monkeypatch):
     versions = {"app": 1, "api": 1}
 
-    async def resolve(image, auth):
+    async def resolve(image, auth, local=False):
         name = image.partition(":")[0]
         return {"pinned": pinned(versions[name]).replace("app", name)}
 
