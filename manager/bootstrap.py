@@ -112,7 +112,11 @@ def records_in_place(config: NodeConfig, backup: Backup, unlock_key: str, now: f
     if cluster is None or node is None or not backup.seal_keys:
         raise Invalid(f"the backup is from another cluster, or from before this node joined: {fix}")
     pair = pki.KeyPair(config.cert("node.pem"), config.cert("node.key"))
-    if tls_check.handshake_error(pair, trust.trust_of(cluster.root_ca).encode()):
+    roots = trust.trust_of(cluster.root_ca)
+    # A retired root passes the handshake, because the node's certificate still has the cross-signed chain.
+    if not set(pki.load_certificates(roots)) <= set(pki.load_certificates(config.cert("ca.pem"))):
+        raise Invalid(f"the backup would bring back a root CA that has since been replaced: {fix}")
+    if tls_check.handshake_error(pair, roots):
         raise Invalid(f"the backup's root CA does not accept this node's certificate: {fix}")
     sealed_key = Sealer(*backup.seal_keys).seal(lock.parse(unlock_key)) if unlock_key else b""
     cluster = replace(cluster, spec=replace(cluster.spec, autolock=bool(unlock_key)), unlock_key=sealed_key)

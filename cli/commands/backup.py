@@ -220,7 +220,7 @@ def _manager_config() -> NodeConfig:
     from pyswarm.host import nodeconfig
 
     app = current_app()
-    if not app.is_local:
+    if not app.is_local and app.host != f"unix://{app.socket}":
         if not (app.state_dir / "node.json").exists():
             raise Conflict(
                 f"`backup` needs a manager's files, which {app.cluster_description} cannot provide: "

@@ -141,8 +141,8 @@ def restore(
                 force=force,
             )
         show_warning(
-            "users and domains are as in the backup, so access that was withdrawn since is back: check "
-            "`pyswarm user ls` and `pyswarm domain ls`"
+            "users, domains and join tokens are as in the backup, so access that was withdrawn since is back: check "
+            "`pyswarm user ls` and `pyswarm domain ls`, and rotate any leaked join token again"
         )
         click.echo(f"Swarm restored: current node ({config.node_id}) is now its manager.")
         return

@@ -201,7 +201,8 @@ def _manager_leave_error(config: NodeConfig) -> str:
         return f"the cluster rejects this manager, which needs `--force` to leave: {problem.text}"
     text = "you are attempting to leave the swarm on a node that is participating as a manager. "
     if (others := asyncio.run(_other_managers(config))) is None:
-        return text + "The managers cannot be reached to check the quorum: use `--force` to leave anyway"
+        text += "The managers cannot be reached to check the quorum: run `pyswarm unlock` if they are locked"
+        return text + ", or use `--force` to leave anyway. On the last manager, that erases the swarm's state"
     if not others:
         return text + (
             "Removing the last manager erases all current state of the swarm. Use `--force` to leave anyway"

@@ -100,7 +100,7 @@ def check_quorum_without(view: View, leaving: Node) -> None:
     if others and (leaving.manager_status is None or not leaving.manager_status.raft_id):
         return  # it is not a Raft member (yet)
     if not remaining:
-        raise Conflict(f"node {name} is the last manager of the cluster: promote another node first")
+        raise Conflict(f"node {name} is the last manager of the cluster: promote another, and let it join")
     reachable = [
         n for n in remaining if n.manager_status is not None and n.manager_status.reachability == "reachable"
     ]

@@ -10,6 +10,8 @@ import ssl
 import tempfile
 from pathlib import Path
 
+from cryptography import x509
+
 from pyswarm.errors import Invalid
 from pyswarm.transport import pki
 
@@ -60,6 +62,12 @@ def handshake_error(pair: pki.KeyPair, trust: bytes | str, *, flags: int = 0) ->
             return error.verify_message
         except ssl.SSLError as error:
             return error.reason or str(error)
+    # OpenSSL, used above, supports IP name constraints. gRPC's BoringSSL rejects every IP address under one.
+    for extension in (e.value for root in pki.load_certificates(trust) for e in root.extensions):
+        if isinstance(extension, x509.NameConstraints):
+            names = [*(extension.permitted_subtrees or ()), *(extension.excluded_subtrees or ())]
+            if any(isinstance(name, x509.IPAddress) for name in names):
+                return "name constraints on IP addresses are not supported"
     return ""
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
+from ipaddress import ip_network
 
 import pytest
 from cryptography import x509
@@ -58,6 +59,7 @@ def root(
 
 
 OTHER_NAMES = x509.NameConstraints([x509.DNSName("example.org")], None)
+OTHER_ADDRESSES = x509.NameConstraints(None, [x509.IPAddress(ip_network("192.168.0.0/16"))])
 REFUSED: dict[str, tuple[Callable[[], pki.KeyPair], str]] = {
     "may not sign": (lambda: root(usage(signs=False)), "keyCertSign"),
     "a day of life": (lambda: root(days=1), "at least a year"),
@@ -69,6 +71,7 @@ REFUSED: dict[str, tuple[Callable[[], pki.KeyPair], str]] = {
     ),
     "a curve that Go lacks": (lambda: root(key=ec.generate_private_key(ec.SECP256K1())), "secp256k1"),
     "for other names": (lambda: root(OTHER_NAMES), "TLS handshake: permitted subtree violation"),
+    "a constraint that gRPC lacks": (lambda: root(OTHER_ADDRESSES), "constraints on IP addresses"),
 }
 
 
