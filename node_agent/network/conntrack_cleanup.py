@@ -111,8 +111,8 @@ class StaleConnections:
             fabric.table.delete([c for c in found if _is_stale(targets, c) or c.source in sources] + outbound)
             if outbound:
                 _delete_on_host(host.table, family, outbound)
-        if ports:
-            found = host.table.connections(_UDP)
+        for family in (socket.AF_INET, socket.AF_INET6) if ports else ():
+            found = host.table.connections(_UDP, family)
             host.table.delete([c for c in found if c.destination_port in ports])
         self._flush_gone(gone, fabric, host)
 
@@ -201,8 +201,8 @@ def _is_stale(targets: Mapping[tuple[str, int], frozenset[str]], connection: Con
 def _host_ports(ports: PortPlan) -> dict[int, str]:
     """Map each UDP port that is published on the host to a string that describes where its packets are forwarded."""
     found: dict[int, str] = {}
-    for name in ("bound", "ports"):
-        for key, value in sorted(ports.host.elements.get(name, {}).items()):
+    for rules, name in ((ports.host, "bound"), (ports.host, "ports"), (ports.host6, "ports")):
+        for key, value in sorted(rules.elements.get(name, {}).items()):
             fields = key.split(" . ")
             if fields[-2] == "udp":
                 found[int(fields[-1])] = found.get(int(fields[-1]), "") + f"{key}:{value};"

@@ -21,7 +21,7 @@ from node_agent.network.conntrack_cleanup import Plans, StaleConnections, Tracke
 from node_agent.network.fabric_changes import (
     FAMILY_TABLE,
     FAMILY_TABLE6,
-    alias_changes,
+    add_aliases,
     any_lost,
     bridge_only,
     network_changes,
@@ -318,10 +318,8 @@ class Fabric:
                     self._open_handles.route.run(network_changes(before, after))
             except PyswarmError as exc:
                 failed[network_id] = str(exc)
-        if old.ports is not new.ports:
-            self._open_handles.route.run(
-                alias_changes(self._host.transit_index, old.ports.aliases, new.ports.aliases)
-            )
+        if old.ports.aliases != new.ports.aliases:
+            self._open_handles.route.run(add_aliases(self._host.transit_index, new.ports.aliases))
         self._open_handles.nft.run(rule_changes(old, new))
         self._host.change(old.ports, new.ports)
         for network_id in sorted(old.networks):
@@ -437,9 +435,7 @@ class Fabric:
         if not _needs_tunnel(wanted):
             self.tunnel.remove()
         fixed += self.tasks.reattach(veths)
-        transit = self._host.transit_index
-        aliases = [cidr for index, cidr in actual.addresses if index == transit and cidr.endswith("/32")]
-        route.run(alias_changes(transit, frozenset(aliases), wanted.ports.aliases))
+        route.run(add_aliases(self._host.transit_index, wanted.ports.aliases))
         return fixed, failed
 
     def _reconcile_network(

@@ -98,10 +98,9 @@ def peer_rule(peer: Peer, *, delete: bool = False) -> netlink.Message:
     return route_messages.rule(mark=peer.mark, table=peer.mark, priority=RULE_PRIORITY, delete=delete)
 
 
-def alias_changes(index: int, old: frozenset[str], new: frozenset[str]) -> list[netlink.Message]:
-    """Return the messages that change the extra addresses of the link to the host, whose interface index is `index`."""
-    added = [route_messages.address(index, cidr) for cidr in sorted(new - old)]
-    return added + [route_messages.address(index, cidr, delete=True) for cidr in sorted(old - new)]
+def add_aliases(index: int, aliases: frozenset[str]) -> list[netlink.Message]:
+    """Return the messages that add addresses to a link. None is ever deleted: open connections may still use it."""
+    return [route_messages.address(index, cidr) for cidr in sorted(aliases)]
 
 
 def task_veth(task_id: str, position: int, interface: Interface, descriptor: int) -> list[netlink.Message]:

@@ -16,26 +16,15 @@ from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
 
 from node_agent.network import nft
+from node_agent.network.firewall_rules import Place, is_exception, place_exception, trace_refusal
 from node_agent.network.plan.rules import TRANSIT
 from pyswarm.errors import PyswarmError
 
 _log = logging.getLogger(__name__)
 
-_DEFAULT_DENY = (
-    r"(?m)policy drop|^\s*(counter( packets \d+ bytes \d+)? )?(drop|reject|(xt target |# xt_)\W?REJECT)"
-)
-"""Matches a drop policy (Docker, ufw) or a rule that refuses every packet (Oracle Cloud's images). A chain that refuses
-only some packets is left alone, so that its rules also apply to containers."""
-_PRELUDE = (
-    r'(^| )log\b|("|xt_)(NF)?LOG\b|^((meta l4proto|ip protocol) \S+|ct state new) counter .{,11}(?i:reject)'
-)
-"""Matches a rule that is part of a default refusal directly after it: it logs, or chooses the kind of rejection."""
-_JUMP = r"(?:counter )?(?:jump|goto) (?!DOCKER-USER)(\S+)"
-"""Matches an unconditional jump. Whatever DOCKER-USER refuses is meant for containers."""
 _FIREWALLD = "inet firewalld"
 _CHAINS = {"ip filter": "FORWARD", "ip6 filter": "FORWARD", _FIREWALLD: "filter_FORWARD"}
 """The forward chains of iptables and firewalld, by table."""
-_ANY_LINK = rf"\w+-{TRANSIT}"
 _ZONE = "trusted"
 """The built-in firewalld zone whose interfaces may send anywhere."""
 
@@ -44,12 +33,11 @@ def allow_link(rules: nft.Nft, link: str) -> None:
     """Exempt the network interface `link` from the default refusal of iptables and firewalld. Idempotent."""
     for table, chain in _CHAINS.items():
         chains = _read_chains(rules, table, chain)
-        places = set(_find_refusals(chains, chain))
-        if places and table == _FIREWALLD:  # it also refuses inside its zones
-            first = next(key for key, rule in chains[chain].items() if not _is_exception(rule, _ANY_LINK))
-            places = {(chain, first)}
+        place = place_exception(chains, chain)
+        if place and table == _FIREWALLD:  # it also refuses inside its zones
+            place = chain, next(key for key, rule in chains[chain].items() if not is_exception(rule))
         try:
-            rules.run("\n".join(_move_exceptions(table, chains, link, places)))
+            rules.run("\n".join(_move_exceptions(table, chains, link, place)))
         except nft.NftError as exc:
             if table == _FIREWALLD and (_in_zone(rules, link) or _firewall_cmd(f"--add-interface={link}")):
                 continue
@@ -63,45 +51,15 @@ def _read_chains(rules: nft.Nft, table: str, base: str) -> nft.Chains:
     return rules.list_rules(f"chain {table} {base}" if table == _FIREWALLD else f"table {table}")
 
 
-def _is_exception(rule: str, link: str) -> bool:
-    return bool(re.fullmatch(rf'[io]ifname "{link}" (counter.* )?accept', rule))
-
-
-def _expand_rule(chains: nft.Chains, rule: str) -> list[str]:
-    """Return the rules that an unconditional jump leads through, or else the rule itself. Omits exceptions."""
-    if jump := re.match(_JUMP, rule):
-        return [step for inner in chains.get(jump[1], {}).values() for step in _expand_rule(chains, inner)]
-    return [] if not rule or _is_exception(rule, _ANY_LINK) else [rule]
-
-
-def _find_refusals(chains: nft.Chains, chain: str) -> Iterator[tuple[str, int | None]]:
-    """Yield the chain and handle at which each default refusal that `chain` reaches begins."""
-    start = None
-    for handle, rule in chains.get(chain, {}).items():
-        for step in _expand_rule(chains, rule):
-            if re.search(_DEFAULT_DENY, step):
-                # A chain that only refuses is not entered, because explicit denials may jump to it too.
-                yield chain, start or handle
-                return
-            if not re.search(_PRELUDE, step):
-                start = None
-                if jump := re.match(_JUMP, rule):
-                    yield from _find_refusals(chains, jump[1])
-                break
-            start = start or handle
-
-
-def _move_exceptions(
-    table: str, chains: nft.Chains, link: str, places: set[tuple[str, int | None]]
-) -> Iterator[str]:
-    """Yield the commands that leave exceptions for `link` directly before `places`, and nowhere else."""
+def _move_exceptions(table: str, chains: nft.Chains, link: str, place: Place | None) -> Iterator[str]:
+    """Yield the commands that leave exceptions for `link` directly before `place`, and nowhere else."""
     for chain, listed in chains.items():
         ours: list[int | None] = []
         for handle, rule in listed.items():
-            if _is_exception(rule, link):
+            if is_exception(rule, link):
                 ours.append(handle)
-            elif not _is_exception(rule, _ANY_LINK):  # or two agents would keep moving theirs
-                sides = ("oifname", "iifname") if (chain, handle) in places else ()
+            elif not is_exception(rule):  # or two agents would keep moving theirs
+                sides = ("oifname", "iifname") if (chain, handle) == place else ()
                 if len(ours) != len(sides):
                     verb, at = ("insert", f"position {handle}") if handle else ("add", "")
                     yield from (f'{verb} rule {table} {chain} {at} {side} "{link}" accept' for side in sides)
@@ -117,9 +75,9 @@ def find_blocking() -> tuple[str, ...]:
             for chain in re.findall(r"chain (\S+) {[^}]*hook forward", chains):
                 if table != _FIREWALLD and " pyswarm_" not in table:  # firewalld's exception may be in a zone
                     listed = _read_chains(rules, table, chain)
-                    path = [chain, *(name for name, _ in _find_refusals(listed, chain))]
-                    text = " ".join(rule for name in path for rule in listed.get(name, {}).values())
-                    if path[1:] and f"-{TRANSIT}" not in text:
+                    names = {name for path, _ in trace_refusal(listed, chain) for name, _ in path}
+                    text = " ".join(rule for name in names for rule in listed[name].values())
+                    if names and f"-{TRANSIT}" not in text:
                         blocking.append(f"nftables chain {table} {chain}")
     for family in ("ip", "ip6"):
         with contextlib.suppress(OSError, subprocess.SubprocessError):
@@ -140,9 +98,8 @@ def allow_output(rules: nft.Nft, link: str, subnet: IPv4Network | IPv6Network) -
     table, rule = f"{family} filter", f'{family} daddr {subnet} accept comment "{link}"'
     listing = rules.listing_of_chain(table, "OUTPUT")
     # Oracle Cloud's images reject most output to link-local addresses.
-    refuses = "ip daddr 169.254.0.0/16 " in listing or any(
-        _find_refusals(_read_chains(rules, table, "OUTPUT"), "OUTPUT")
-    )
+    chains = _read_chains(rules, table, "OUTPUT")
+    refuses = "ip daddr 169.254.0.0/16 " in listing or trace_refusal(chains, "OUTPUT")
     if not refuses or re.search(f"daddr {subnet} .*accept", listing):
         return
     try:
@@ -162,7 +119,7 @@ def leave(rules: nft.Nft, link: str) -> None:
     """Remove the accept rules for the network interface `link` from the host's own firewalls (iptables, firewalld).
     This undoes `allow_link` and `allow_output`."""
     for table, chain in _CHAINS.items():
-        rules.run("\n".join(_move_exceptions(table, _read_chains(rules, table, chain), link, set())))
+        rules.run("\n".join(_move_exceptions(table, _read_chains(rules, table, chain), link, None)))
     for family in ("ip", "ip6"):
         _delete_output_rules(rules, family, link)
     if _in_zone(rules, link):

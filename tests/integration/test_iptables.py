@@ -163,7 +163,7 @@ def test_the_exception_moves_between_explicit_denials_and_the_default_refusal(la
 @pytest.mark.parametrize(
     "layout",
     [
-        "-P FORWARD DROP;-A FORWARD -j FW;+FORWARD;-A FW -s 192.0.2.1/32 -j DROP;+FW;-A FW -j DROP",
+        "-P FORWARD DROP;-A FORWARD -j FW;-A FW -s 192.0.2.1/32 -j DROP;+FW;-A FW -j DROP",
         "-P FORWARD DROP;-A FORWARD -j FW;-A FORWARD -s 192.0.2.1/32 -j DROP;+FORWARD;-A FW -j LOG",
         "+FORWARD;-A FORWARD -j FW;-A FW -p tcp -j REJECT --reject-with tcp-reset;-A FW -j DROP",
         "-A FORWARD -j DOCKER-USER;-A DOCKER-USER -j DROP",
@@ -180,10 +180,109 @@ def test_exceptions_stand_only_before_default_refusals(layout: str) -> None:
     assert listing == rules
 
 
+_ROUTER = """
+mount -t tmpfs tmpfs /run
+echo 1 > /proc/sys/net/ipv4/ip_forward
+connect() {
+    ip netns add $1; ip link add $1 up type veth peer name eth0 netns $1; ip address add $2.1/24 dev $1
+    for host in 2 3; do ip -n $1 address add $2.$host/24 dev eth0; done
+    ip -n $1 link set eth0 up; ip -n $1 route add default via $2.1
+}
+connect lan 192.0.2; connect a-up 198.51.100
+iptables -N L; iptables -N log-drop; iptables -A log-drop -j DROP; iptables -P FORWARD DROP
+"""
+_CONNECT = """
+import errno, socket
+from pathlib import Path
+from node_agent.network import firewalls, namespaces, nft
+
+def connect():
+    for name, source in ("banned", "192.0.2.2"), ("served", "192.0.2.3"):
+        with socket.socket() as client:
+            client.bind((source, 0))
+            client.settimeout(0.3)
+            if client.connect_ex(("198.51.100.2", 80)) == errno.ECONNREFUSED:  # the server has answered
+                print(name)
+
+for _ in 1, 2:
+    firewalls.allow_link(nft.Nft(), "a-up")
+namespaces.run_in(Path("/run/netns/lan"), connect)
+print("diagnosed" if firewalls.find_blocking() else "")
+"""
+
+
+@pytest.mark.parametrize(
+    ("rules", "expected"),
+    [
+        ("FORWARD BAN log-drop", "served"),
+        ("ip saddr 192.0.2.2 log drop", "served"),
+        ('ip saddr 192.0.2.2 drop comment "policy drop"', "served"),
+        ('FORWARD BAN DROP;log prefix "no " flags all drop', "served"),
+        ("FORWARD BAN DROP;ct state { new, invalid } drop", "served"),
+        ("FORWARD BAN DROP;FORWARD -m conntrack --ctstate NEW,INVALID -j DROP", "served"),
+        ("FORWARD BAN DROP;FORWARD -m comment --comment last -j log-drop", "served"),
+        ("FORWARD -m conntrack --ctstate NEW BAN DROP", "served"),
+        ("FORWARD BAN L;FORWARD -j L;L -p udp --dport 137 -j DROP;L -j LOG;L -j DROP", "served"),
+        ("FORWARD -j L;L ! BAN RETURN;L -j DROP", "served"),
+        ("FORWARD -s 192.0.2.9 -j L;FORWARD -j L;L BAN DROP;L -j DROP", "diagnosed"),
+    ],
+)
+def test_an_exception_lifts_no_ban(rules: str, expected: str) -> None:
+    """Rules that begin with a chain's name are for iptables, and the others for nft."""
+    commands = [
+        f"iptables -A {rule}" if rule[0].isupper() else f"nft 'add rule ip filter FORWARD {rule}'"
+        for rule in rules.replace("BAN", "-s 192.0.2.2 -j").split(";")
+    ]
+    script = "\n".join([_ROUTER, *commands, '"$0" -c "$1"'])
+    command = ["unshare", "--net", "--mount", "sh", "-ec", script, sys.executable, _CONNECT]
+    assert subprocess.check_output(command, text=True).split() == [expected]
+
+
+_CHANGE_PORTS = """
+import socket
+from node_agent.network import conntrack_cleanup as cleanup, fabric
+from node_agent.network.plan.rules import Ruleset
+"""
+
+
+def test_ipv6_flows_end_when_a_port_becomes_proxied() -> None:
+    assert _run_script(f"""
+ip link set lo up; ip6tables -A OUTPUT -m conntrack --ctstate NEW
+call "{_CHANGE_PORTS}
+host, stale = cleanup.TrackedConnections(), cleanup.StaleConnections()
+socket.socket(socket.AF_INET6, socket.SOCK_DGRAM).sendto(b'x', ('::1', 53))
+direct = fabric.PortPlan(host6=Ruleset(elements=dict(ports={{'udp . 53': 'fd00::2 . 53'}})))
+for old in cleanup.Plans(), cleanup.Plans(ports=direct):
+    stale.note(old, cleanup.Plans())
+    stale.flush(host, host)
+    print(len(host.table.connections([socket.IPPROTO_UDP], socket.AF_INET6)))"
+""") == ["1", "0"]
+
+
+_DROP_ALIAS = """
+from pathlib import Path
+from node_agent.network import fabric
+
+node = fabric.Fabric(Path("network").absolute(), node_id="a", addr="192.0.2.1", port=4789, prefix="a")
+node.open()
+alias = node.node.bound_address(1) + "/32"
+for aliases in [alias], []:
+    node.change({}, fabric.PortPlan(aliases=frozenset(aliases)), {})
+    node.repair({})
+assert alias in [cidr for _, cidr in fabric.read_actual(node._open_handles.route).addresses]
+"""
+
+
+def test_an_alias_stays_for_its_open_connections(tmp_path: Path) -> None:
+    subprocess.run(
+        ["unshare", "--net", "--mount", sys.executable, "-c", _DROP_ALIAS], cwd=tmp_path, check=True
+    )
+
+
 def test_firewalls_without_an_exception_are_named() -> None:
     assert _run_script("""
         iptables -P FORWARD DROP; iptables-legacy -P FORWARD DROP
-        nft 'table inet own { chain through { type filter hook forward priority 0; policy drop; }; }'
+        nft 'table inet own { chain through { type filter hook forward priority 0; log prefix "no " drop; }; }'
         call "allow_link(nft.Nft(), 'a-up'); print(*find_blocking(), sep=', ')"
     """) == ["nftables chain inet own through, iptables-legacy"]
 
