@@ -173,9 +173,11 @@ class GitService:
                 previews.forget_branches(tx, request.stack)
             elif request.action == "deploy":
                 user = access_of(tx.view, peer, tx.now).name
+                # A running fetch or build may have an older commit, so it ends and the request gets its own.
                 tx.put(
                     replace(
-                        source,
+                        sources.idle(source),
+                        cancellations=source.cancellations + 1,
                         requested=True,
                         requested_by=user,
                         keep_changes=request.keep_changes,

@@ -37,7 +37,10 @@ MIN_ROUND_INTERVAL = 1.0
 MAX_REJECTED = 100
 MAX_CHECKS = 16
 """The most stacks whose tags are checked at the same time."""
-SKIPPED = "image {} is skipped, because its deploy failed or was undone: `pyswarm stack deploy` retries it"
+SKIPPED = (
+    "image {} is skipped, because its deploy failed or was undone: `pyswarm stack deploy` retries it, "
+    "or `pyswarm stack git deploy` for a stack from git"
+)
 
 
 def _image(spec: ServiceSpec) -> str:
@@ -79,8 +82,8 @@ def _rejected_images(view: View, service: Service) -> list[str]:
                 images = [image for image in images if image not in revision.images]
             elif revision.state == "failed" and not failed_commit:
                 images += _blamed_images(view, revision, before)
-        if revision.restores:
-            images += _blamed_images(view, before, revision)
+        if revision.restores:  # a user's rollback rejects all that it replaces, whichever service failed
+            images += [image for image in before.images if image not in revision.images]
     rolled_back = service.update_status is not None and service.update_status.state.startswith("rollback")
     if service.previous_spec is not None and (edited or rolled_back) and not failed_commit:
         images.append(_image(service.previous_spec))
@@ -102,20 +105,20 @@ def find_skipped(stack: str, specs: Sequence[ServiceSpec], view: View) -> dict[s
     A digest that one service skips is skipped by the whole stack, since the others may need its `pre_deploy`."""
     watched = [service for service in _watched(view) if recorded_stack(service.spec) == stack]
     running = {service.spec.name: _image(service.spec) for service in view.services()}
-    followed = {_tag(_image(service.spec)): _image(service.spec) for service in watched}
-    kept = {image: _image(s.spec) for s in watched for image in watch_of(view, s).rejected}
+    by_tag = {_tag(_image(service.spec)): _image(service.spec) for service in watched}
+    fallbacks = {image: _image(s.spec) for s in watched for image in watch_of(view, s).rejected}
     moved = {spec.name: _image(spec) for spec in specs if _image(spec) != running.get(spec.name)}
-    updated = {name for name, image in moved.items() if image not in kept}
+    updated = {name for name, image in moved.items() if image not in fallbacks}
     for before, revision in pairwise(view.revisions(stack)):
         culprit, added = _culprit(view, revision), set(revision.images) - set(before.images)
         old = _image(culprit.spec) if culprit and culprit.spec.name not in updated else None
         # A failed image's companions wait for the culprit's next one, since they may need its migration.
         if old and old in before.images and _tag(old) in map(_tag, added):
-            kept = {image: followed[_tag(image)] for image in added if _tag(image) in followed} | kept
+            fallbacks = {image: by_tag[_tag(image)] for image in added if _tag(image) in by_tag} | fallbacks
     return {
-        name: running[name] if _tag(running.get(name, "")) == _tag(image) else kept[image]
+        name: running[name] if _tag(running.get(name, "")) == _tag(image) else fallbacks[image]
         for name, image in moved.items()
-        if image in kept and image != kept[image] and _tag(image) == _tag(kept[image])
+        if image in fallbacks and image != fallbacks[image] and _tag(image) == _tag(fallbacks[image])
     }
 
 

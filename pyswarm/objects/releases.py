@@ -271,7 +271,7 @@ class GitSource(Message):
     notes: tuple[str, ...] = ()
     """What the last deploy reported before its rollout: its Compose files, notices and relative binds."""
     cancellations: int = 0
-    """How often a user has cancelled a fetch or build. The leader stops the running one when this changes."""
+    """Counts cancellations and requests to deploy. The leader stops a running fetch or build when this changes."""
     authors: tuple[InputAuthor, ...] = ()
     requested_by: str = ""
     """The user who asked for the requested deploy. The history names them in place of `author`."""

@@ -42,7 +42,7 @@ def kept(declared: Specs, running: Specs, wanted: Iterable[ServiceSpec]) -> Iter
 def warnings(declared: Specs, running: Specs, deployed: Iterable[ServiceSpec]) -> Iterator[str]:
     """Yield a warning for each service whose outside changes a deploy undoes."""
     for spec in (spec for spec in deployed if spec.name in declared):
-        undone = ["create it again"]
+        undone = ["it creates the service again"]
         if spec.name in running:
             unharmed = with_changes(declared[spec.name], running[spec.name], spec)
             undone = sentences(differences(unharmed, spec), values=False)

@@ -109,6 +109,17 @@ def test_good_commits_go_live_and_bad_ones_leave_the_stack_running(swarm, reposi
     assert swarm("stack", "history", "-q", "shop").stdout.split() == ["4", "3", "2", "1"]
 
 
+def test_a_request_during_a_build_deploys_the_latest_commit(endless_builds, swarm, repository):
+    repository.push("Slow", {**compose(1, image="app", build="."), "Dockerfile": "FROM scratch\n"})
+    connect(swarm, repository, "-d", "--poll", "0s")
+    eventually(lambda: endless_builds)
+    latest = repository.push("Latest", compose(2))
+    swarm("stack", "git", "deploy", "-d", "shop")
+    eventually(lambda: not endless_builds)
+    wait_for_commit(swarm, latest)
+    assert image(swarm) == pinned(2) and not source(swarm).broken
+
+
 def test_a_cancelled_build_stops_and_keeps_its_log(endless_builds, swarm, repository):
     commit = repository.push("Slow", {**compose(1, image="app", build="."), "Dockerfile": "FROM scratch\n"})
     connect(swarm, repository, "-d")

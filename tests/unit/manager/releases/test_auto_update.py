@@ -110,7 +110,9 @@ def test_the_users_of_a_tag_are_due_together(swarm):
     assert history(swarm)[-1].changed == ("shop_web", "shop_worker")
 
 
-def test_an_image_that_failed_with_another_is_deployed_with_its_fix(swarm, project, monkeypatch):
+@pytest.fixture
+def versions(swarm, project, monkeypatch):
+    """Deploy two services that follow different tags, and return the registry's version of each."""
     versions = {"app": 1, "api": 1}
 
     async def resolve(image, auth, local=False):
@@ -121,6 +123,22 @@ def test_an_image_that_failed_with_another_is_deployed_with_its_fix(swarm, proje
     follow = {"x-pyswarm": {"auto_update": {"every": "1h"}}}
     write(project, {"web": service(image="app", **follow), "worker": service(image="api", **follow)})
     swarm("stack", "deploy", "--atomic", "shop")
+    return versions
+
+
+def test_a_rollback_after_a_failure_rejects_every_digest_that_it_replaces(swarm, versions):
+    before, target = check(swarm), history(swarm)[-1].number
+    versions.update(api=2)
+    check(swarm)
+    hotfix = with_container(specs(swarm)["shop_web"], image=pinned(BAD))
+    request = DeployRequest(stack="shop", services=(hotfix,))
+    swarm._call(lambda tx: deploys.deploy(tx, swarm.parts.factory, request, Access()))
+    eventually(lambda: history(swarm)[-1].state == "failed")
+    swarm("stack", "rollback", "shop", str(target))
+    assert check(swarm) == before
+
+
+def test_an_image_that_failed_with_another_is_deployed_with_its_fix(swarm, versions):
     before = check(swarm)
     versions.update(app=BAD, api=2)
     assert check(swarm) == check(swarm) == before
