@@ -112,10 +112,7 @@ def perform(directory: Path) -> None:
         note(directory, "taken back", str(error))  # nothing was changed yet
         return
     try:
-        python = install(packages)
-        # Check that the new version imports, before any daemon is stopped.
-        _run(python, "-c", "import manager.main, node_agent.main")
-        _restart(python, job)
+        _restart(install(packages), job)
         note(directory, "trying")
         _wait_until_confirmed(job, directory)
     except Failure as error:
@@ -187,6 +184,8 @@ def install(packages: Sequence[str], *, is_rollback: bool = False) -> str:
 
 
 def _restart(python: str, job: Job) -> None:
+    # No daemon is stopped for a version that does not import. After a manual install, that may be the previous one too.
+    _run(python, "-c", "import manager.main, node_agent.main")
     _run(python, "-c", _RESTART, job.state)
 
 

@@ -117,3 +117,13 @@ def test_a_generation_does_not_cover_data_that_an_older_release_swapped_in(tmp_p
     (home / "_data").rename(tmp_path / "kept")
     (home / "_data").mkdir()
     assert stored_data(home) == StoredData()
+
+
+def test_a_rollback_stops_no_daemon_for_a_version_that_cannot_start(tmp_path, monkeypatch):
+    """After a manual `pip install`, the copy for the rollback is the broken version itself."""
+    (tmp_path / "manager.py").write_text("raise ImportError('a broken release')")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.setattr(installing, "_RESTART", "import sys; open(sys.argv[1] + '/restarted', 'w')")
+    phase, reason = installing._roll_back(SimpleNamespace(state=str(tmp_path)), [], "it failed")
+    assert not (tmp_path / "restarted").exists()
+    assert phase == "failed" and "a broken release" in reason
