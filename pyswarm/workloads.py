@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
 
-from pyswarm.objects import Task
+from pyswarm.objects import Service, Task
 from pyswarm.objects.anonymous_volumes import DISCARD_LABEL
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import PROJECT_LABEL, ServiceSpec
@@ -163,3 +163,11 @@ def _workload(standalone: bool, labels: Mapping[str, str], container_labels: Map
     if DEFAULTS_LABEL in labels:
         return STACK
     return COMPOSE if PROJECT_LABEL in container_labels else SWARM
+
+
+def describe_container(service: Service) -> Task:
+    """Return the task that stands for a standalone container in node commands, whether or not it runs."""
+    id, spec = service.id, service.spec
+    return Task(
+        id=id, layer=id, service_id=id, service_name=spec.name, service_labels=spec.labels, spec=spec.task
+    )

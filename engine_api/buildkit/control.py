@@ -206,6 +206,17 @@ def handlers(builder: Builder) -> list[Any]:
     ]
 
 
+class Refusal(grpc.GenericRpcHandler):  # pyright: ignore[reportMissingTypeArgument]
+    """Refuses every call unread. The builder has no sandbox, so it serves only administrators."""
+
+    def service(self, handler_call_details: grpc.HandlerCallDetails) -> Any:
+        async def refuse(messages: object, context: Any) -> None:
+            text = "buildx requires the admin role: as a stack's operator, build with DOCKER_BUILDKIT=0"
+            await context.abort(grpc.StatusCode.PERMISSION_DENIED, text)
+
+        return grpc.stream_stream_rpc_method_handler(cast("Any", refuse))
+
+
 def _unary(handler: Handler, solve_request: Any) -> Any:
     async def handle(message: Any, context: Any) -> Message:
         try:

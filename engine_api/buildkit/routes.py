@@ -5,60 +5,56 @@ from __future__ import annotations
 import asyncio
 import tempfile
 from collections.abc import AsyncGenerator
+from contextlib import AsyncExitStack
 from pathlib import Path
 
 import grpc
 import grpc.aio
 from aiohttp import web
 
-from engine_api.buildkit.control import Builder, handlers
+from engine_api.buildkit.control import Builder, Refusal, handlers
 from engine_api.buildkit.session import Session
 from engine_api.buildkit.tunnel import Hijacked, open_channel
 from engine_api.http.request import Backend, Call, Route
 from engine_api.http.streams import hijack
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, PermissionDenied
 
 SESSION = "X-Docker-Expose-Session-Uuid"
 
 
 class Server:
-    """The gRPC server behind /grpc, started when the first client connects."""
+    """The gRPC servers behind /grpc, each started when its first client connects."""
 
     def __init__(self, backend: Backend) -> None:
         self.builder = Builder(backend)
         self._starting = asyncio.Lock()
-        self._socket: Path | None = None
+        self._sockets: dict[bool, Path] = {}
         self.run = backend.config.run
         """Directory for sockets, so that they are cleaned up with the node's other runtime files."""
-        self._directory: tempfile.TemporaryDirectory[str] | None = None
-        self._server: grpc.aio.Server | None = None
+        self.cleanup = AsyncExitStack()
 
-    async def socket(self) -> Path:
+    async def socket(self, *, allowed: bool) -> Path:
         async with self._starting:
-            if self._socket is None:
-                self._directory = tempfile.TemporaryDirectory(dir=self.run, prefix="grpc-")
-                path = Path(self._directory.name) / "socket"
-                options = [("grpc.max_receive_message_length", -1)]
-                server = self._server = grpc.aio.server(handlers=handlers(self.builder), options=options)
+            if allowed not in self._sockets:
+                directory = tempfile.TemporaryDirectory(dir=self.run, prefix="grpc-")
+                path = Path(self.cleanup.enter_context(directory)) / "socket"
+                options = [("grpc.max_receive_message_length", -1)] if allowed else []
+                services = handlers(self.builder) if allowed else [Refusal()]
+                server = grpc.aio.server(handlers=services, options=options)
+                self.cleanup.push_async_callback(server.stop, 0)
                 server.add_insecure_port(f"unix:{path}")
                 await server.start()
-                self._socket = path
-            return self._socket
-
-    async def close(self) -> None:
-        if self._server is not None:
-            await self._server.stop(0)
-        if self._directory is not None:
-            self._directory.cleanup()
+                self._sockets[allowed] = path
+            return self._sockets[allowed]
 
 
 KEY = web.AppKey("buildkit", Server)
 
 
 async def cleanup_context(app: web.Application) -> AsyncGenerator[None]:
-    """Stop the server when the application shuts down."""
+    """Stop the servers when the application shuts down."""
     yield
-    await app[KEY].close()
+    await app[KEY].cleanup.aclose()
 
 
 def _upgrade_connection(call: Call) -> Hijacked:
@@ -71,8 +67,11 @@ def _upgrade_connection(call: Call) -> Hijacked:
 
 
 async def serve(call: Call) -> web.StreamResponse:
-    await call.require("admin", "build images")
-    path = await call.request.app[KEY].socket()
+    try:
+        await call.require("admin", "build images")
+        path = await call.request.app[KEY].socket(allowed=True)
+    except PermissionDenied:  # buildx would hide an HTTP error, and pull BuildKit's image instead
+        path = await call.request.app[KEY].socket(allowed=False)
     connection = _upgrade_connection(call)
     try:
         await connection.join(*await asyncio.open_unix_connection(path))

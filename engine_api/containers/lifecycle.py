@@ -251,6 +251,7 @@ async def kill(call: Call) -> web.Response:
         live(container)
     except Conflict as error:
         raise Conflict(f"cannot kill container: {ref}: {error}") from None
+    await call.require("operator", f"kill {container.name}", container.stack)
     publish_container_event(call, container, "kill", signal=str(number))
     if number != SIGKILL:
         await signal(call.client, container, name)

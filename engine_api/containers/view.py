@@ -39,7 +39,7 @@ from pyswarm.stack_names import has_stack_label, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.validation.label_registry import inheritable
-from pyswarm.workloads import RUN, workload_of
+from pyswarm.workloads import RUN, describe_container, workload_of
 
 NO_TIME = "0001-01-01T00:00:00Z"
 """Go's zero time, used for something that has not happened yet."""
@@ -152,15 +152,7 @@ class Container:
         """Return the value that identifies this container in commands sent to its node's agent."""
         if self.service is None or self.is_legacy:
             return {"task": self.task.id if self.task is not None else self.id}
-        run = Task(
-            id=self.id,
-            layer=self.id,
-            service_id=self.id,
-            service_name=self.name,
-            service_labels=self.service.spec.labels,
-            spec=self.spec,
-        )
-        return {"container": node_client.packed(run)}
+        return {"container": node_client.packed(describe_container(self.service))}
 
 
 def containers(services: Iterable[Service], tasks: Iterable[Task]) -> list[Container]:

@@ -7,17 +7,21 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any, cast
 
 from manager.auth import builds, reserved_hosts
 from manager.auth.rbac import Access, is_privileged
+from manager.auth.redaction import without_auth
 from manager.state import View
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import PersonRole, Service, Task, Volume
+from pyswarm.remote.node_client import packed, unpacked
 from pyswarm.stack_kinds import IS_ALWAYS_CONFINED
 from pyswarm.stack_names import is_member_name, read_stack_label, stack_of
+from pyswarm.workloads import RUN, describe_container, workload_of
 
 Arguments = Mapping[str, Any]  # `Any`: JSON, checked by the agent
 Rule = Callable[[Access, View, Arguments], bool]
@@ -119,6 +123,7 @@ def _routes(access: Access, view: View, arguments: Arguments) -> bool:
     )
 
 
+_FILE_VERBS = ("task.stat", "task.read", "task.write", "task.changes")
 RULES: Mapping[str, Rule] = {
     "proxy.logs": _routes,
     **dict.fromkeys(
@@ -138,24 +143,19 @@ RULES: Mapping[str, Rule] = {
     "container.connected": _role_in_cluster("operator"),
     "volume.ls": _role_in_any_stack("viewer"),
     "volume.copies": _volumes,
-    "volume.create": _new_volume,
-    "volume.fill": _new_volume,
-    "volume.backups": _volume,
-    "volume.verify": _volume,
-    "volume.extract": _volume,
-    "volume.progress": _volume,
+    **dict.fromkeys(("volume.create", "volume.fill"), _new_volume),
+    **dict.fromkeys(("volume.backups", "volume.verify", "volume.extract", "volume.progress"), _volume),
     "volume.rm": _volume,
     "volume.prune": _role_in_cluster("operator"),
     "trash.ls": _role_in_cluster("viewer"),
     **dict.fromkeys(("trash.restore", "trash.rm"), _role_in_cluster("operator")),
     **dict.fromkeys(("task.stats", "task.health", "task.replaced-binds"), _role_for_task("viewer")),
     "task.top": _top,
-    "task.forward": _may_exec,
     **dict.fromkeys(
         ("task.kill", "task.restart", "task.pause", "task.resize", "task.stopping"),
         _role_for_task("operator"),
     ),
-    **dict.fromkeys(("task.stat", "task.read", "task.write", "task.changes", "task.user"), _may_exec),
+    **dict.fromkeys((*_FILE_VERBS, "task.forward", "task.user"), _may_exec),
 }
 
 
@@ -179,6 +179,13 @@ def authorize(access: Access, view: View, command: NodeCommand) -> NodeCommand:
         if IS_ALWAYS_CONFINED.holds(view.stack(stack).kind) and access.may("operator", stack):
             return command  # `manager.git.builds` confines it, whoever asks
         return builds.sandboxed(access, view, command, arguments)
+    if command.verb in _FILE_VERBS and isinstance(described := arguments.get("container"), str):
+        service = view.get(Service, unpacked(described).id)
+        if service is not None and workload_of(service.spec) is RUN:
+            # The node mounts what is described, so it gets the stored spec. A task may still run an earlier one.
+            stored = describe_container(replace(service, spec=without_auth(service.spec)))
+            if all(may_enter(access, view, task) for task in (stored, *view.tasks_of_service(service.id))):
+                return replace(command, args=json.dumps({**arguments, "container": packed(stored)}))
     rule = RULES.get(command.verb)
     if rule is None:
         raise PermissionDenied(f"{access.name} may not do this on a node: this requires the admin role")

@@ -4,12 +4,13 @@ import asyncio
 import dataclasses
 import json
 import re
-from contextlib import AsyncExitStack, aclosing
+from contextlib import AsyncExitStack, aclosing, closing
 from dataclasses import KW_ONLY, dataclass
 from string import Template
 from types import SimpleNamespace
 
 import aiohttp
+import grpc.aio
 from yarl import URL
 
 from pyswarm import api
@@ -157,7 +158,7 @@ class Http(Row):
             content = {"data": body} if isinstance(body, bytes) else {"json": body}
             async with session.request(method, url, headers=self.headers, **content) as response:
                 if response.status == 101:
-                    return OK, ""
+                    return await _call_buildkit(session, response.url) if url == "/grpc" else (OK, "")
                 return _of_status(response.status, await _read(response))
         except aiohttp.WSServerHandshakeError as error:
             return _of_status(error.status, "")
@@ -165,6 +166,27 @@ class Http(Row):
             if (caller.name, self.server) != ("nobody", "engine"):
                 raise
             return REFUSED, repr(error)  # the TLS handshake needs a certificate
+
+
+async def _call_buildkit(session, url):
+    """Every user may connect to /grpc, so the answer to a call shows who has access."""
+
+    async def relay(*client):
+        reader, writer = await asyncio.open_connection(url.host, url.port, ssl=session.connector._ssl)
+        writer.write(b"POST /grpc HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n")
+        await reader.readuntil(b"\r\n\r\n")
+        await asyncio.gather(copy(reader, client[1]), copy(client[0], writer), return_exceptions=True)
+
+    async def copy(reader, writer):
+        with closing(writer):
+            while data := await reader.read(4096):
+                writer.write(data)
+
+    async with await asyncio.start_server(relay, "127.0.0.1") as server:
+        address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        async with grpc.aio.insecure_channel(address, [("grpc.enable_http_proxy", 0)]) as channel:
+            call = channel.unary_unary("/moby.buildkit.v1.Control/Info")(b"")
+            return {"OK": OK, "PERMISSION_DENIED": REFUSED}[(await call.code()).name], await call.details()
 
 
 async def _read(response):
