@@ -8,6 +8,7 @@ to the cluster."""
 from __future__ import annotations
 
 import re
+import ssl
 from collections.abc import Callable
 from datetime import UTC, datetime
 
@@ -83,7 +84,10 @@ def checked(text: bytes, host: str, now: float) -> Issued:
     if not keys:
         raise Invalid("there is no private key in PEM form")
     key = _private_key(keys[0])
-    leaf = next((each for each in chain if each.public_key() == key.public_key()), None)
+    leaves = [leaf for leaf in chain if leaf.public_key() == key.public_key()]
+    leaf = max(
+        leaves, key=lambda c: (c.not_valid_before_utc.timestamp() <= now, c.not_valid_after_utc), default=None
+    )
     if leaf is None:
         raise Invalid("the private key does not belong to the certificate")
     names = _names(leaf)
@@ -91,7 +95,7 @@ def checked(text: bytes, host: str, now: float) -> Issued:
         raise Invalid(f"the certificate is for {', '.join(names) or 'no DNS name'}, not for {host}")
     if leaf.not_valid_after_utc.timestamp() <= now:
         raise Invalid(f"the certificate expired at {utc(leaf.not_valid_after_utc.timestamp())}")
-    issued = _issued([leaf, *(other for other in chain if other != leaf)], key)
+    issued = _issued([leaf, *(other for other in chain if other not in leaves)], key)
     if problem := pki.openssl_problem(issued.chain + issued.key.decode()):
         raise Invalid(f"OpenSSL refuses it ({problem}): look for SHA-1 or an RSA key below 2048 bits")
     return issued
@@ -108,10 +112,25 @@ def check_replacement(old: Certificate, new: Issued, now: float) -> None:
     issuers = [other for other in chain if other.subject == chain[0].issuer]
     if issuers and all(issuer.not_valid_after_utc.timestamp() <= now for issuer in issuers):
         raise Invalid("its issuer's certificate has expired")
-    # A root may sign directly, so only the old chain shows that this CA uses an intermediate.
-    had_intermediate = any(c.subject != c.issuer for c in pki.load_certificates(old.chain.encode())[1:])
-    if not issuers and had_intermediate and old.issuer == new.issuer:
-        raise Invalid("its issuer's certificate is missing: use the full chain")
+    path, previous = _trace_path(chain), _trace_path(pki.load_certificates(old.chain.encode()))
+    top = path[-1].issuer
+    roots = ssl.create_default_context().get_ca_certs(binary_form=True)
+    if top in (path[-1].subject, previous[-1].issuer) or any(top.public_bytes() in root for root in roots):
+        return
+    # It may end at a new private root, so only unrelated certificates or the old chain show a gap.
+    lone_leaf = len(path) == 1 < len(previous) and old.issuer == new.issuer
+    if lone_leaf or any(c not in path for c in chain) or any(c.subject == top for c in previous):
+        raise Invalid(
+            "an issuer's certificate is missing: use the full chain that came with this certificate"
+        )
+
+
+def _trace_path(chain: list[x509.Certificate]) -> list[x509.Certificate]:
+    """Return the leaf and the certificates that sign it in turn."""
+    path = chain[:1]
+    while signers := [c for c in chain if c not in path and pki.signed_by(path[-1], c)]:
+        path += signers
+    return path
 
 
 def _private_key(pem: bytes) -> PrivateKeyTypes:

@@ -5,12 +5,13 @@ A host and path is in the spec of one service. When a request moves it, the serv
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from manager.changes import leftovers
 from manager.planner import Transaction
 from pyswarm.objects import Service
+from pyswarm.rules.exposure import match_routes, narrow_route
 from pyswarm.rules.revisions import recorded_stack
 from pyswarm.rules.route_ports import published_port
 from pyswarm.specs import Route, ServiceSpec
@@ -25,17 +26,35 @@ def begin(tx: Transaction, requested: Sequence[Service], stack: str = "") -> lis
     live = [service for service in tx.view.services_with_domains() if not service.pending_delete]
     owners = {route.address: service for service in live for route in service.spec.domains}
     touched = {service.id for service in requested} | {change.obj.id for change in tx.changes}
+    splits = list(_find_splits(served, live))
     notes: list[str] = []
     for old in filter(None, [tx.view.get(Service, id) for id in sorted(served)]):
         if old.id not in touched and not (stack and recorded_stack(old.spec) == stack):
             continue
         own = {route.address for route in old.spec.domains if not old.pending_delete}
         routes = tuple(r for r in served[old.id] if r.address in owners and r.address not in own)
-        changed = _with_outgoing(old, routes, requested)
+        split = {route.address: route for id, route in splits if id == old.id and route.address not in own}
+        changed = replace(
+            _with_outgoing(old, (*routes, *split.values()), requested), split_addresses=tuple(split)
+        )
         if changed != old:
             tx.put(changed)
             notes += (_note(route, old.spec, owners[route.address].spec) for route in changed.outgoing_routes)
     return notes
+
+
+def _find_splits(
+    served: Mapping[str, Sequence[Route]], live: Sequence[Service]
+) -> Iterator[tuple[str, Route]]:
+    """Yield a route for each new address that a wider route has been serving, with the id of that one's service."""
+    servers = {route.address: id for id, routes in served.items() for route in routes}
+    before = [route for routes in served.values() for route in routes]
+    after = {(s.id, route.address): _with_port(route, s.spec) for s in live for route in s.spec.domains}
+    for new in (route for route in after.values() if route.address not in servers and not route.redirect):
+        for wider in match_routes(before, new.host, f"{new.path}/"):
+            id = servers[wider.address]
+            if route := narrow_route(after.get((id, wider.address), wider), new, before, after.values()):
+                yield id, route
 
 
 def _note(route: Route, old: ServiceSpec, new: ServiceSpec) -> str:
@@ -55,7 +74,7 @@ def _served_before(tx: Transaction) -> Mapping[str, Sequence[Route]]:
     moving = {route.address for service in live for route in service.outgoing_routes}
     return {
         service.id: [
-            *service.outgoing_routes,
+            *(route for route in service.outgoing_routes if route.address not in service.split_addresses),
             *(
                 _with_port(route, service.spec)
                 for route in service.spec.domains

@@ -14,6 +14,7 @@ from pyswarm.diagnosis.dns import record_type
 from pyswarm.objects import DnsName, Reason
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.validation.domains import wildcard_for
 
 _ALIASES = ("CNAME", "ALIAS", "ANAME", "LUA")
 """The types that give a name its addresses in another way."""
@@ -63,6 +64,9 @@ def next_step(name: DnsName, zone: Zone, writer: Writer) -> Step:
     marked_by_hand = name.reason is not None and name.reason.code == Code.DNS_UNKNOWN_SETTINGS
     if marked_by_hand or predecessors or name.take_over:
         name = replace(name, ours=_sorted(*name.ours, *(record.content for record in present)))
+    hides = name.id in zone.occupied and bool(zone.at(wildcard_for(name.id), *ADDRESS_TYPES))
+    if hides != name.hides_wildcard:  # a removal was planned without knowing this
+        name = replace(name, hides_wildcard=hides, removing=name.removing and not hides)
     step = _maintain(replace(name, owned=True, take_over=False), zone, writer, present)
     outdated = [Change("delete", zone.marker(name.id, owner)) for owner in predecessors]
     strays = [record for record in present if record.content not in step.name.published]

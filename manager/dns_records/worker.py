@@ -190,6 +190,7 @@ def _record(tx: Transaction, before: DnsName, outcome: Outcome) -> None:
         published=found.published,
         ttl=found.ttl,
         alias_of=found.alias_of,
+        hides_wildcard=found.hides_wildcard,
         reason=found.reason if outcome.finished else stored.reason,
     )
     if changed != stored:

@@ -76,6 +76,9 @@ class Zone:
                 self._users[self._target(record)].append(record)
         lasting = [each for each in self._records if not each.startswith("_acme-challenge.")]
         self._existing = {name, *lasting, *(parent for each in lasting for parent in self.parents(each))}
+        manual = {record.name for record in self.records if not self.is_automatic(record)}
+        self.occupied = manual.union(*map(self.parents, manual))
+        """The names that exist even without a cluster's records."""
 
     def _target(self, record: Record) -> str:
         """Return the name at the end of a record's content. Some providers write it relative to the zone."""

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
+from urllib.parse import urlsplit
 
 from manager.routing.reachability import Reach, Reachability
 from manager.state import Changed, Key, Plan, View
 from pyswarm.diagnosis.convergence.progress import monitor
 from pyswarm.objects import ProxyReport, Service
+from pyswarm.rules.exposure import match_routes
 from pyswarm.rules.tasks import running_since, wanted
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import Route
@@ -36,6 +38,12 @@ class HandoverReconciler:
 
         def can_release(old: Service, route: Route) -> bool:
             new, new_route = owners[route.address]
+            if new.id != old.id and new_route.redirect:  # a redirect is as ready as its destination
+                url = urlsplit(new_route.redirect)
+                for target in match_routes(
+                    (r for _, r in owners.values()), url.hostname or "", f"{url.path}/"
+                ):
+                    new, new_route = owners[target.address]
             if new.id == old.id or new_route.redirect:
                 return True
             return _ready(view, new, reachability.of(new, new_route), reachability.of(old, route), now)
@@ -73,7 +81,9 @@ def _ready(view: View, service: Service, reach: Reach, previous: Reach, now: flo
 
 
 def _advanced(old: Service, waiting: tuple[Route, ...], abandoned: tuple[Route, ...]) -> Service:
-    spec = replace(old.spec, domains=(*old.spec.domains, *abandoned))
+    returning = [route for route in abandoned if route.address not in old.split_addresses]
+    old = replace(old, split_addresses=tuple(r.address for r in waiting if r.address in old.split_addresses))
+    spec = replace(old.spec, domains=(*old.spec.domains, *returning))
     retiring = old.retiring and not spec.domains
     return replace(
         old, spec=spec, outgoing_routes=waiting, retiring=retiring, pending_delete=retiring and not waiting

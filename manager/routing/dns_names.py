@@ -55,6 +55,9 @@ def hosts(view: View, settings: DnsSettings) -> dict[str, str]:
 
 def find_needed_names(view: View, names: Collection[str]) -> Iterator[tuple[str, str]]:
     """Yield each name that must have records for the sake of one of `names`, together with that one."""
+    for hidden in view.all(DnsName):
+        if hidden.owned and hidden.hides_wildcard and wildcard_for(hidden.id) in names:
+            yield hidden.id, wildcard_for(hidden.id)
     for name in names:
         if (stored := view.get(DnsName, name)) and stored.alias_of:
             yield stored.alias_of, name

@@ -5,15 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from manager.routing.certificate_sources import source_of
 from manager.routing.members import ingress_target
 from manager.routing.previews import served_route
 from manager.state import View
-from pyswarm.objects import ProxyService, ProxyTarget, Secret, Service, Task
+from pyswarm.objects import Certificate, ProxyService, ProxyTarget, Secret, Service, Task
 from pyswarm.rules import canary
+from pyswarm.rules.exposure import add_guards, list_guards, match_routes
 from pyswarm.rules.route_ports import image_port, published_port, resolve_routes
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import Route
+from pyswarm.validation.domains import wildcard_for
 
+_CLOSED_PORT = 9
+"""The discard port. A task refuses connections there, so the proxy tries another task, or answers 503."""
 _Serving = tuple[ProxyTarget, tuple[Route, ...]]
 """A task, and the service's routes with the protocols that this task speaks."""
 
@@ -30,7 +35,7 @@ def proxy_service(view: View, service: Service, network_id: str) -> ProxyService
         for target in route_targets(view, service, route, network_id)
     )
     routes, targets = _agree_on_protocols(routes, _targets(view, service, routes, network_id))
-    routes = tuple(served_route(view, service, route) for route in routes)
+    routes = tuple(_defer_redirect(view, served_route(view, service, route)) for route in routes)
     passwords = sorted({route.passwords for route in routes if route.passwords})
     return ProxyService(
         service_id=service.id,
@@ -40,6 +45,18 @@ def proxy_service(view: View, service: Service, network_id: str) -> ProxyService
         targets=_weighted(view, service, targets),
         secrets=tuple(filter(None, (view.by_name(Secret, name) for name in passwords))),
         rolled_back=service.update_status is not None and service.update_status.state.startswith("rollback_"),
+    )
+
+
+def _defer_redirect(view: View, route: Route) -> Route:
+    """Return a public route without its redirect to HTTPS while it has no certificate. The cluster CA signs at once."""
+    if route.tls == "off" or list_guards(route) or source_of(route, view.settings.acme).kind == "cluster":
+        return route
+    records = (view.get(Certificate, name) for name in (route.host, wildcard_for(route.host)))
+    return (
+        route
+        if any(r and r.chain and not r.unused for r in records)
+        else replace(route, https_redirect=False)
     )
 
 
@@ -109,18 +126,32 @@ def _infer_routes(service: Service, task: Task) -> Iterator[Route]:
 
 
 def _find_own_route(route: Route, own: Mapping[str, Route], current: Mapping[str, Route]) -> Route:
-    """Return the one of a task's `own` routes that `route` continues, or else `route`. The keys are addresses."""
-    if old := own.get(route.address):
-        return route if _passes_guard(route, old, current) else old
-    for old in sorted(own.values(), key=lambda r: (r.port != route.port, r.host != route.host, -len(r.path))):
-        new = current.get(old.address)
-        if (new and new.protocol != route.protocol) or _passes_guard(route, old, current):
-            continue
-        moved_or_renamed = new.port == route.port if new else old.path == route.path
-        split = route.address.startswith(f"{old.address}/") and not (old.strip_prefix or route.strip_prefix)
-        if old.port == route.port or moved_or_renamed or split:
-            return old
-    return route
+    """Return the one of a task's `own` routes that `route` clearly continues. The keys are addresses."""
+    candidates = next(filter(None, _list_predecessors(route, own, current)), list[Route]())
+    safe = [old for old in candidates if not _passes_guard(route, old, current)]
+    if safe and len({old.port for old in candidates}) == 1:
+        return safe[0]
+    # On this task, the route's port may belong to another server.
+    return replace(route, port=_CLOSED_PORT) if any(old.port == route.port for old in own.values()) else route
+
+
+def _list_predecessors(
+    route: Route, own: Mapping[str, Route], current: Mapping[str, Route]
+) -> Iterator[list[Route]]:
+    """Yield groups of `own` routes that `route` may continue, with the strongest evidence first."""
+    yield [old for old in own.values() if old.address == route.address]
+    alike = [old for old in own.values() if current.get(old.address, route).protocol == route.protocol]
+    yield [old for old in alike if old.address in current and current[old.address].port == route.port]
+    if {old.port for old in own.values()} <= {new.port for new in current.values()}:
+        yield [old for old in alike if old.port == route.port and add_guards(route, old) == route]
+    wider = match_routes(own.values(), route.host, f"{route.path}/")
+    yield [old for old in wider if old in alike and not (old.strip_prefix or route.strip_prefix)]
+    if all(
+        new.port == route.port
+        for new in current.values()
+        if new.address not in own and new.path == route.path
+    ):
+        yield [old for old in alike if old.address not in current and old.path == route.path]
 
 
 def _passes_guard(route: Route, old: Route, current: Mapping[str, Route]) -> bool:

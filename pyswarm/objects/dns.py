@@ -38,6 +38,8 @@ class DnsName(Message):
     """What went wrong at the last visit to the provider."""
     alias_of: str = ""
     """The owned name that the user's CNAME makes this one an alias of. It then needs no records."""
+    hides_wildcard: bool = False
+    """Whether the user's records at or below this owned name keep a wildcard from answering for it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

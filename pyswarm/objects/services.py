@@ -143,6 +143,8 @@ class Service(Message):
     canary_requests: int = 0
     canary_errors: int = 0
     """The highest counts that the proxies have reported for the canary. Both are 0 until its first error."""
+    split_addresses: tuple[str, ...] = ()
+    """The addresses of the `outgoing_routes` that were only part of a wider route, and so never return to the spec."""
 
     @property
     def schedule_paused(self) -> bool:

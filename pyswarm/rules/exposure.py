@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import partial, reduce
 from ipaddress import ip_network
 from itertools import product
 from typing import Literal
@@ -81,11 +81,11 @@ def find_openings(before: Specs, after: Specs) -> Iterator[Opening]:
             if not (has_guards or any(map(list_guards, earlier))):
                 continue
             for host, prefix in _list_requests(new, [new, *own, *earlier]):
-                if new not in _match(new_routes.overlapping(host), host, prefix):
+                if new not in match_routes(new_routes.overlapping(host), host, prefix):
                     continue
                 served = [
                     route
-                    for route in _match(old_routes.overlapping(host), host, prefix)
+                    for route in match_routes(old_routes.overlapping(host), host, prefix)
                     if not route.redirect
                 ]
                 # An address that is new to the service is also a new way to what its other addresses protect.
@@ -142,6 +142,20 @@ def add_guards(route: Route, model: Route) -> Route:
     return route
 
 
+def narrow_route(
+    wider: Route, new: Route, before: Collection[Route], after: Collection[Route]
+) -> Route | None:
+    """Return `wider` for the address of `new` alone, or None if its requests would change or lose a guard."""
+    kept = {route.address for route in after if route.host == new.host} - {new.address}
+    guarded = [r for r in (*before, *after) if r.host in (wider.host, new.host) and list_guards(r)]
+    models = [route for route in guarded if route.address in (wider.address, new.address)]
+    hides = any(_is_below(r.path, [new.path]) and r.address not in kept and r not in models for r in guarded)
+    differ = len({(r.allow, r.basic_auth, r.sign_in, r.open_paths) for r in models}) > 1
+    if hides or differ or wider.redirect or (wider.strip_prefix and wider.path != new.path):
+        return None
+    return reduce(add_guards, models, replace(wider, host=new.host, path=new.path))
+
+
 def intersect_allowed(one: tuple[str, ...], other: tuple[str, ...]) -> tuple[str, ...]:
     """Return the `allow` list of the clients that both admit. An empty one admits all, and no client is 0.0.0.0."""
     return (_merge_entries(one, other, one, _is_within) or ("0.0.0.0/32",)) if one and other else one or other
@@ -170,7 +184,7 @@ def _list_requests(new: Route, related: Sequence[Route]) -> list[tuple[str, str]
     return sorted(product(hosts, (prefix for prefix in prefixes if prefix.startswith(_prefix(new.path)))))
 
 
-def _match(routes: Iterable[Route], host: str, prefix: str) -> list[Route]:
+def match_routes(routes: Iterable[Route], host: str, prefix: str) -> list[Route]:
     """Return the routes that the proxy may choose. After a rollback, two services can have one address."""
 
     def rank(route: Route) -> tuple[bool, int]:
@@ -192,7 +206,9 @@ def _find_other_ways(own: Sequence[Route], spec: ServiceSpec, new: Route, prefix
     routes = [
         route for route in _select_by_port(own, new) if not route.redirect and route.port not in other_ports
     ]
-    ways = [way for host in sorted({route.host for route in routes}) for way in _match(routes, host, prefix)]
+    ways = [
+        way for host in sorted({route.host for route in routes}) for way in match_routes(routes, host, prefix)
+    ]
     staying = {route.address for route in spec.domains}
     return ways or [route for route in routes if route.address not in staying]
 
@@ -275,7 +291,9 @@ def _is_restored(running: Specs, wanted: Specs, opening: Opening) -> bool:
         # After `_merge_lists`, the lists differ only if they share no entry. Then the failed release's is not kept.
         return opening.guard in ("allow", "sign_in") and new in restored and bool(getattr(new, opening.guard))
     # The address is this open already, and returns to a service that had it beside the guarded one.
-    served = _match((r for spec in running.values() for r in spec.domains), opening.host, opening.prefix)
+    served = match_routes(
+        (r for spec in running.values() for r in spec.domains), opening.host, opening.prefix
+    )
     is_open = any(not (route.redirect or any(_find_lowered(route, new, opening.prefix))) for route in served)
     return is_open and old in restored
 

@@ -236,7 +236,7 @@ def issuer_id(certificate: bytes | str, trust: bytes | str) -> str:
         declared = leaf.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value.key_identifier
         if declared is not None:
             return declared.hex()
-    signers = (root for root in load_certificates(trust) if _signed_by(leaf, root))
+    signers = (root for root in load_certificates(trust) if signed_by(leaf, root))
     return next((_subject_key_id(root).hex() for root in signers), "")
 
 
@@ -267,7 +267,7 @@ def check_root_certificate(root: bytes | str, now: float) -> None:
         raise Invalid("the file has several certificates: supply only the root")
     certificate = certificates[0]
     _check_authority(certificate)
-    if not _signed_by(certificate, certificate):
+    if not signed_by(certificate, certificate):
         raise Invalid(
             "the CA's certificate is not signed by its own key: supply the root, not an intermediate CA"
         )
@@ -460,7 +460,7 @@ def check_cross_signed(certificate: bytes, root: bytes | str, request: bytes) ->
     """Check that a certificate (PEM) is a CA certificate for the request's key, signed by the root. Raises
     PermissionDenied."""
     crossed, issuer = load_certificates(certificate)[0], load_certificates(root)[0]
-    if not is_for(certificate, request) or not _signed_by(crossed, issuer):
+    if not is_for(certificate, request) or not signed_by(crossed, issuer):
         raise PermissionDenied("the external CA did not cross-sign the new root with the current root")
     _check_authority(crossed)
 
@@ -552,13 +552,13 @@ def verify(certificate: bytes, trust: bytes | str, now: float) -> Identity:
             f"it is valid from {leaf.not_valid_before_utc:%Y-%m-%d %H:%M} to "
             f"{leaf.not_valid_after_utc:%Y-%m-%d %H:%M} UTC, and now it is {at:%Y-%m-%d %H:%M}"
         )
-    trusted = [*roots, *(i for i in intermediates if any(_signed_by(i, root) for root in roots))]
-    if not any(_signed_by(leaf, authority) for authority in trusted):
+    trusted = [*roots, *(i for i in intermediates if any(signed_by(i, root) for root in roots))]
+    if not any(signed_by(leaf, authority) for authority in trusted):
         raise PermissionDenied("the certificate was not signed by this cluster's CA")
     return identity(leaf)
 
 
-def _signed_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
+def signed_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
     try:
         if not issuer.extensions.get_extension_for_class(x509.BasicConstraints).value.ca:
             return False

@@ -1406,7 +1406,7 @@ class AutoscaleStatus(_message.Message):
     def __init__(self, at: _Optional[_Iterable[float]] = ..., replicas: _Optional[_Iterable[int]] = ..., desired: _Optional[int] = ..., by_hand: _Optional[bool] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring", "path_nodes", "preview_of", "canary_requests", "canary_errors")
+    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring", "path_nodes", "preview_of", "canary_requests", "canary_errors", "split_addresses")
     class PathNodesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1434,6 +1434,7 @@ class Service(_message.Message):
     PREVIEW_OF_FIELD_NUMBER: _ClassVar[int]
     CANARY_REQUESTS_FIELD_NUMBER: _ClassVar[int]
     CANARY_ERRORS_FIELD_NUMBER: _ClassVar[int]
+    SPLIT_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ServiceSpec
@@ -1454,7 +1455,8 @@ class Service(_message.Message):
     preview_of: str
     canary_requests: int
     canary_errors: int
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ..., replaces: _Optional[_Iterable[str]] = ..., outgoing_routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., retiring: _Optional[bool] = ..., path_nodes: _Optional[_Mapping[str, str]] = ..., preview_of: _Optional[str] = ..., canary_requests: _Optional[int] = ..., canary_errors: _Optional[int] = ...) -> None: ...
+    split_addresses: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ..., replaces: _Optional[_Iterable[str]] = ..., outgoing_routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., retiring: _Optional[bool] = ..., path_nodes: _Optional[_Mapping[str, str]] = ..., preview_of: _Optional[str] = ..., canary_requests: _Optional[int] = ..., canary_errors: _Optional[int] = ..., split_addresses: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class NetworkAttachment(_message.Message):
     __slots__ = ("network_id", "addresses", "aliases", "mac_address")
@@ -3045,7 +3047,7 @@ class StoredChunk(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class DnsName(_message.Message):
-    __slots__ = ("id", "meta", "zone", "stack", "wanted", "unused_since", "removing", "take_over", "owned", "ours", "published", "ttl", "reason", "alias_of")
+    __slots__ = ("id", "meta", "zone", "stack", "wanted", "unused_since", "removing", "take_over", "owned", "ours", "published", "ttl", "reason", "alias_of", "hides_wildcard")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     ZONE_FIELD_NUMBER: _ClassVar[int]
@@ -3060,6 +3062,7 @@ class DnsName(_message.Message):
     TTL_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     ALIAS_OF_FIELD_NUMBER: _ClassVar[int]
+    HIDES_WILDCARD_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     zone: str
@@ -3074,7 +3077,8 @@ class DnsName(_message.Message):
     ttl: int
     reason: Reason
     alias_of: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., zone: _Optional[str] = ..., stack: _Optional[str] = ..., wanted: _Optional[_Iterable[str]] = ..., unused_since: _Optional[float] = ..., removing: _Optional[bool] = ..., take_over: _Optional[bool] = ..., owned: _Optional[bool] = ..., ours: _Optional[_Iterable[str]] = ..., published: _Optional[_Iterable[str]] = ..., ttl: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., alias_of: _Optional[str] = ...) -> None: ...
+    hides_wildcard: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., zone: _Optional[str] = ..., stack: _Optional[str] = ..., wanted: _Optional[_Iterable[str]] = ..., unused_since: _Optional[float] = ..., removing: _Optional[bool] = ..., take_over: _Optional[bool] = ..., owned: _Optional[bool] = ..., ours: _Optional[_Iterable[str]] = ..., published: _Optional[_Iterable[str]] = ..., ttl: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., alias_of: _Optional[str] = ..., hides_wildcard: _Optional[bool] = ...) -> None: ...
 
 class DnsAddress(_message.Message):
     __slots__ = ("id", "meta", "node_id", "probed", "reason", "failures", "failed_at", "must_recover", "returns_at", "leaving_until", "cached_until")

@@ -15,6 +15,7 @@ from manager.orchestrator.handover import HandoverReconciler
 from manager.state import Plan
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import (
+    Certificate,
     Cluster,
     Grant,
     ProbeResult,
@@ -345,6 +346,13 @@ TO_A, TO_B = ({"host": f"{a}.test", "tls": "off", "redirect": f"{b}.test"} for a
         ([[at(81)]], [at(81), at(82, path="/api")], "http:81 http:81"),
         ([[at(81)]], [at(81), at(82, path="/api", protocol="h2c")], "http:81 h2c:82"),
         ([[at(81)]], [at(82, "b.test")], "http:81"),
+        (
+            [[at(80), at(81, "b.test", **GUARD)]],
+            [at(81), at(81, "c.test"), at(82, "b.test", **GUARD)],
+            "http:80 http:80 http:81",
+        ),
+        ([[at(80), at(81, "b.test")]], [at(81, "c.test"), at(82, "d.test")], "http:9 http:82"),
+        ([[at(80), at(81, "b.test")]], [at(80, "c.test"), at(81, "d.test")], "http:80 http:81"),
         ([[at(81)]], [at(81), at(82, "b.test")], "http:81 http:82"),
         ([[at(81), TO_A]], [at(81, "b.test"), TO_B], "http:81"),
         ([[at(81)]], [at(82, "b.test"), TO_B], "http:81"),
@@ -371,3 +379,59 @@ def test_a_task_of_an_unfinished_update_keeps_its_port_in_the_next(swarm, releas
     held.add("shop_web")
     release("--detach", web=site_version(3, at(82)) | watched)
     assert swarm.objects(backends) == "http:82"
+
+
+def list_served(view):
+    """Return whether each route of the old service has a guard, by address."""
+    entries = ProxyTracker(view).value.services
+    return {r.address: bool(r.allow) for entry in entries if entry.name == "shop_web" for r in entry.routes}
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "waiting"),
+    [
+        ([at(80)], at(81, path="/api", **GUARD), {"a.test/api": True}),
+        ([at(80, **GUARD)], at(81, path="/api"), {"a.test/api": True}),
+        ([at(80, "*.a.test")], at(81, "x.a.test"), {"x.a.test": False}),
+        ([at(80, "*.a.test"), at(80, "*.a.test", path="/admin", **GUARD)], at(81, "x.a.test"), {}),
+    ],
+)
+def test_a_split_waits_for_the_new_service_and_loses_no_guard(swarm, release, held, old, new, waiting):
+    release(web=site_version(1, *old))
+    before = swarm.objects(list_served)
+    held.add("shop_api")
+    for _ in range(2):
+        release("--detach", web=site_version(1, *old), api=site_version(1, new))
+        assert swarm.objects(list_served) == before | waiting
+    held.clear()
+    swarm.wait_for(lambda view: list_served(view) == before or None)
+
+
+def test_a_waiting_split_gets_a_later_guard_and_never_enters_the_spec(swarm, release, held):
+    release(web=site_version(1, at(80)))
+    held.add("shop_api")
+    for guard in ({}, GUARD):
+        release("--detach", web=site_version(1, at(80, **guard)), api=site_version(1, at(81, path="/api")))
+        assert swarm.objects(list_served)["a.test/api"] == bool(guard)
+    swarm("service", "rm", "shop_api")
+    swarm.wait_for(lambda view: list_served(view) == {"a.test": True} or None)
+
+
+def test_a_moved_redirect_waits_for_its_destination(swarm, release, held):
+    release(web=site_version(1, at(80)))
+    held.add("shop_api")
+    release("--detach", api=site_version(1, at(81, "b.test"), TO_B))
+    assert swarm.objects(list_served) == {"a.test": False}
+    held.clear()
+    swarm.wait_for(lambda view: not list_served(view) or None)
+
+
+@pytest.mark.parametrize("allow", [(), ("10.0.0.0/8",)])
+def test_only_a_guarded_route_redirects_to_https_without_a_certificate(allow):
+    cell = TrackedCluster()
+    web = running_site(cell, "web")
+    cell.rounds.put(replace(web, spec=routed(web.spec, "a.test", tls="acme", allow=allow)))
+    assert ProxyTracker(cell.rounds.view).value.services[0].routes[0].https_redirect == bool(allow)
+    record = cell.rounds.view.get(Certificate, "a.test") or Certificate(id="a.test")
+    cell.rounds.put(replace(record, chain="issued"))
+    assert ProxyTracker(cell.rounds.view).value.services[0].routes[0].https_redirect

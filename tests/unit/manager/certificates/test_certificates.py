@@ -456,3 +456,9 @@ def test_a_renewal_that_clients_would_refuse_replaces_nothing(tmp_path) -> None:
     for text, days, cause in ((leaf, 0, "missing"), (leaf + middle, 2, "expired"), (odd, 0, "curve")):
         with pytest.raises(Invalid, match=cause):
             pem.check_replacement(old, pem.checked(text, HOST, now), now + days * DAY)
+    lower, deep = issue("lower", "middle"), issue("deep", "lower")
+    rekeyed, now = issue("middle", "root"), time.time()
+    pem.check_replacement(old, pem.checked(deep + middle + lower, HOST, now), now)
+    for text in (deep + middle, deep + lower, leaf + rekeyed):
+        with pytest.raises(Invalid, match="missing"):
+            pem.check_replacement(old, pem.checked(text, HOST, now), now)

@@ -140,3 +140,10 @@ def test_each_host_has_its_own_valid_marker_inside_the_zone():
     assert names[:2] == [f"_pyswarm.{ZONE}", f"_pyswarm-_wildcard.{ZONE}"]
     assert len(set(names)) == len(names)
     assert all(name.endswith(f".{ZONE}") and max(map(len, name.split("."))) <= 63 for name in names)
+
+
+@pytest.mark.parametrize("holder", [HOST, f"mail._domainkey.{HOST}"])
+def test_a_removal_is_planned_again_if_the_wildcard_could_not_answer(holder):
+    zone = Zone(ZONE, [MINE, ip(A), ip(A, WILDCARD), Record(holder, "TXT", "x")], adapted=True)
+    step = next_step(DnsName(id=HOST, wanted=(A,), **REMOVING), zone, WRITER)
+    assert step.name.hides_wildcard and not step.groups

@@ -257,3 +257,11 @@ def test_a_name_that_a_deeper_one_hides_from_its_wildcard_gets_records():
     assert site.wanted() == (A,)
     site.put(web("*.example.com"))
     assert site.view.get(DnsName, HOST).unused_since
+
+
+def test_a_name_that_the_users_records_hide_from_its_wildcard_keeps_its_addresses():
+    site = Site(A, hosts=("*.example.com", HOST))
+    site.put(replace(site.view.get(DnsName, HOST), owned=True, hides_wildcard=True), web("*.example.com"))
+    assert not site.view.get(DnsName, HOST).unused_since
+    site.put(web())
+    assert site.view.get(DnsName, HOST).unused_since
