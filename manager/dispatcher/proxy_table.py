@@ -76,8 +76,6 @@ class ProxyTracker:
             self._stale.add(UI_SERVICE_ID)
         elif isinstance(change.obj, Certificate):
             self._stale_tls = True
-            if len({bool(r and r.chain and not r.unused) for r in change.of(Certificate)}) > 1:
-                self._stale.update(self._services)  # redirects to HTTPS wait for a certificate
         elif isinstance(change.obj, (Secret, StackPreviews)):
             self._stale_previews = True
         elif any(service is not None and service.routes for service in change.of(Service)):

@@ -5,17 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from manager.routing.certificate_sources import source_of
 from manager.routing.members import ingress_target
 from manager.routing.previews import served_route
 from manager.state import View
-from pyswarm.objects import Certificate, ProxyService, ProxyTarget, Secret, Service, Task
+from pyswarm.objects import ProxyService, ProxyTarget, Secret, Service, Task
 from pyswarm.rules import canary
-from pyswarm.rules.exposure import add_guards, list_guards, match_routes
+from pyswarm.rules.exposure import add_guards, match_routes
 from pyswarm.rules.route_ports import image_port, published_port, resolve_routes
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import Route
-from pyswarm.validation.domains import wildcard_for
 
 _CLOSED_PORT = 9
 """The discard port. A task refuses connections there, so the proxy tries another task, or answers 503."""
@@ -35,7 +33,7 @@ def proxy_service(view: View, service: Service, network_id: str) -> ProxyService
         for target in route_targets(view, service, route, network_id)
     )
     routes, targets = _agree_on_protocols(routes, _targets(view, service, routes, network_id))
-    routes = tuple(_defer_redirect(view, served_route(view, service, route)) for route in routes)
+    routes = tuple(served_route(view, service, route) for route in routes)
     passwords = sorted({route.passwords for route in routes if route.passwords})
     return ProxyService(
         service_id=service.id,
@@ -45,18 +43,6 @@ def proxy_service(view: View, service: Service, network_id: str) -> ProxyService
         targets=_weighted(view, service, targets),
         secrets=tuple(filter(None, (view.by_name(Secret, name) for name in passwords))),
         rolled_back=service.update_status is not None and service.update_status.state.startswith("rollback_"),
-    )
-
-
-def _defer_redirect(view: View, route: Route) -> Route:
-    """Return a public route without its redirect to HTTPS while it has no certificate. The cluster CA signs at once."""
-    if route.tls == "off" or list_guards(route) or source_of(route, view.settings.acme).kind == "cluster":
-        return route
-    records = (view.get(Certificate, name) for name in (route.host, wildcard_for(route.host)))
-    return (
-        route
-        if any(r and r.chain and not r.unused for r in records)
-        else replace(route, https_redirect=False)
     )
 
 

@@ -15,7 +15,6 @@ from manager.orchestrator.handover import HandoverReconciler
 from manager.state import Plan
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import (
-    Certificate,
     Cluster,
     Grant,
     ProbeResult,
@@ -426,12 +425,8 @@ def test_a_moved_redirect_waits_for_its_destination(swarm, release, held):
     swarm.wait_for(lambda view: not list_served(view) or None)
 
 
-@pytest.mark.parametrize("allow", [(), ("10.0.0.0/8",)])
-def test_only_a_guarded_route_redirects_to_https_without_a_certificate(allow):
+def test_a_route_without_a_certificate_is_not_served_unencrypted():
     cell = TrackedCluster()
     web = running_site(cell, "web")
-    cell.rounds.put(replace(web, spec=routed(web.spec, "a.test", tls="acme", allow=allow)))
-    assert ProxyTracker(cell.rounds.view).value.services[0].routes[0].https_redirect == bool(allow)
-    record = cell.rounds.view.get(Certificate, "a.test") or Certificate(id="a.test")
-    cell.rounds.put(replace(record, chain="issued"))
+    cell.rounds.put(replace(web, spec=routed(web.spec, "a.test", tls="acme")))
     assert ProxyTracker(cell.rounds.view).value.services[0].routes[0].https_redirect
