@@ -141,6 +141,10 @@ def _remove_units(names: Sequence[str]) -> None:
 def stop(config: NodeConfig) -> None:
     """Stop the daemons and wait until they have exited. Containers keep running."""
     if config.service_manager == "systemd":
+        if config.role != "manager" and (UNIT_DIR / UNITS[0]).exists():
+            # Just after a demotion, the agent waits for the manager to stop, but systemd would stop the agent first.
+            with contextlib.suppress(Fatal):  # the agent may have removed the unit meanwhile
+                _remove_units(UNITS[:1])
         _remove_units([name for name in units(config) if (UNIT_DIR / name).exists()])
         NEEDRESTART.unlink(missing_ok=True)
         return
