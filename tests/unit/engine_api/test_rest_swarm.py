@@ -299,7 +299,7 @@ async def test_task_counts_come_from_the_manager_or_are_computed_for_an_older_on
             counted = await rest("GET", "/services?status=true")
         assert len(counted) > 2 and any(each["ServiceStatus"]["RunningTasks"] for each in counted)
         # A manager of 0.1 does not know the field.
-        monkeypatch.setattr("pyswarm.client.ListRequest", lambda counted, **rest: ListRequest(**rest))
+        monkeypatch.setattr("pyswarm.api.ListRequest", lambda counted, **rest: ListRequest(**rest))
         assert await rest("GET", "/services?status=true") == counted
 
 
