@@ -18,7 +18,7 @@ from manager.raft.etcd_errors import MemberRemoved
 from manager.raft.etcd_process import EtcdProcess
 from manager.raft.membership import Membership, MemberState
 from manager.store import Leadership, Put, Store, backup
-from manager.store.etcd_client import PUT, STATUS
+from manager.store.etcd_client import STATUS, Call
 from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import in_parts
 from pyswarm.concurrency import run_concurrently
@@ -288,7 +288,8 @@ async def test_a_confirmed_read_goes_through_the_log_where_there_are_several_mem
         after = await client.call_member(first.config.local_endpoint, STATUS, pb.StatusRequest())
         return after.raftIndex - before.raftIndex
 
-    await client.call(PUT, pb.PutRequest(key=b"/read", value=b"1"))
+    put = Call("/etcdserverpb.KV/Put", pb.PutRequest, pb.PutResponse)
+    await client.call(put, pb.PutRequest(key=b"/read", value=b"1"))
     assert await entries() == 0, "a single member needs no log entry to confirm a read"
     second = await group.join()
     await client.configure([second.config.local_endpoint, first.config.local_endpoint])
