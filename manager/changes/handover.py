@@ -11,7 +11,7 @@ from dataclasses import replace
 from manager.changes import leftovers
 from manager.planner import Transaction
 from pyswarm.objects import Service
-from pyswarm.rules.exposure import match_routes, narrow_route
+from pyswarm.rules.exposure import MAX_NEW_ADDRESSES, match_routes, narrow_route
 from pyswarm.rules.revisions import recorded_stack
 from pyswarm.rules.route_ports import published_port
 from pyswarm.specs import Route, ServiceSpec
@@ -50,7 +50,8 @@ def _find_splits(
     servers = {route.address: id for id, routes in served.items() for route in routes}
     before = [route for routes in served.values() for route in routes]
     after = {(s.id, route.address): _with_port(route, s.spec) for s in live for route in s.spec.domains}
-    for new in (route for route in after.values() if route.address not in servers and not route.redirect):
+    added = [route for route in after.values() if route.address not in servers and not route.redirect]
+    for new in added if len(added) <= MAX_NEW_ADDRESSES else ():
         for wider in match_routes(before, new.host, f"{new.path}/"):
             id = servers[wider.address]
             if route := narrow_route(after.get((id, wider.address), wider), new, before, after.values()):

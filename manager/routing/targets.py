@@ -10,7 +10,7 @@ from manager.routing.previews import served_route
 from manager.state import View
 from pyswarm.objects import ProxyService, ProxyTarget, Secret, Service, Task
 from pyswarm.rules import canary
-from pyswarm.rules.exposure import add_guards, match_routes
+from pyswarm.rules.exposure import MAX_NEW_ADDRESSES, add_guards, match_routes
 from pyswarm.rules.route_ports import image_port, published_port, resolve_routes
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import Route
@@ -125,7 +125,9 @@ def _list_predecessors(
     route: Route, own: Mapping[str, Route], current: Mapping[str, Route]
 ) -> Iterator[list[Route]]:
     """Yield groups of `own` routes that `route` may continue, with the strongest evidence first."""
-    yield [old for old in own.values() if old.address == route.address]
+    yield [own[route.address]] if route.address in own else []
+    if len(current.keys() - own.keys()) > MAX_NEW_ADDRESSES:
+        return
     alike = [old for old in own.values() if current.get(old.address, route).protocol == route.protocol]
     yield [old for old in alike if old.address in current and current[old.address].port == route.port]
     if {old.port for old in own.values()} <= {new.port for new in current.values()}:

@@ -18,6 +18,8 @@ from pyswarm.rules.route_ports import published_port
 from pyswarm.specs import EVERYONE, PortConfig, Route, ServiceSpec
 from pyswarm.validation.domains import wildcard_for
 
+MAX_NEW_ADDRESSES = 20
+"""The most new addresses of one change that old tasks may serve. Each is compared with every old route."""
 Specs = Mapping[str, ServiceSpec]
 Guard = Literal["sign_in", "open_paths", "basic_auth", "allow"]
 
@@ -71,6 +73,7 @@ def find_openings(before: Specs, after: Specs) -> Iterator[Opening]:
     changed_routes = _RouteIndex(
         r for name in changed for r in (*_routes(before, name), *_routes(after, name))
     )
+    guarded = _RouteIndex(r for spec in before.values() for r in spec.domains if list_guards(r))
     for name, spec in sorted(after.items()):
         own = _routes(before, name)
         has_guards = any(map(list_guards, own))
@@ -78,7 +81,7 @@ def find_openings(before: Specs, after: Specs) -> Iterator[Opening]:
             if new.redirect or not changed_routes.overlapping(new.host):
                 continue
             earlier = old_routes.overlapping(new.host)
-            if not (has_guards or any(map(list_guards, earlier))):
+            if not (has_guards or guarded.overlapping(new.host)):
                 continue
             for host, prefix in _list_requests(new, [new, *own, *earlier]):
                 if new not in match_routes(new_routes.overlapping(host), host, prefix):

@@ -92,7 +92,7 @@ async def test_remote_clients_need_the_certificate_of_a_context(tmp_path: Path) 
         # A user's certificate is limited to that user's role.
         assert await status("user", "eve") == 200
         assert await status("user", "eve", "POST", "secrets/create") == 403
-        assert await status("user", "eve", "POST", "grpc") == 403
+        assert await status("user", "eve", "POST", "session") == 403
         assert await status("user", "somebody") == 403
 
 

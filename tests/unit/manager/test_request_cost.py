@@ -24,7 +24,9 @@ def no_pauses(monkeypatch):
 
 
 async def function_calls(kind: str, size: int) -> int:
-    calls = life_of(STACKS[kind][1](size))
+    calls = dict(life_of(STACKS[kind.removeprefix("renamed-")][1](size)))
+    if kind == "renamed-paths":
+        calls["redeploy"] = life_of(domains(size, host="example.test", path="/p{}/v2"))["redeploy"]
     async with operating() as operator:
         with cProfile.Profile(builtins=False) as profile:
             for step in ("deploy", "redeploy", "remove"):
@@ -32,7 +34,9 @@ async def function_calls(kind: str, size: int) -> int:
     return sum(entry.callcount for entry in profile.getstats())
 
 
-@pytest.mark.parametrize("kind", ["domains", "wildcards", "paths", "volumes", "anonymous-volumes", "secrets"])
+@pytest.mark.parametrize(
+    "kind", ["domains", "wildcards", "paths", "renamed-paths", "volumes", "anonymous-volumes", "secrets"]
+)
 async def test_the_second_half_of_a_request_costs_as_much_as_the_first(kind):
     step = 120 if kind == "secrets" else 40
     await function_calls(kind, 2)  # fills the caches
