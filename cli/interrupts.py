@@ -24,7 +24,7 @@ LASTING_WORK = {
     "RenewCertificate": ("renewal", "see `pyswarm domain ls`"),
     "SetUpDns": ("change", "see `pyswarm domain dns`"),
     "TakeOverDnsName": ("change", "see `pyswarm domain dns`"),
-    "Upgrade": ("node's upgrade", "repeat the command once `pyswarm node ls` shows it, or it rolls back"),
+    "Upgrade": ("node's upgrade", "repeat the command to confirm the new version, or it rolls back"),
 }
 """The work that each method or node command starts in the cluster, and how to follow it."""
 
