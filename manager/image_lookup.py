@@ -110,18 +110,17 @@ class Images:
         self, answer: Resolved, spec: ServiceSpec, service: Service | None
     ) -> tuple[str, str | None]:
         """Return the image to run, and any warning. `service` is given if it may keep its current image."""
-        if service and answer.get(
-            "warning"
-        ):  # the registry failed, so an older copy must not stand in for it
+        pin = answer["pinned"]
+        if service is None:
+            return pin, None
+        if answer.get("warning"):  # the registry failed, so an older copy must not stand in for it
             current = service.spec.task.container.image
             build = await self._last_build(current)
             deployed_at = await self._controller.read(partial(_deployed_at, service))
             if answer["created"] <= (deployed_at if isinstance(build, PyswarmError) else build["created"]):
-                return current, f"service {spec.name} keeps its image, which is newer than {answer['pinned']}"
-        drops_build = service and service.spec.task.built_image and not spec.task.built_image
-        return answer[
-            "pinned"
-        ], f"{answer['pinned']} replaces the build of {spec.name}" if drops_build else None
+                return current, f"service {spec.name} keeps its image, which is newer than {pin}"
+        drops_build = service.spec.task.built_image and not spec.task.built_image
+        return pin, f"{pin} replaces the build of {spec.name}" if drops_build else None
 
     async def newest(self, specs: Sequence[ServiceSpec]) -> list[ServiceSpec]:
         """Pin specs that share a tag to its current digest. There is one lookup, since the tag may move between two.

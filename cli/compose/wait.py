@@ -320,9 +320,12 @@ async def temporary_stop_timeout(
         await set_stop_timeout(scope, [s.id for s in scope.services if s.spec.name in names], grace)
         yield
     finally:
-        for service in await scope.client.services(scope.label) if grace is not None else ():
-            tasks = (task for task in await scope.client.tasks(scope.label) if task.service_id == service.id)
-            kept = [t for t in tasks if t.desired_state == TaskState.RUNNING and up_to_date(service, t)]
+        if grace is not None:
+            services = {service.id: service for service in await scope.client.services(scope.label)}
+            running = [
+                t for t in await scope.client.tasks(scope.label) if t.desired_state == TaskState.RUNNING
+            ]
+            kept = [t for t in running if t.service_id in services and up_to_date(services[t.service_id], t)]
             await _send_stop_timeout(scope, kept, None)
 
 

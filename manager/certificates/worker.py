@@ -198,7 +198,7 @@ class CertificateWorker:
         try:
             new = await asyncio.to_thread(pem.checked, text, record.id, now := self.clock.now())
             if record.chain and record.not_before <= now < record.not_after:
-                pem.check_replacement(record, new, now)
+                await asyncio.to_thread(pem.check_replacement, record, new, now)
             return new
         except Invalid as error:
             raise AttemptFailed(

@@ -24,6 +24,7 @@ from pyswarm.api import DeployRequest, Release
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.grouping import group_by
 from pyswarm.objects import ImageWatch, Service, StackRevision
 from pyswarm.rules.revisions import in_progress, recorded_stack
 from pyswarm.specs import ServiceSpec
@@ -217,8 +218,7 @@ class ImageUpdater:
         """Update each of the stack's `services` whose image tag points to a new digest. All of them are updated in one
         deploy, so that services with the same image run the same version."""
         errors, moved = {service.id: "" for service in services}, list[tuple[Service, ServiceSpec]]()
-        for tag in sorted({_tag(_image(service.spec)) for service in services}):
-            users = [service for service in services if _tag(_image(service.spec)) == tag]
+        for _, users in sorted(group_by(services, lambda service: _tag(_image(service.spec))).items()):
             try:
                 specs = await self.images.newest([service.spec for service in users])
             except PyswarmError as error:

@@ -71,7 +71,8 @@ def mark_generation(directory: Path, generation: Generation | None, inode: int |
         mark.update(
             directory_inode=directory.stat().st_ino, inode=inode or (directory / "_data").stat().st_ino
         )
-    durable.write(directory / GENERATION, json.dumps(mark).encode())
+    if json_records.read(directory / GENERATION, dict[str, Any]) != mark:
+        durable.write(directory / GENERATION, json.dumps(mark).encode())
 
 
 class VolumeCopies:
