@@ -117,11 +117,12 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         specs = _without_changes(scope, specs)
     for spec in specs.services:
         await refuse_leaving_data(scope, spec)
-    await handle_orphans(scope, options)
-    risks = await check_writers(scope.client, *specs.services)
+    removed = [each.spec.name for each in scope.orphans() if options.remove_orphans and not is_one_off(each)]
+    risks = await check_writers(scope.client, *specs.services, removed=removed)
     if any(spec.domains for spec in (*specs.services, *(service.spec for service in scope.services))):
-        risks += await check_openings(scope.client, specs.services)
+        risks += await check_openings(scope.client, specs.services, removed)
     confirm_risks(risks, yes=options.yes or settings().dry_run)
+    await handle_orphans(scope, options)
     previous = {task.id for task in scope.tasks}
     wanted = {spec.name: spec for spec in specs.services}
     async with temporary_stop_timeout(scope, wanted, None if settings().dry_run else options.timeout):

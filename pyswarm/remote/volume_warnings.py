@@ -20,15 +20,16 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 
-async def check_writers(client: Client, *specs: ServiceSpec | None) -> list[Reason]:
+async def check_writers(
+    client: Client, *specs: ServiceSpec | None, removed: Sequence[str] = ()
+) -> list[Reason]:
     """Return the `added_writers` of creating or updating these services. None stands for a missing previous spec."""
     changed = {spec.name: spec for spec in specs if spec is not None}
     if not any(writer.tasks for spec in changed.values() for writer in writers_of(spec)):
         return []
-    before = {spec.name: spec for spec in lasting_specs(await client.services())}
-    if all(
-        spec.standalone for spec in changed.values()
-    ):  # among themselves, containers share volumes as in Docker
+    before = {spec.name: spec for spec in lasting_specs(await client.services()) if spec.name not in removed}
+    # Among themselves, containers share volumes as in Docker.
+    if all(spec.standalone for spec in changed.values()):
         before = {name: spec for name, spec in before.items() if not spec.standalone}
     return added_writers(before.values(), (before | changed).values(), await client.volumes())
 

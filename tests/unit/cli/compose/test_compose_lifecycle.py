@@ -4,6 +4,7 @@ import threading
 import time
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -163,6 +164,23 @@ def test_orphans_are_gone_before_their_successor_starts(shop):
     write_services("renamed: {image: db}")
     steps = shop("compose", "up", "-d", "--remove-orphans").stderr
     assert steps.index("shop-db-1  Removed") < steps.index("shop-renamed-1")
+
+
+def test_orphans_stay_if_a_risk_is_declined(shop, monkeypatch):
+    terminal = SimpleNamespace(isatty=lambda: True)
+    monkeypatch.setattr("cli.pruning.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    writer = (
+        "{image: postgres, scale: COUNT, volumes: ['data:/var/lib/postgresql/data']}\nvolumes: {data: {}}"
+    )
+    write_services(f"db: {writer.replace('COUNT', '1')}")
+    shop("compose", "up", "-d")
+    write_services(f"renamed: {writer.replace('COUNT', '2')}")
+    assert "Are you sure" in shop("compose", "up", "-d", "--remove-orphans", code=130).stderr
+    assert tasks(shop, "db") and not tasks(shop, "renamed")
+
+    write_services(f"renamed: {writer.replace('COUNT', '1')}")
+    assert "warning" not in shop("compose", "up", "-d", "--remove-orphans").stderr
+    assert tasks(shop, "renamed") and not tasks(shop, "db")
 
 
 def test_run_needs_neither_health_nor_an_optional_dependency(shop):
