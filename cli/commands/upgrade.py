@@ -97,7 +97,7 @@ def _announce(nodes: Sequence[Node], version: str, *, check: bool) -> None:
         click.echo(warning, err=True)
     names = ", ".join(node.hostname_or_id for node in nodes)
     if not nodes:
-        click.echo(f"Every node already runs pyswarm {version}.")
+        click.echo(f"Every selected node already runs pyswarm {version}.")
     elif check:
         click.echo(f"{version} can be installed on {names}.")
     else:
