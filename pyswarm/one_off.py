@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from pyswarm.errors import Invalid
 from pyswarm.specs import Driver, Healthcheck, RestartPolicy, ServiceMode, ServiceSpec
 from pyswarm.stack_names import stack_labels, stack_of
 
@@ -24,6 +25,11 @@ def one_off(service: ServiceSpec, suffix: str, command: Sequence[str]) -> Servic
 
     It has the service's image, environment, secrets, configs, networks, volumes, limits and placement. It has nothing
     through which it could receive the service's traffic: no ports, domains, aliases, fixed addresses or labels."""
+    if service.volumes_per_slot:
+        raise Invalid(
+            f"{service.name} has volumes_per_slot, which `stack run` and pre_deploy do not support: "
+            f"run the command in one replica, with `pyswarm exec {service.name}.1 COMMAND`"
+        )
     task = service.task
     container = replace(
         task.container,
@@ -41,5 +47,4 @@ def one_off(service: ServiceSpec, suffix: str, command: Sequence[str]) -> Servic
         labels={**stack_labels(stack_of(service)), ONE_OFF_LABEL: service.name},
         task=replace(task, container=container, networks=networks, restart=RestartPolicy(condition="none")),
         mode=ServiceMode(kind="replicated-job"),
-        volumes_per_slot=service.volumes_per_slot,
     )

@@ -233,6 +233,20 @@ def test_a_one_off_has_the_services_settings_but_none_of_its_traffic(swarm, proj
     assert "has no service wep (did you mean web?)" in swarm("stack", "run", "shop", "wep", code=1).stderr
 
 
+def test_a_one_off_cannot_choose_among_the_volumes_of_replicas(swarm, project):
+    def write_db(version, **settings):
+        db = service(version, volumes=["data:/data"], **{"x-pyswarm": {"volumes_per_slot": True, **settings}})
+        write(project, {"db": db}, volumes={"data": {}})
+
+    write_db(1)
+    swarm("stack", "deploy", "shop")
+    before = specs(swarm)
+    write_db(2, pre_deploy="migrate")
+    for command in ("run shop db", "deploy shop"):
+        assert "pyswarm exec shop_db.1" in swarm("stack", *command.split(), code=1).stderr
+    assert specs(swarm) == before
+
+
 def test_a_one_off_survives_a_prune_but_is_removed_when_its_command_ends(swarm, project, monkeypatch):
     def start(word):
         spec = with_container(one_off(specs(swarm)["shop_web"], word.lower(), [word]), attach_first=True)
