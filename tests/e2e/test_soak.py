@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from manager.release_images.keeper import COLLECT_DELAY
 from tests.chaos.soak import growth
 from tests.chaos.soak.rounds import soak
 
@@ -16,4 +17,6 @@ def test_a_small_server_recovers_unattended_and_stops_growing() -> None:
         for fault in ("power cut during a boot", "daemon crash during a release", "database crash"):
             server.play(fault)
         server.fill_history()
-        server.check_growth([server.play_calm_round() for _ in range(growth.MIN_SAMPLES)], warm=False)
+        # Releases without a pause defer the removal of images, for longer than these few rounds take.
+        samples = [server.play_calm_round(pause=COLLECT_DELAY + 2) for _ in range(growth.MIN_SAMPLES)]
+        server.check_growth(samples, warm=False)

@@ -67,12 +67,13 @@ class Server:
         for _ in range(max(1, self._revisions - self.counts["releases"])):
             self.release()
 
-    def play_calm_round(self) -> growth.Sample:
+    def play_calm_round(self, pause: float = 0.0) -> growth.Sample:
         """Release, and sometimes crash the site. This may disturb neither the daemons nor the database."""
         before = self._daemons(), self._container("soak_pg")
         self.release()
         if self.rng.random() < 0.25:
             self._crash_container("soak_site")
+        time.sleep(pause)
         self.check_invariants()
         after = self._daemons(), self._container("soak_pg")
         assert after == before, f"a daemon or the database restarted: {before} became {after}"
