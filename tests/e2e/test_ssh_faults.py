@@ -10,7 +10,7 @@ from tests.e2e.cluster import until
 from tests.e2e.ssh_site import PASSWORD, Site, address_of, traces
 from tests.e2e.systemd_machine import SystemdMachine
 
-pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(900)]
 
 _WITHOUT_A_PACKAGE = r"""
 set -e

@@ -13,7 +13,7 @@ from tests.machines.debian import DEBIAN_13
 pytestmark = [
     pytest.mark.e2e,
     pytest.mark.extended,
-    pytest.mark.timeout(1500),
+    pytest.mark.timeout(900),
     pytest.mark.skipif(platform.machine() != "x86_64", reason="the guest's disk is built in an amd64 chroot"),
 ]
 
@@ -27,6 +27,7 @@ def cluster(boot) -> Cluster:
     return cluster
 
 
+@pytest.mark.timeout(1500)  # its setup may have to build the disk image
 def test_a_stack_built_on_a_base_from_a_registry_answers(cluster: Cluster) -> None:
     checks.check_site(cluster)
 
