@@ -14,7 +14,7 @@ from cli.compose.provider import providers
 from cli.compose.provider import run as provide
 from cli.compose.services import discard, halt
 from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
-from cli.compose.state import containers, is_one_off, short_name
+from cli.compose.state import containers, short_name
 from cli.compose.wait import signal_tasks
 from cli.parsing import values
 from pyswarm.api.node_commands import Pause, RemoveImages
@@ -52,7 +52,7 @@ async def down(
 ) -> None:
     """Stop and remove containers, networks."""
     chosen = scope.targets(names, one_offs=True)
-    orphans = [each for each in scope.orphans() if not is_one_off(each)]
+    orphans = scope.orphans()
     if orphans and not remove_orphans and not names:
         found = ", ".join(sorted(orphan.spec.name for orphan in orphans))
         note(f"found orphan services ({found}) for this project: --remove-orphans removes them")
@@ -230,7 +230,7 @@ async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, 
         if container.task.id in reached:
             report_step("Container", container.name, "Killed")
     if remove_orphans:
-        await discard(scope, [each for each in scope.orphans() if not is_one_off(each)])
+        await discard(scope, scope.orphans())
 
 
 @click.command("rm", cls=ComposeCommand)

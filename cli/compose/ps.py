@@ -125,7 +125,7 @@ async def ps(
             raise Invalid(f"invalid status {value!r}: use one of {', '.join(_STATUSES)}")
     services = scope.chosen(names, one_offs=True)
     if not orphans:
-        gone = {orphan.id for orphan in scope.orphans()}
+        gone = {orphan.id for orphan in scope.orphans(one_offs=True)}
         services = [service for service in services if service.id not in gone]
     shown = [
         container_row(container, scope.app.now(), no_trunc or quiet)

@@ -22,7 +22,6 @@ from cli.compose.state import (
     containers,
     desired_count,
     has_exited_container,
-    is_one_off,
     service_containers,
     short_name,
 )
@@ -117,7 +116,7 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         specs = _without_changes(scope, specs)
     for spec in specs.services:
         await refuse_leaving_data(scope, spec)
-    removed = [each.spec.name for each in scope.orphans() if options.remove_orphans and not is_one_off(each)]
+    removed = [orphan.spec.name for orphan in scope.orphans()] if options.remove_orphans else []
     risks = await check_writers(scope.client, *specs.services, removed=removed)
     if any(spec.domains for spec in (*specs.services, *(service.spec for service in scope.services))):
         risks += await check_openings(scope.client, specs.services, removed)
@@ -210,7 +209,7 @@ def _with_restarts(scope: Scope, specs: StackSpecs, options: UpOptions) -> Stack
 
 async def handle_orphans(scope: Scope, options: UpOptions) -> None:
     """Warn of orphans, or remove them and wait: a renamed service must not share its volumes with its old self."""
-    orphans = [service for service in scope.orphans() if not is_one_off(service)]
+    orphans = scope.orphans()
     if options.remove_orphans:
         await discard(scope, orphans, options.timeout)
     elif names := ", ".join(sorted(orphan.spec.name for orphan in orphans)):

@@ -164,14 +164,14 @@ class Scope:
         message = f'service "{name}" is not running'
         raise NotFound(message + (f" container #{index}" if index else ""))
 
-    def orphans(self) -> list[Service]:
-        """Return the project's deployed services that are not in its Compose files, including one-offs."""
+    def orphans(self, *, one_offs: bool = False) -> list[Service]:
+        """Return the project's deployed services that are not in its Compose files, and optionally its one-offs."""
         from cli.compose.state import is_one_off, short_name
 
         if self.project is None:
             return []
         declared = {*self.project.services, *self.project.disabled}
-        return [each for each in self.services if short_name(each) not in declared or is_one_off(each)]
+        return [s for s in self.services if (one_offs if is_one_off(s) else short_name(s) not in declared)]
 
 
 def load_project(*, needed: bool = True) -> tuple[str, Project | None]:
