@@ -47,12 +47,14 @@ class Wheels:
         except packing.Unpackable as error:
             raise Invalid(f"cannot send this machine's pyswarm to the server: {error}") from None
         needed = _dependencies(packing.requirements())
+        needed.pop("pip", None)  # the server's environment starts with its distribution's
         if (platform.system(), platform.machine()) == ("Darwin", "x86_64"):
             needed = {name: needed[name] for name in needed if name not in _OLD_ON_INTEL_MACS}
         is_same_version = version_for(facts, __version__) == __version__
         files = [self._packed["pyswarm"] if is_same_version else Path(packing.__file__)]
         for name, found in needed.items():
-            if any(fits(tag, facts) for tag in packing.tags(found)) and (wheel := self._pack(name, found)):
+            may_fit = any(packing.fits(tag, facts.machine, facts.python) for tag in packing.tags(found))
+            if may_fit and (wheel := self._pack(name, found)):
                 files.append(wheel)
         pins = "".join(f"{name}=={found.version}\n" for name, found in needed.items())
         return {"constraints.txt": pins.encode(), **{file.name: file.read_bytes() for file in files}}
@@ -79,15 +81,6 @@ def _dependencies(requirements: Iterable[str]) -> dict[str, metadata.Distributio
             found[name] = installed
             waiting += installed.requires or ()
     return found
-
-
-def fits(tag: str, facts: Facts) -> bool:
-    """Return whether a wheel with this tag may fit the server. The server's pip makes the exact check. Does no I/O."""
-    _, abi, system = tag.split("-")
-    if system == "any":
-        return True
-    abis = ("none", "abi3", "cp{}{}".format(*facts.python) if facts.python else abi)
-    return system.startswith("manylinux") and system.endswith(f"_{facts.machine}") and abi in abis
 
 
 def archive(wheels: Mapping[str, bytes], rules: Sequence[Rule]) -> bytes:

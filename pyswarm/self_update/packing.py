@@ -111,7 +111,7 @@ def matching_packages(files: Sequence[str], installation: Installed) -> Sequence
     if installation.kind == "deb":
         raise Unpackable(
             "pyswarm is installed on the node as a Debian package, and a wheel cannot replace it: "
-            "build a package with `make deb`"
+            f"pass the release's package for {installation.system}, or build one with `make deb` on that system"
         )
     raise Unpackable(
         f"the node runs pyswarm from a checkout: pass a Debian package, or update {installation.place} with git"
@@ -215,6 +215,18 @@ def tags(found: metadata.Distribution) -> Sequence[str]:
     """Return the compatibility tags of the wheel that a distribution was installed from."""
     lines = (found.read_text("WHEEL") or "").splitlines()
     return [line.removeprefix("Tag:").strip() for line in lines if line.startswith("Tag:")]
+
+
+def fits(tag: str, machine: str, python: tuple[int, ...] | None = None) -> bool:
+    """Return whether a wheel with this tag may fit a server with this CPU and, if it is known, Python version.
+
+    The server's pip makes the exact check. Does no I/O.
+    """
+    _, abi, system = tag.split("-")
+    if system == "any":
+        return True
+    abis = ("none", "abi3", "cp{}{}".format(*python) if python else abi)
+    return system.startswith("manylinux") and system.endswith(f"_{machine}") and abi in abis
 
 
 def repack(found: metadata.Distribution, directory: Path) -> Path:

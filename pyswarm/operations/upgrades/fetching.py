@@ -1,25 +1,30 @@
-"""Downloads another version of pyswarm from the source of the installed one (apt or pip), and missing dependencies."""
+"""Gets another version of pyswarm from the source of the installed one, and the dependencies that a node lacks."""
 
 from __future__ import annotations
 
+import shlex
 import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
+from importlib import metadata
 from pathlib import Path
 from typing import Any
+
+from packaging.requirements import InvalidRequirement, Requirement
 
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.self_update import packing
 
-_PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "-q")
+_PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "-q", "--retries=2")
 _PYTHONS = ("3.11", "3.12", "3.13", "3.14")
 _WHEEL_ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
 _GLIBC_MINORS = range(36, 16, -1)
 """The glibc versions in manylinux tags: from that of Debian 12, the oldest supported release, to manylinux2014."""
 _NAME_A_SOURCE = (
-    ", or set PIP_FIND_LINKS to the directory or page that lists your pyswarm wheels. Package indexes are not "
-    "searched, because pyswarm on PyPI is an unrelated project"
+    "If this server was installed over SSH, run the command on the machine that installed it. Otherwise pass the "
+    "release's wheel, or set PIP_FIND_LINKS to the directory or page that lists your pyswarm wheels. Package indexes "
+    "are not searched, because pyswarm on PyPI is an unrelated project"
 )
 
 
@@ -31,7 +36,8 @@ def fetch(version: str, scratch: Path) -> Sequence[Path]:
     if installed.kind == "checkout" or "dir_info" in origin:
         raise Invalid(
             f"pyswarm was installed from a checkout on this machine, so version {version} cannot be downloaded: "
-            "check that version out with git, run `make deb`, and pass the .deb file to `pyswarm upgrade`"
+            f"in the checkout, run `git checkout v{version} && make wheel`, and then "
+            f"`pyswarm upgrade build/wheel/pyswarm-{version}-*.whl`"
         )
     return _wheel(version, origin, scratch)
 
@@ -40,18 +46,29 @@ def _debian(version: str, scratch: Path) -> Sequence[Path]:
     wanted = f"pyswarm={version}" if "+" in version else f"pyswarm={version}+*"
     download = ("apt-get", "download", "-q", wanted)
     if _run(*download, cwd=scratch):  # apt's lists may be older than the version
-        _run("apt-get", "update", "-q", cwd=scratch)
+        update_error = _run("apt-get", "update", "-q", cwd=scratch)
         if error := _run(*download, cwd=scratch):
-            raise _download_error("apt", version, error)
+            raise NotFound(
+                f"apt cannot download pyswarm {version}:\n{_quote(*update_error, *error)}\n"
+                "If no apt repository has it, pass the release's .deb file to `pyswarm upgrade`"
+            )
     return [*scratch.glob("*.deb")]
 
 
 def _wheel(version: str, origin: Mapping[str, Any], scratch: Path) -> Sequence[Path]:
-    error = ""
+    errors: list[str] = []
     for arguments in pip_candidates(version, origin):
-        if not (error := _run(*_PIP, "wheel", "--no-deps", "-w", ".", *arguments, cwd=scratch)):
+        error = _run(*_PIP, "wheel", "--no-deps", f"--wheel-dir={scratch}", *arguments)
+        if not error:
             return [*scratch.glob("*.whl")]
-    raise _download_error("pip", version, error, "" if origin.get("url") else _NAME_A_SOURCE)
+        errors += error
+    if "vcs_info" in origin:
+        advice = (
+            f"Check that git can read the tag v{version}, or pass the release's wheel to `pyswarm upgrade`"
+        )
+    else:
+        advice = _NAME_A_SOURCE
+    raise NotFound(f"pip cannot download pyswarm {version}:\n{_quote(*errors)}\n{advice}")
 
 
 def pip_candidates(version: str, origin: Mapping[str, Any]) -> Sequence[Sequence[str]]:
@@ -65,18 +82,20 @@ def pip_candidates(version: str, origin: Mapping[str, Any]) -> Sequence[Sequence
     if not url:
         return [["--no-index", f"pyswarm=={version}"]]
     if "vcs_info" in origin:
-        return [[f"pyswarm @ {origin['vcs_info']['vcs']}+{url}@{tag}"] for tag in (f"v{version}", version)]
+        return [[f"{origin['vcs_info']['vcs']}+{url}@{tag}"] for tag in (f"v{version}", version)]
     return [["--no-index", "--find-links", url.rpartition("/")[0] + "/", f"pyswarm=={version}"]]
 
 
 def dependency(requirement: str, architecture: str, scratch: Path) -> Iterator[Path]:
-    """Download and yield wheels of `requirement` for a node's CPU architecture: one per supported Python version,
-    starting with the Python version of this machine.
+    """Yield wheels of `requirement` for a node's CPU architecture. Raises NotFound, with pip's errors, after the last.
 
-    Each wheel is downloaded only when the caller asks for it. Source packages are not used, because pip would build
-    them for this machine instead of for the node.
+    The first is this machine's own copy, if it may fit, because that needs no package index. Then one is downloaded per
+    supported Python version, each only when the caller asks for it. Source packages are not used, because pip would
+    build them for this machine instead of for the node.
     """
     machine = _WHEEL_ARCHITECTURES.get(architecture, architecture)
+    if own_copy := _pack_installed(requirement, machine, scratch):
+        yield own_copy
     tags = [*(f"manylinux_2_{minor}" for minor in _GLIBC_MINORS), "manylinux2014"]
     download = [
         "download",
@@ -84,24 +103,46 @@ def dependency(requirement: str, architecture: str, scratch: Path) -> Iterator[P
         "--only-binary=:all:",
         *(f"--platform={tag}_{machine}" for tag in tags),
     ]
+    first_error: Sequence[str] = ()
     for python in dict.fromkeys((f"3.{sys.version_info.minor}", *_PYTHONS)):
         directory = Path(tempfile.mkdtemp(dir=scratch))
-        _run(*_PIP, *download, f"--python-version={python}", requirement, cwd=directory)
+        error = _run(*_PIP, *download, f"--python-version={python}", f"--dest={directory}", requirement)
+        first_error = first_error or error
         yield from directory.glob("*.whl")
+    cause = first_error or ["The node accepts none of the downloaded wheels"]
+    raise NotFound(
+        f"the node needs {requirement}, which could not be downloaded here:\n{_quote(*cause)}\n"
+        f"Set PIP_INDEX_URL to an index that has it. Or run `pip wheel -w wheels {shlex.quote(requirement)}` on a "
+        "Linux machine with the node's architecture and Python version, and pass `wheels/*` to `pyswarm upgrade` too"
+    )
 
 
-def _run(*command: str, cwd: Path) -> str:
-    """Run a command. Return its last error line, or "" if it succeeded."""
+def _pack_installed(requirement: str, machine: str, scratch: Path) -> Path | None:
+    """Pack this machine's copy of a dependency. Returns None unless it meets the requirement and may fit the node."""
+    try:
+        wanted = Requirement(requirement)
+        installed = metadata.distribution(wanted.name)
+    except (InvalidRequirement, metadata.PackageNotFoundError):
+        return None
+    may_fit = any(packing.fits(tag, machine) for tag in packing.tags(installed))
+    if not may_fit or installed.version not in wanted.specifier:
+        return None
+    try:
+        # Nodes are prepared in parallel, so each copy gets its own directory.
+        return packing.repack(installed, Path(tempfile.mkdtemp(dir=scratch)))
+    except (packing.Unpackable, FileNotFoundError):
+        return None
+
+
+def _run(*command: str, cwd: Path | None = None) -> Sequence[str]:
+    """Run a command. Return the lines of its error output, or none if it succeeded."""
     done = subprocess.run(command, capture_output=True, text=True, check=False, cwd=cwd)
     if not done.returncode:
-        return ""
-    lines = done.stderr.strip().splitlines()
-    errors = [line for line in lines if line.startswith(("E: ", "ERROR: "))]
-    return [f"{command[0]} failed", *lines, *errors][-1]
+        return []
+    lines = [line.strip() for line in done.stderr.splitlines() if line.strip()]
+    return lines or [f"{command[0]} exited with code {done.returncode}"]
 
 
-def _download_error(program: str, version: str, error: str, advice: str = "") -> NotFound:
-    return NotFound(
-        f"{program} cannot download pyswarm {version} ({error}): pass a package file, for example from `make deb`"
-        + advice
-    )
+def _quote(*lines: str) -> str:
+    """Indent a program's errors, without repeats. All are kept, because pip's last line rarely names the cause."""
+    return "\n".join(f"  {line}" for line in dict.fromkeys(lines))

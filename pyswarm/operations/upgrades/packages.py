@@ -16,6 +16,7 @@ from pyswarm.self_update import packing
 _VERSION = re.compile(r"\d+(\.\d+)*([a-z.+-][\w.+-]*)?")
 _DEB = re.compile(r"pyswarm_(?P<version>\d[^+_]*)\+[^_]+_[^_]+\.deb")
 _WHEEL = re.compile(r"pyswarm-(?P<version>[^-]+)-.*\.whl")
+_DEPENDENCY = re.compile(r"(?!pyswarm)\w[\w.]*-\d.*\.whl")
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,23 +31,19 @@ class Packages:
 def resolve(sources: Sequence[str], scratch: Path) -> Packages:
     """Return the packages to install, given the arguments of `pyswarm upgrade` (`sources`).
 
-    The arguments are either package files or a single version number to download. Without arguments, the version that
-    is installed on this machine is packed.
+    The arguments are package files, and at most one version number to download. If they name no pyswarm, but at most
+    wheels of its dependencies, the version that is installed on this machine is packed.
     """
-    if not sources:
-        installed = packing.installed()
-        try:
-            packed = packing.pack(installed.kind, scratch)
-        except packing.Unpackable as error:
-            raise Invalid(str(error)) from None
-        return Packages(version_of(packed.name), (packed,))
-    if len(sources) == 1 and not Path(sources[0]).exists() and _VERSION.fullmatch(sources[0]):
-        files = tuple(fetching.fetch(sources[0], scratch))
-        return Packages(version_of(files[0].name), files)
-    files = tuple(map(Path, sources))
+    numbers = [source for source in sources if _VERSION.fullmatch(source) and not Path(source).exists()]
+    number = numbers[0] if numbers else None
+    files = [Path(source) for source in sources if source != number]
     for file in files:
         if not file.is_file():
             raise NoSuchObject("file", str(file), ": pass a package (.deb, .whl), or a version such as 1.2.0")
+    if number is not None:
+        files += fetching.fetch(number, scratch)
+    elif all(_DEPENDENCY.fullmatch(file.name) for file in files):
+        files += _pack_own_version(scratch)
     versions = {version for file in files if (version := version_of(file.name))}
     if len(versions) != 1:
         problem = (
@@ -58,7 +55,16 @@ def resolve(sources: Sequence[str], scratch: Path) -> Packages:
             f"cannot install {', '.join(sources)}: {problem}; pass packages of one version, "
             "with their original file names"
         )
-    return Packages(versions.pop(), files)
+    return Packages(versions.pop(), tuple(files))
+
+
+def _pack_own_version(scratch: Path) -> Sequence[Path]:
+    try:
+        # A Debian package fits only one system, but `init ssh://` installs a wheel on servers of any system.
+        wheel = packing.own_wheel(scratch)
+        return [packing.pack("deb", scratch), wheel] if packing.installed().kind == "deb" else [wheel]
+    except packing.Unpackable as error:
+        raise Invalid(str(error)) from None
 
 
 def version_of(name: str) -> str:

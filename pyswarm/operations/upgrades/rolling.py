@@ -219,7 +219,7 @@ class Upgrade:
                 self._on_event(NodeUpgrading(node, UpgradeStage.SENDING))
                 return await self._step(node)
         except (PyswarmError, packing.Unpackable) as error:
-            return f"{node.hostname_or_id}: {error}{wheels.advice(str(error))}"
+            return f"{node.hostname_or_id}: {error}"
 
     async def _step(self, node: Node) -> Step:
         """Upload the new version's packages to a node, and check that the node can install them.

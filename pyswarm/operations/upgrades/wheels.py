@@ -22,7 +22,8 @@ _MISSING = re.compile(
 from another machine and the captured text is passed to the local pip."""
 
 Download = Callable[[str], Iterable[Path]]
-"""Yields wheels that satisfy a requirement, the one that most likely fits the node first."""
+"""Yields wheels that satisfy a requirement, the one that most likely fits the node first. When there are no more, it
+raises NotFound with the reason."""
 
 
 class WheelChoice:
@@ -50,7 +51,7 @@ class WheelChoice:
         """Adjust the selected wheels after pip on the node has failed with `pip_error`.
 
         A rejected wheel is replaced or dropped, and a missing one is downloaded. Returns False if no change of wheels
-        can fix the error.
+        can fix the error. Raises NotFound if no download suits the node.
         """
         if found := _UNSUPPORTED.search(pip_error):
             project = _normalized(found[1] or found[2])
@@ -77,17 +78,6 @@ def _missing_dependency(pip_error: str) -> re.Match[str] | None:
     """Match the requirement that pip could not find, unless it is pyswarm: on PyPI, that is an unrelated project."""
     found = _MISSING.search(pip_error)
     return found if found is not None and _normalized(found[1]) != "pyswarm" else None
-
-
-def advice(pip_error: str) -> str:
-    """Return how the user can supply a dependency that could not be downloaded; "" for other errors."""
-    found = _missing_dependency(pip_error)
-    if found is None:
-        return ""
-    return (
-        f"\n{found[1]} could not be downloaded here. Run `pip download '{found[1]}{found[2] or ''}'` on a machine with "
-        "the node's architecture and Python version, and pass the downloaded wheels to `pyswarm upgrade` as well"
-    )
 
 
 def _project_of(wheel: Path) -> str:

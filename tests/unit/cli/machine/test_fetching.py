@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import platform
+import socket
 import subprocess
 import zipfile
 from hashlib import sha256
@@ -11,9 +12,10 @@ from typing import Any
 
 import pytest
 
+from pyswarm import __version__
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.host.tested_versions import TESTED
-from pyswarm.operations.upgrades import fetching, wheels
+from pyswarm.operations.upgrades import fetching
 from pyswarm.operations.upgrades.packages import resolve, version_of
 from pyswarm.operations.upgrades.wheels import WheelChoice
 from pyswarm.self_update import installing, packing
@@ -32,7 +34,7 @@ def installed_from(monkeypatch: pytest.MonkeyPatch, kind: str, **origin: Any) ->
     ("origin", "asked"),
     [
         ({}, ["--no-index", "pyswarm==2.0"]),
-        (GIT, ["pyswarm @ git+https://git.example.org/pyswarm@v2.0"]),
+        (GIT, ["git+https://git.example.org/pyswarm@v2.0"]),
         (
             {"url": "https://example.org/dist/pyswarm-1.0-py3-none-any.whl", "archive_info": {}},
             ["--no-index", "--find-links", "https://example.org/dist/", "pyswarm==2.0"],
@@ -69,7 +71,7 @@ def node_takes(choice: WheelChoice) -> list[str]:
             installing.check([str(file) for file in choice.files])
         except installing.Failure as error:
             if not choice.revise(str(error)):
-                raise Invalid(f"{error}{wheels.advice(str(error))}") from None
+                raise
         else:
             return [file.name for file in choice.files]
 
@@ -89,22 +91,65 @@ def test_a_node_gets_the_wheels_for_its_architecture_and_the_dependencies_it_lac
     monkeypatch.setenv("PIP_CONFIG_FILE", "/dev/null")
     choice = WheelChoice(named, lambda requirement: fetching.dependency(requirement, here, tmp_path))
     assert node_takes(choice) == [named[0].name, named[2].name, f"made_up_missing-1.5-{own}.whl"]
-    with pytest.raises(Invalid, match="Run `pip download 'made-up-named'`"):
-        node_takes(WheelChoice(named[:1], lambda requirement: ()))
+
+
+@pytest.mark.parametrize(
+    ("name", "versions", "is_downloaded"),
+    [("click", ">=8", False), ("click", ">=99", True), ("zstandard", "", True)],
+)
+def test_a_dependency_is_downloaded_only_if_the_clients_copy_does_not_fit(
+    tmp_path, monkeypatch, name: str, versions: str, is_downloaded: bool
+) -> None:
+    offered = wheel(tmp_path, name, "99")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PIP_NO_INDEX", "1")
+    monkeypatch.setenv("PIP_FIND_LINKS", name)  # relative to the user's directory
+    first = next(fetching.dependency(name + versions, "s390x", tmp_path))
+    assert (first.name == offered.name) == is_downloaded
+
+
+def test_a_failed_download_of_a_dependency_names_its_cause(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(fetching, "_PYTHONS", ())
+    monkeypatch.setenv("PIP_CONFIG_FILE", "/dev/null")
+    monkeypatch.setenv("no_proxy", "127.0.0.1")
+    monkeypatch.delenv("PIP_NO_INDEX", raising=False)
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        monkeypatch.setenv("PIP_INDEX_URL", f"http://127.0.0.1:{closed.getsockname()[1]}/")
+        with pytest.raises(NotFound, match=r"(?s)Connection refused.*`pip wheel -w wheels 'made-up>=1'`"):
+            next(fetching.dependency("made-up>=1", "amd64", tmp_path))
+
+
+@pytest.mark.needs("git")
+def test_a_failed_clone_names_its_cause(tmp_path, monkeypatch) -> None:
+    installed_from(monkeypatch, "wheel", url=(tmp_path / "gone").as_uri(), vcs_info={"vcs": "git"})
+    with pytest.raises(NotFound, match="does not appear to be a git repository"):
+        resolve(["2.0"], tmp_path)
+
+
+@pytest.mark.parametrize(("arguments", "version"), [([], __version__), (["99.0"], "99.0")])
+def test_dependencies_can_be_passed_without_a_wheel_of_pyswarm(
+    tmp_path, monkeypatch, arguments, version
+) -> None:
+    installed_from(monkeypatch, "wheel", url=wheel(tmp_path, "pyswarm", "99.0").as_uri())
+    extra = wheel(tmp_path, "extra", "1")
+    packages = resolve([*arguments, str(extra)], tmp_path)
+    assert packages.version == version
+    assert [file.name for file in packages.files] == [extra.name, f"pyswarm-{version}-py3-none-any.whl"]
 
 
 def test_dependencies_are_downloaded_for_every_tested_python(tmp_path, monkeypatch) -> None:
     arguments = []
-    monkeypatch.setattr(fetching, "_run", lambda *command, cwd: arguments.extend(command))
-    assert not [*fetching.dependency("grpcio", "amd64", tmp_path)]
+    monkeypatch.setattr(fetching, "_run", lambda *command: arguments.extend(command))
+    with pytest.raises(NotFound):
+        next(fetching.dependency("made-up", "amd64", tmp_path))
     for version in TESTED["python"]:
         assert f"--python-version={version.rpartition('.')[0]}" in arguments
 
 
-def test_pyswarm_is_never_downloaded_or_suggested_as_a_dependency() -> None:
+def test_pyswarm_is_never_downloaded_as_a_dependency() -> None:
     error = "ERROR: No matching distribution found for PySwarm>=0.6"
     assert not WheelChoice([], lambda requirement: pytest.fail(requirement)).revise(error)
-    assert not wheels.advice(error)
 
 
 def test_pip_downloads_a_version_only_from_a_named_source(
@@ -124,7 +169,7 @@ def test_pip_downloads_a_version_only_from_a_named_source(
     found = resolve(["99.0"], scratch)
     assert found.version == "99.0"
     assert [file.name.partition("-")[0] for file in found.files] == ["pyswarm"]
-    with pytest.raises(NotFound, match=r"pip cannot download pyswarm 97\.0 .*No matching distribution"):
+    with pytest.raises(NotFound, match=r"(?s)pip cannot download pyswarm 97\.0:.*No matching distribution"):
         resolve(["97.0"], tmp_path)
 
 
@@ -171,7 +216,7 @@ def test_an_installation_from_a_folder_does_not_query_an_index(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     installed_from(monkeypatch, "wheel", url="file:///src/pyswarm", dir_info={})
-    with pytest.raises(Invalid, match="make deb"):
+    with pytest.raises(Invalid, match="make wheel"):
         resolve(["2.0"], tmp_path)
 
 

@@ -278,14 +278,14 @@ def test_stray_and_damaged_files_do_not_break_the_other_contexts(
     ],
 )
 def test_only_wheels_that_fit_the_server_are_sent(tag: str, sent: bool) -> None:
-    assert payload.fits(tag, FRESH) == sent
+    assert packing.fits(tag, FRESH.machine, FRESH.python) == sent
 
 
 def test_another_architecture_gets_pyswarm_and_the_versions_to_download(tmp_path: Path) -> None:
     files = payload.Wheels(tmp_path).files_for(replace(FRESH, machine="riscv64"))
     assert all(name.endswith("-none-any.whl") for name in files.keys() - {"constraints.txt"})
     pinned = {line.partition("==")[0] for line in files["constraints.txt"].decode().splitlines()}
-    assert {"grpcio", "pydantic-core"} <= pinned and "pytest" not in pinned
+    assert {"grpcio", "pydantic-core"} <= pinned and not {"pytest", "pip"} & pinned
     with zipfile.ZipFile(tmp_path / f"pyswarm-{__version__}-py3-none-any.whl") as wheel:
         assert wheel.getinfo("cli/machine/install-deps.sh").external_attr >> 16 & 0o100
         assert not any(name.startswith("tests/") for name in wheel.namelist())
