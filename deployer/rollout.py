@@ -26,6 +26,7 @@ from pyswarm.remote.wait import (
     Wait,
     converged,
     lagging_lines,
+    port_advice,
     report_progress,
 )
 from pyswarm.rules.revisions import in_progress
@@ -80,8 +81,9 @@ class Rollout:
             headline = (
                 f"revision {revision.number} of stack {revision.stack} has not converged after {timeout:g} s"
             )
+            next_steps = (*port_advice(progress.latest), continues(revision.stack))
             full, brief = (
-                "\n".join((headline, *lagging_lines(progress.latest, brief=brief), continues(revision.stack)))
+                "\n".join((headline, *lagging_lines(progress.latest, brief=brief), *next_steps))
                 for brief in (False, True)
             )
             raise NotConverged(full).abridged(brief) from None

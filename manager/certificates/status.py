@@ -193,7 +193,8 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         tasks = len(ui_domain.targets(view))
         findings += ui_domain.findings(view, proxies.reports)
     if not tasks and not route.redirect:
-        errors = (task_error(task.status) for task in own if startup.starting(task) and previous is None)
+        overdue = (task for task in own if startup.starting(task) and not startup.is_warming_up(task, now))
+        errors = (task_error(task.status) for task in overdue if previous is None)
         wrong: list[_Finding] = [("failed", error) for error in errors if error and error.code in _WRONG_PORT]
         findings += wrong[:1] or [("idle", reason(Code.NO_HEALTHY_TASK, service=service.spec.name))]
     findings.sort(key=lambda each: _SEVERITY.index(each[0]))

@@ -50,6 +50,7 @@ from pyswarm.risks.data_loss import removal_warnings, unused_inherited_volume
 from pyswarm.risks.ignored_limits import limit_warnings
 from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
 from pyswarm.risks.volume_writers import shared_database
+from pyswarm.rules import startup
 from pyswarm.rules.generations import has_current_backup, outdated_replicas
 from pyswarm.rules.pending_reasons import end_reason
 from pyswarm.rules.restarts import STABLE
@@ -66,7 +67,7 @@ from pyswarm.rules.tasks import (
 from pyswarm.rules.up_to_date import Known
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import task_error, update_state
+from pyswarm.status.reasons import task_error, task_waiting, update_state
 from pyswarm.status.wording import advice, plain_text
 from pyswarm.volume_owners import display_name
 
@@ -257,6 +258,11 @@ def _suggest_remedies(
     cluster: Snapshot,
 ) -> Iterable[str]:
     name = service.spec.name
+    restores = [_restore_advice(volume, cluster) for volume in _volumes_of(service, tasks, cluster)]
+    if state.level == "converging" and not any(_is_held_back(task, cluster.now) for task in tasks):
+        yield advice(*state.reasons, _canary(service), name=name)
+        yield from restores
+        return  # nothing has gone wrong, so neither an earlier task's failure nor a rollback is relevant
     reasons = (*state.reasons, _canary(service), task_error(failed.status) if failed else None)
     if service.spec.cron is not None and progress.running:  # do not advise a run beside the active one
         unfinished = (Code.RUN_LOST, Code.RUN_UNREACHABLE, Code.RUN_DRAINED, Code.RUN_INTERRUPTED)
@@ -268,10 +274,20 @@ def _suggest_remedies(
         yield f"Check {unmet.argument('service')} first: `pyswarm why {unmet.argument('service')}`."
     if _find_reason(state, Code.WAITING_FOR_CLUSTER_RESTORE):
         return  # the cluster's restore brings the data back
-    yield from (_restore_advice(volume, cluster) for volume in _volumes_of(service, tasks, cluster))
+    yield from restores
     # A rollback brings back neither a volume's node nor an image.
     if can_roll_back(service) and not image_lost and not _find_reason(state, Code.WAITING_FOR_VOLUME_NODE):
         yield f"To return to the previous version, run `{rollback_command(service)}`."
+
+
+def _is_held_back(task: Task, now: float) -> bool:
+    """Return whether the task has an obstacle, or has waited for longer than another service's usual start."""
+    if not wanted(task):
+        return False
+    waiting = task_waiting(task)
+    if waiting is not None and now - waiting.since >= startup.USUAL_START:
+        return True
+    return any(obstacles(task, now))
 
 
 def _find_reason(state: Health, code: Code) -> Reason | None:
@@ -326,7 +342,8 @@ def _shortfall(found: Service, progress: Progress, state: Health, cluster: Snaps
     by_reason: dict[str, list[str]] = {}
     for each in progress.lagging:
         if each.reason:
-            by_reason.setdefault(plain_text(each.cause) if each.cause else each.reason, []).append(each.name)
+            text = plain_text(each.shown_cause) if each.shown_cause else each.reason
+            by_reason.setdefault(text, []).append(each.name)
     if state.reasons and state.reasons[0].code in (Code.LAST_RUN_FAILED, Code.JOB_WITHOUT_NODE):
         yield _sentence(state.reasons[0])
     elif progress.why and not by_reason:
@@ -387,6 +404,8 @@ def task(found: Task, cluster: Snapshot) -> Answer:
         return Answer(
             about=name, well=False, said=(text,), todo=(f"Run `pyswarm why {host}`.",), health=state
         )
+    if port_wait := startup.port_wait(found, cluster.now):
+        why, state = port_wait, Health("converging", (port_wait,), status.started_at)
     text = f"{status.state.name.capitalize()}{f' on {host}' if found.node_id else ''}"
     text += f", for {_duration(cluster.now - (state.since or status.timestamp))}"
     return Answer(

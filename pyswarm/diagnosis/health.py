@@ -81,7 +81,7 @@ def of_service(service: Service, tasks: Sequence[Task], progress: Progress, know
         each.needs in ("place", "deploy") or each.state in _FAILED_STATES or each.troubled or each.held_down
         for each in progress.lagging
     )
-    reasons = tuple(filter(None, (progress.failure, *(each.cause for each in progress.lagging))))
+    reasons = tuple(filter(None, (progress.failure, *(each.shown_cause for each in progress.lagging))))
     return Health("unhealthy" if blocked else "converging", reasons, _down_since(tasks, known), notice)
 
 

@@ -18,7 +18,7 @@ from pyswarm.objects import Node, Reason, Service, Task, TaskState, alive
 from pyswarm.printable import plain_lines
 from pyswarm.remote.resuming import MAX_OUTAGE
 from pyswarm.rules.up_to_date import Known
-from pyswarm.status.wording import plain_text
+from pyswarm.status.wording import advice, plain_text
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -235,10 +235,14 @@ async def _watch(
                 reason := progress_deadline.over(found, watched.known.services.values(), clock.now())
             ):
                 unstable = [each for each in found if each.verdict != "stable"]
-                raise await _not_converged(client, unstable, "did not converge", reason)
+                raise await _not_converged(
+                    client, unstable, "did not converge", *port_advice(unstable), reason
+                )
         if wait.timeout is not None and clock.monotonic() - started >= wait.timeout:
             unstable = [each for each in found if each.verdict != "stable"] or found
-            raise await _not_converged(client, unstable, f"not converged after {wait.timeout:g} s")
+            raise await _not_converged(
+                client, unstable, f"not converged after {wait.timeout:g} s", *port_advice(unstable)
+            )
         watched.changed.clear()
         await _changed(watched, follower)
 
@@ -270,7 +274,7 @@ def _monitor_time_left(
 
 
 async def _not_converged(
-    client: Client, failed: Sequence[Progress], headline: str, *advice: str
+    client: Client, failed: Sequence[Progress], headline: str, *remedies: str
 ) -> NotConverged:
     full: list[str] = []
     brief: list[str] = []
@@ -284,8 +288,8 @@ async def _not_converged(
             text = text.replace(cause.reason.text, cause.headline.removeprefix(f"{each.name} "))
         log = "" if any(cause.log for cause in each.causes) else log
         brief.append("\n".join((text, *lagging_lines([each], brief=True))) + log)
-    message = "\n".join((*full, *advice)) or f"services {headline}: no status was received"
-    return NotConverged(message).abridged("\n".join((*brief, *advice)))
+    message = "\n".join((*full, *remedies)) or f"services {headline}: no status was received"
+    return NotConverged(message).abridged("\n".join((*brief, *remedies)))
 
 
 def lagging_lines(found: Sequence[Progress], *, brief: bool = False) -> list[str]:
@@ -293,10 +297,21 @@ def lagging_lines(found: Sequence[Progress], *, brief: bool = False) -> list[str
     say so."""
     lines: list[str] = []
     for service in (each for each in found if not (brief and each.causes)):
-        lines += map(reason_of, service.lagging[:MOST_REASONS])
+        lines += (_slot_line(lag, lag.cause) for lag in service.lagging[:MOST_REASONS])
         if service.restart_loop is not None:
             lines.append(f"{service.name}: {service.restart_loop}")
     return [f"  {line}" for line in lines]
+
+
+def port_advice(services: Sequence[Progress]) -> list[str]:
+    """Return the advice on closed ports, for a wait that gives up before they have become causes."""
+    remedies = (
+        advice(lag.cause, name=service.name)
+        for service in services
+        for lag in service.lagging
+        if lag.port_wait
+    )
+    return list(dict.fromkeys(remedies))
 
 
 async def _last_lines(client: Client, failed: Progress) -> str:
@@ -322,7 +337,11 @@ async def last_lines(client: Client, task: str) -> list[str]:
 
 def reason_of(lag: Lagging) -> str:
     """Return a line about a slot (replica) that has not converged, such as `web.2: pending: no suitable node`."""
-    text = plain_text(lag.cause) if lag.cause else lag.reason
+    return _slot_line(lag, lag.shown_cause)
+
+
+def _slot_line(lag: Lagging, cause: Reason | None) -> str:
+    text = plain_text(cause) if cause else lag.reason
     return f"{lag.name}: {lag.state}" + (f": {text}" if text else "")
 
 

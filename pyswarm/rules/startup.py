@@ -1,4 +1,4 @@
-"""Finds the tasks that their health check must not interrupt, and those whose check cannot run. Does no I/O.
+"""Finds the tasks that are simply starting, that their check must not stop, or whose check cannot run. Does no I/O.
 
 A start may import or migrate data for any length of time, and many images do not resume such work: the next task finds
 a data directory, skips the import and serves what is there."""
@@ -17,10 +17,37 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_error
 from pyswarm.workloads import DEPENDS_ON_HEALTH, FINISHES_START_WITH_DATA, OUTLIVES_FAILED_CHECKS
 
+USUAL_START = 90.0
+"""Seconds that an application may take to get ready before users are told to look for a fault."""
+_CLOSED_PORT = (
+    Code.NOT_LISTENING,
+    Code.LISTENS_ON_OTHER_PORT,
+    Code.LISTENS_ON_OTHER_ADDRESS,
+    Code.NOT_SERVING_TLS,
+)
+
 
 def starting(task: Task) -> bool:
     """Return whether the task's container runs and is meant to, but is not ready yet."""
     return wanted(task) and task.status.state == TaskState.STARTING and bool(task.status.started_at)
+
+
+def is_warming_up(task: Task, now: float) -> bool:
+    """Return whether the task has started so recently that closed ports and failed checks are no sign of a fault.
+
+    Other open ports prove nothing: an entrypoint may first start sshd, or a temporary server on loopback."""
+    if not starting(task) or now - task.status.started_at >= USUAL_START:
+        return False
+    error = task_error(task.status)
+    return error is None or error.code in _CLOSED_PORT
+
+
+def port_wait(task: Task, now: float) -> Reason | None:
+    """Return the step to show instead of a closed port's error while the task is warming up."""
+    error = task_error(task.status)
+    if error is None or not is_warming_up(task, now):
+        return None
+    return reason(Code.IN_PROGRESS, step=f"waiting for port {error.argument('port')}")
 
 
 def has_unlimited_start(task: Task) -> bool:

@@ -15,8 +15,7 @@ from pyswarm.status.wording import advice, plain_text
 
 LOG_LINES = 10
 SETTLE = 5.0
-"""Seconds for which a task that has not failed may be held back before that counts as a cause. A healthy start also
-fails its first checks, or waits a moment for a port."""
+"""Seconds for which a task that has not failed may be held back before that counts as a cause."""
 _WRAPPERS = frozenset(
     {
         Code.SERVICE_FAILED,
@@ -131,14 +130,14 @@ def recorded_cause(revision: StackRevision) -> Cause | None:
 
 
 def obstacles(task: Task, now: float) -> Iterator[Reason]:
-    """Yield what has held back a task that has not started for `SETTLE` seconds."""
+    """Yield what has held back a task that has not started for `SETTLE` seconds, unless it is only warming up."""
     status = task.status
-    if status.state >= TaskState.RUNNING:
+    if status.state >= TaskState.RUNNING or startup.is_warming_up(task, now):
         return
     if (error := task_error(status)) is not None:
         if now - (error.since or status.timestamp) >= SETTLE:
             yield error
-    elif (check := startup.failing_check(task)) is not None and now - status.started_at >= SETTLE:
+    elif check := startup.failing_check(task):
         yield check
 
 

@@ -91,6 +91,13 @@ class Lagging:
     task_state: TaskState = TaskState.NEW
     """The state of the slot's task; `state` is its text."""
     receives_image: bool = False
+    port_wait: Reason | None = None
+    """Set if `cause` is a closed port that the task may be about to open."""
+
+    @property
+    def shown_cause(self) -> Reason | None:
+        """Return what to show while the wait goes on. A wait that gives up reports `cause`."""
+        return self.port_wait or self.cause
 
     @property
     def keeps_completing(self) -> bool:
@@ -420,6 +427,7 @@ def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
         held_down,
         task.status.state,
         receives_image=bool(amount),
+        port_wait=startup.port_wait(task, snapshot.now),
     )
 
 

@@ -40,9 +40,9 @@ def crashed(now):
 
 def sick(now):
     policy = HealthPolicy(argv=("wget",), interval=2, timeout=2, retries=2, start_period=0, start_interval=2)
-    health = Health(state="starting", started_at=now - 6, probes=3, streak=2, output=REFUSED)
+    health = Health(state="starting", started_at=now - 90, probes=3, streak=2, output=REFUSED)
     message = waiting_message(policy, health)
-    return TaskStatus(state=TaskState.STARTING, timestamp=now, started_at=now - 6, message=message)
+    return TaskStatus(state=TaskState.STARTING, timestamp=now, started_at=now - 90, message=message)
 
 
 FAILURES = {
@@ -122,6 +122,26 @@ def test_every_command_names_the_remedy_of_the_deploy(swarm, project, monkeypatc
     deployed = " ".join((SCREENS / f"{name}.txt").read_text().split())
     for output in (swarm("why", "shop_web", code=1).output, swarm("status").output):
         assert re.search(r"(?ms)^shop_web: .*?  > ([^\n]*)", output)[1] in deployed
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "stack deploy --timeout 3s shop",
+        "stack deploy --atomic --timeout 3s shop",
+        "service create --timeout 3s app",
+    ],
+)
+def test_a_wait_that_ends_during_the_start_names_the_closed_port(swarm, project, monkeypatch, command):
+    def on_other_port(now):
+        status = TaskStatus(state=TaskState.STARTING, timestamp=now, started_at=now - 10)
+        return with_error(status, reason(Code.LISTENS_ON_OTHER_PORT, ports=22, port=3000), now - 10)
+
+    fail_first_attempts(monkeypatch, on_other_port)
+    write(project, {"web": service()})
+    while_waiting, error = swarm(*command.split(), code=1).stderr.split("Error: ")
+    assert "listens on" not in while_waiting
+    assert "listens on 22, not 3000" in error and error.count("Set the domain's `port`") == 1
 
 
 def test_a_service_whose_image_is_missing_fails_at_once(swarm, monkeypatch):

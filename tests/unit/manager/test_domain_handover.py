@@ -312,7 +312,9 @@ def test_a_task_from_before_the_first_domain_does_not_make_it_ready(swarm, relea
     swarm._call(
         lambda tx: tx.put(replace(tx.view.get(Task, new.id), status=waiting, desired_state=TaskState.RUNNING))
     )
-    [domain] = swarm.objects(lambda view: status.domains(view, {}, 1.0, lambda _: True))
+    [domain] = swarm.objects(lambda view: status.domains(view, {}, 60.0, lambda _: True))
+    assert domain.state not in ("ready", "warning", "failed")
+    [domain] = swarm.objects(lambda view: status.domains(view, {}, 100.0, lambda _: True))
     assert (domain.state, domain.tasks, domain.reasons[0].text) == ("failed", 0, "listens on 8080, not 80")
 
 

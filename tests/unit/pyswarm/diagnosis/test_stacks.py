@@ -60,8 +60,8 @@ def test_a_failing_health_check_is_shown_while_the_task_still_starts(deadline, l
         1, TaskState.STARTING, node="n1", started_at=100.0, health="starting", message=f"{message}: refused"
     )
     starting = replace(starting, first_start_deadline=deadline)
-    assert summary([starting], now=101).state == "starting"
-    stack = summary([starting])
+    assert summary([starting], now=160).state == "starting"
+    stack = summary([starting], now=190)
     assert (stack.level, stack.state) == ("warning", "not ready")
     assert stack.problems[0].cause == "is still starting, and has not passed its health check: refused"
     assert limit in stack.problems[0].remedy and "Correct" not in stack.problems[0].remedy
