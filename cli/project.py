@@ -1,8 +1,9 @@
 """Command arguments that refer to the current project: the stack that `-p` names, or that a deploy here would choose.
 
 A command that needs a stack defaults to the project's, and `web` stands for its service `shop_web`. An object that is
-itself named `web` comes first, unless `-p` was given. An id that merely starts with a name such as `db` comes last, as
-it does in the managers' own lookups. Commands that delete or replace data accept only full names."""
+itself named `web` comes first, unless `-p` was given. A `container_name` comes after these. An id that merely starts
+with a name such as `db` comes last, as it does in the managers' own lookups. Commands that delete or replace data
+accept only full names."""
 
 from __future__ import annotations
 
@@ -27,11 +28,11 @@ if TYPE_CHECKING:
 # `Any`: click's parameters and their values.
 
 Command = TypeVar("Command", bound=Callable[..., Any])
-Meaning = Literal["service", "task", "stack", "node", "volume"]
+Meaning = Literal["service", "task", "stack", "node", "volume", "container_name"]
 """A kind of object that an argument can name."""
 
 SERVICE: tuple[Meaning, ...] = ("service",)
-TASK: tuple[Meaning, ...] = ("service", "task")
+TASK: tuple[Meaning, ...] = ("service", "task", "container_name")
 VOLUME: tuple[Meaning, ...] = ("volume",)
 _OPTION = "project_name"
 _GIVEN, _FOUND = "pyswarm.project.given", "pyswarm.project.found"
@@ -229,27 +230,61 @@ def complete_short_names(meanings: Sequence[Meaning], stack: str = "") -> Comple
 
 
 async def full_name(client: Client, name: str, meanings: Sequence[Meaning], *, deletes: bool = False) -> str:
-    """Return the full name of the project's object that `name` stands for, or else `name`.
+    """Return the full name of the object that a short name or a `container_name` stands for, or else `name`.
 
-    Raises NotFound if `-p` names a stack that has no such object."""
+    Raises NotFound if `-p` names a stack that has no such object, and Conflict if the name is ambiguous."""
     given = given_project()
     if not given and await _is_taken(client, meanings, name):
         return name
     project = current_project()
-    if not project:
-        return name
-    members = await short_names(client, project, meanings)
+    members = await short_names(client, project, meanings) if project else {}
     short = _member(name, list(members), meanings)
     if short and not deletes:
         is_other_replica = not given and short != name and await _is_named(client, "service", short)
         return name if is_other_replica else members[short] + name.removeprefix(short)
-    if not given:
-        current_app().hints[name] = await _hint(client, project, name, members, meanings, deletes)
-    elif not (name == given and "stack" in meanings) and not await _belongs(
-        client, name, list(members.values()), meanings
-    ):
+    is_the_stack = name == given and "stack" in meanings
+    if given and (is_the_stack or await _belongs(client, name, list(members.values()), meanings)):
+        return name
+    if "container_name" in meanings and (service := await _find_by_container_name(client, name)):
+        return service
+    if given:
         raise NoSuchObject(meanings[0], name, _contents(project, members, meanings))
+    if project:
+        current_app().hints[name] = await _hint(client, project, name, members, meanings, deletes)
     return name
+
+
+async def _find_by_container_name(client: Client, name: str) -> str | None:
+    """Return the full name of the service with this `container_name`: the project's, or without `-p` any stack's."""
+    from pyswarm.docker.labels import CONTAINER_NAME_LABEL
+    from pyswarm.stack_names import stack_of
+
+    services = await client.services([("label", f"{CONTAINER_NAME_LABEL}={name}")])
+    if not services or await _is_id(
+        client, name
+    ):  # or one stack could receive the commands meant for another
+        return None
+    in_project = [service for service in services if stack_of(service) == current_project()]
+    if given_project() or (current_project() and in_project):
+        services = in_project
+    names = sorted(service.spec.name for service in services)
+    if len(names) > 1:
+        raise Conflict(f"container name {name} is ambiguous: use one of {', '.join(names)}")
+    return names[0] if names else None
+
+
+async def _is_id(client: Client, name: str) -> bool:
+    """Return whether `name` finds a task or service, and is too long to begin its id by chance."""
+    from pyswarm.container_ids import SHORT_ID_LENGTH
+    from pyswarm.objects import Service, Task
+
+    if len(name) < SHORT_ID_LENGTH:
+        return False
+    for kind in (Task, Service):
+        with suppress(NotFound):
+            await client.get(kind, name)
+            return True
+    return False
 
 
 async def _belongs(client: Client, name: str, members: Sequence[str], meanings: Sequence[Meaning]) -> bool:
@@ -305,6 +340,8 @@ async def _is_named(client: Client, meaning: Meaning, name: str) -> bool:
             case "node":
                 node = await client.get(Node, name)
                 return name in (node.spec.name, node.description.hostname)
+            case "container_name":
+                return False  # another stack's must not hide the project's short names
     return False
 
 
@@ -328,7 +365,8 @@ async def _hint(
         [f" {stack}_" for stack in await client.stacks() if stack != project] if "_" not in name else []
     )
     contents = _contents(project, members, meanings)
-    return lambda hint: contents if any(prefix in hint for prefix in prefixes) else hint
+    default = contents if members and "task" in meanings else ""
+    return lambda hint: contents if any(prefix in hint for prefix in prefixes) else hint or default
 
 
 def _contents(project: str, members: Mapping[str, str], meanings: Sequence[Meaning]) -> str:

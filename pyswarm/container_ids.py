@@ -15,6 +15,7 @@ from pyswarm.workloads import HAS_DOCKER_ID, RUN, workload_of
 
 _HEX_TASK_ID = re.compile(f"[0-9a-f]{{{ID_LENGTH}}}")
 _TO_HEX = str.maketrans("ghijklmnopqrstuvwxyz", "0123456789abcdef0123")
+SHORT_ID_LENGTH = 12
 
 
 def hexadecimal(new_id: str) -> str:

@@ -13,7 +13,16 @@ from cli.commands.volume import mountpoint
 from cli.completers import complete
 from cli.lazy import GoCommand, ignored_option
 from cli.output import inspection
-from cli.project import SERVICE, TASK, VOLUME, full_name, given_project, name_argument, project_option
+from cli.project import (
+    SERVICE,
+    TASK,
+    VOLUME,
+    Meaning,
+    full_name,
+    given_project,
+    name_argument,
+    project_option,
+)
 from engine_api import structs
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.docker.gotemplate import Struct
@@ -27,7 +36,15 @@ if TYPE_CHECKING:
 
 Lookup = Callable[[str], Awaitable[Struct]]
 KINDS = ("container", "image", "network", "volume", "node", "service", "task", "secret", "config")
-_MEANINGS = {None: (*TASK, *VOLUME), "container": TASK, "task": TASK, "service": SERVICE, "volume": VOLUME}
+_CONTAINER: tuple[Meaning, ...] = ("service", "task")
+"""Leaves a `container_name` as it is: the lookup of containers takes that, but not its service's name."""
+_MEANINGS = {
+    None: (*TASK, *VOLUME),
+    "container": _CONTAINER,
+    "task": TASK,
+    "service": SERVICE,
+    "volume": VOLUME,
+}
 """For each `--type`, the objects of the project that a short name can stand for."""
 
 
@@ -58,7 +75,7 @@ async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str
 
 @click.command("inspect", cls=GoCommand)
 @name_argument(
-    "names", TASK, nargs=-1, required=True, metavar="CONTAINER...", shell_complete=complete("task")
+    "names", _CONTAINER, nargs=-1, required=True, metavar="CONTAINER...", shell_complete=complete("task")
 )
 @inspect_format_option
 @ignored_option("-s", "--size")

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 SHOWN_FAILURES = 5
-_MEANINGS: tuple[Meaning, ...] = ("service", "stack", "node", "task", "volume")
+_MEANINGS: tuple[Meaning, ...] = ("service", "stack", "node", "task", "volume", "container_name")
 
 
 @click.command(cls=GoCommand)

@@ -26,6 +26,7 @@ from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.api.node_commands import Changes, InspectImage, Stats, Top
 from pyswarm.client import Client, whole_lines
 from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.container_ids import SHORT_ID_LENGTH
 from pyswarm.docker.container_state import LIVE
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.images.references import parse, tagged
@@ -35,7 +36,6 @@ from pyswarm.remote import node_client, resuming
 from pyswarm.rules.tasks import last_made
 from pyswarm.workloads import RUN, workload_of
 
-SHORT_ID_LENGTH = 12
 PAUSE = 1.0
 """Seconds between two samples of a container's stats."""
 

@@ -15,6 +15,7 @@ from pyswarm.docker.container_state import state
 from pyswarm.errors import Conflict, NoSuchObject, NotFound
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.remote.detach_keys import Keys
+from pyswarm.remote.log_lines import near
 
 
 class TerminalUser(Protocol):
@@ -88,7 +89,7 @@ async def running_task(client: Client, name: str) -> Task:
         try:
             service = await client.get(Service, name)
         except NotFound:
-            raise NoSuchObject("task or service", name) from None
+            raise NoSuchObject("task or service", name, await near(client, name)) from None
         tasks = await client.tasks([("service", service.id), ("desired-state", "running")])
         running = [each for each in tasks if state(each) in ("running", "paused")]
         if not running:

@@ -19,10 +19,11 @@ from tests.unit.cli_manager import CliManager
 from tests.unit.timing import DEADLINE
 
 FILES = {
-    "shop": "services: {web: {image: shop, ports: [8080:80]}, cache: {image: shop},"
+    "shop": "services: {web: {image: shop, ports: [8080:80], container_name: storefront},"
+    " cache: {image: shop, container_name: twin},"
     " db: {image: shop, volumes: [data:/data]}}\n"
     "volumes: {data: {}}",
-    "blog": "services: {web: {image: blog}, feed: {image: blog}}",
+    "blog": "services: {web: {image: blog, container_name: twin}, feed: {image: blog, container_name: db}}",
 }
 NAME = ("--format", "{{.Spec.Name}}")
 
@@ -50,7 +51,7 @@ def manager(tmp_path_factory):
         task = manager.wait_for(
             lambda view: next((t for t in view.all(Task) if t.service_name == "shop_web" and t.node_id), None)
         )
-        manager.report(task, TaskStatus(state=TaskState.RUNNING))
+        manager.report(task, TaskStatus(state=TaskState.RUNNING, container_id=task.id))
         manager.web = task.id
         yield manager
 
@@ -123,6 +124,10 @@ def test_a_domain_is_not_taken_for_a_task(shop):
     [
         ("logs", {"shop_web", "shop_cache", "shop_db"}),
         ("logs web", {"shop_web"}),
+        ("logs storefront", {"shop_web"}),
+        ("logs twin", {"shop_cache"}),
+        ("logs -p blog twin", {"blog_web"}),
+        ("logs db", {"shop_db"}),
         ("logs -p blog", {"blog_web", "blog_feed"}),
         ("stack logs", {"shop_web", "shop_cache", "shop_db"}),
         ("stack logs web", {"shop_web"}),
@@ -158,6 +163,11 @@ def test_the_project_is_named_as_a_deploy_names_it(outside, tmp_path, monkeypatc
         ("-p shop volume prune -f", 2, "'pyswarm volume prune' does not take -p"),
         ("logs feed", 1, "feed (stack shop has cache, db, web)"),
         ("service scale feed=2", 1, "feed (stack shop has cache, db, web)"),
+        ("exec nginx true", 1, "nginx (stack shop has cache, db, web)"),
+        ("cp nginx:/etc .", 1, "nginx (stack shop has cache, db, web)"),
+        ("cp twin:/etc .", 1, "service shop_cache has no running task"),
+        ("exec -p blog storefront true", 1, "storefront (stack blog has feed, web)"),
+        ("service rm storefront", 1, "No such service: storefront"),
         ("service ps wbe", 1, "(did you mean web?)"),
         ("service ps -p blog shop_web", 1, "shop_web (stack blog has feed, web)"),
     ],
@@ -174,6 +184,26 @@ def test_outside_a_project_names_are_needed_in_full(outside):
     assert "specify services" in outside("logs", code=2).stderr
     assert "web (did you mean blog_web or shop_web?)" in outside("service", "ps", "web", code=1).stderr
     assert outside("service", "inspect", "cache", *NAME).stdout == "cache\n"
+
+
+def test_a_container_name_works_outside_its_project_unless_it_is_ambiguous(outside):
+    outside("exec", "storefront", "true")
+    assert outside.played.execs.pop().task == outside.web
+    assert "shop_web" in outside("why", "storefront", code=None).stdout
+    assert "shop_web.1" in outside("container", "inspect", "storefront", "-f", "{{.Name}}").stdout
+    assert "use one of blog_web, shop_cache" in outside("exec", "twin", "true", code=1).stderr
+
+
+def test_a_container_name_does_not_hide_the_id_of_another_task(outside):
+    short_id = outside.web[:12]
+    label = f"pyswarm.container-name={short_id}"
+    outside("service", "update", "-d", "--no-resolve-image", "--label-add", label, "cache")
+    outside("exec", short_id, "true")
+    assert outside.played.execs.pop().task == outside.web
+
+
+def test_exec_suggests_services_outside_a_project(outside):
+    assert "(did you mean blog_web or shop_web?)" in outside("exec", "web", "true", code=1).stderr
 
 
 def test_several_suggestions_survive_an_older_manager():
