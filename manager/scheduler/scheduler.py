@@ -185,7 +185,8 @@ class Scheduler:
         node = view.get(Node, task.node_id)
         request = request_of(task, view, self._homes)
         if refusal := self._refusal(request, node):
-            self._wait(task, no_suitable_node({refusal: 1}), ("service", task.service_id), plan, now)
+            why = self._homes.awaited_operation(task) or no_suitable_node({refusal: 1})
+            self._wait(task, why, ("service", task.service_id), plan, now)
         elif node is not None:
             self._assign(view, task, node, request, CONFIRMED_MESSAGE, plan, now)
 
@@ -242,7 +243,7 @@ class Scheduler:
                 self._place_group(view, key, tasks, plan, now, leave_volumes=True)
                 return
             if node is None:
-                why = self._explain(view, request, refused + placer.reasons)
+                why = self._explain(view, task, request, refused + placer.reasons)
                 for waiting in tasks[number:]:
                     self._wait(waiting, why, key, plan, now)
                 if request.namespace_owners:
@@ -309,7 +310,10 @@ class Scheduler:
             known = self._statics[static] = (eligible, refused)
         return known
 
-    def _explain(self, view: View, request: Request, refusals: Mapping[Reason, int]) -> Reason:
+    def _explain(self, view: View, task: Task, request: Request, refusals: Mapping[Reason, int]) -> Reason:
+        # The refusals may end with the operation, and a deploy must not give up before then.
+        if operation := self._homes.awaited_operation(task):
+            return operation
         for name, node_id in request.volumes:
             if refusal := self._refusal(request, view.get(Node, node_id)):
                 return waiting_for_volume(view, name, node_id, refusal)

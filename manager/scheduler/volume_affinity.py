@@ -26,7 +26,17 @@ from manager.state import View
 from manager.volume_generations import with_home
 from pyswarm.changed_files import holds_changed_file
 from pyswarm.docker.labels import ANONYMOUS
-from pyswarm.objects import SLOT_OF_LABEL, Node, OtherData, Reason, Service, Task, Volume, volume_name
+from pyswarm.objects import (
+    SLOT_OF_LABEL,
+    Node,
+    OtherData,
+    Reason,
+    Service,
+    Task,
+    Volume,
+    VolumeMove,
+    volume_name,
+)
 from pyswarm.objects.anonymous_volumes import is_inherited, mounts_of
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.tasks import live
@@ -62,6 +72,15 @@ class Homes:
         """Return the name of a volume of the task whose data is still being looked for."""
         records = filter(None, (self.record(name) for name, _ in self._bound(task)))
         return next((record.spec.name for record in records if awaits_disk_check(self._view, record)), None)
+
+    def awaited_operation(self, task: Task) -> Reason | None:
+        """Return the move, copy or restore that is running on one of the task's volumes, as a reason to wait."""
+        for name, _ in self._bound(task):
+            record = self.record(name)
+            if record is not None and record.move is not None:
+                alias = replica_volumes.alias(self._view, name)
+                return reason(_waiting_code(record.move), volume=name, volume_alias=alias)
+        return None
 
     def settle(self, task: Task) -> Sequence[Volume]:
         """Make the task's newly assigned node the home node (the node with the data) of its volumes that have none yet.
@@ -153,22 +172,15 @@ def awaits_disk_check(view: View, volume: Volume) -> bool:
     return any(map(view.is_ready, volume.unchecked_nodes))
 
 
-def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -> Reason:
-    """Return the reason to show for a task that is pending because of its volume.
+def _waiting_code(move: VolumeMove) -> Code:
+    if move.source:
+        return Code.WAITING_FOR_VOLUME_COPY
+    return Code.WAITING_FOR_VOLUME_RESTORE if move.snapshot else Code.WAITING_FOR_VOLUME_MOVE
 
-    Either the volume's data is on the node `node_id`, which cannot run the task because of `refusal`, or the volume is
-    being moved and `node_id` is ""."""
+
+def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -> Reason:
+    """Return the reason to show for a task whose volume is on a node that cannot run it because of `refusal`."""
     record, alias = view.by_name(Volume, volume), replica_volumes.alias(view, volume)
-    if not node_id:
-        move = record.move if record is not None else None
-        if move and move.source:
-            return reason(Code.WAITING_FOR_VOLUME_COPY, volume=volume, volume_alias=alias)
-        restored = move and move.snapshot
-        return reason(
-            Code.WAITING_FOR_VOLUME_RESTORE if restored else Code.WAITING_FOR_VOLUME_MOVE,
-            volume=volume,
-            volume_alias=alias,
-        )
     newest = max(record.copies if record is not None else (), key=lambda copy: copy.at, default=None)
     copy = view.hostname(newest.node_id) if newest is not None else ""
     removed = record.removed_home if record is not None else None

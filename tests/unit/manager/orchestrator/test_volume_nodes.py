@@ -11,6 +11,7 @@ from manager.changes.removal import remove
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, TaskState, Volume, VolumeMove
 from pyswarm.risks.data_loss import drain_notices, removal_warnings, second_writer_warning
+from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.status.wording import advice
 from tests.golden.stage import Stage
@@ -178,3 +179,18 @@ def test_a_move_outlasts_an_outage_of_a_minute_but_not_of_three():
     assert stage.view.by_name(Volume, "data").move.to == "n2"
     stage.tick(90)
     assert stage.view.by_name(Volume, "data").move.to == "n3"
+
+
+@pytest.mark.parametrize("name", ["settings", "data"])
+@pytest.mark.parametrize("phase", ["copying", "finishing"])
+def test_an_operation_on_any_volume_outranks_placement_reasons(name, phase):
+    stage = staged(
+        "node n1", "create db image=a:1 volume=settings+data", "availability n1 pause", "fail db.1"
+    )
+    stage.tick(10)
+    assert waiting(stage).code == Code.WAITING_FOR_VOLUME_NODE
+    stage.do("freeze")
+    volume = stage.view.by_name(Volume, name)
+    stage._put(replace(volume, move=VolumeMove(to="n1", group=volume.id, phase=phase, snapshot="latest")))
+    stage.tick(10)
+    assert (waiting(stage).code, waiting(stage).argument("volume")) == (Code.WAITING_FOR_VOLUME_RESTORE, name)
