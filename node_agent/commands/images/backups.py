@@ -15,6 +15,7 @@ from pathlib import Path
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.collection.disk_budget import DOWNLOAD, DiskBudget
 from node_agent.images.store.library import Library
+from node_agent.images.store.naming import stored_name
 from node_agent.images.transfer.copies import Copies
 from node_agent.images.transfer.pull import Pulls
 from node_agent.images.transfer.wire_format import Download, read_manifests, write_manifests
@@ -60,7 +61,10 @@ class BackupCommands:
         )
         by_id = image_id.startswith(request.reference.removeprefix("sha256:"))
         if wanted.tag and not by_id and not any(map(store.named, wanted.local_names)):
-            await self._library.names.give(image_id, wanted.made_name)
+            # A registry's image may have been tagged in the cluster, with a name that no registry has.
+            repositories = self._library.provenance.repositories(self._library.get(image_id))
+            from_registry = wanted.repository in repositories.get(wanted.digest, ())
+            await self._library.names.give(image_id, stored_name(wanted, from_registry=from_registry))
         return {}
 
     async def _download(self, request: ask.RestoreImage, exchange: Exchange) -> str:

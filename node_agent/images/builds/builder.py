@@ -140,7 +140,9 @@ class Builder:
             for warning in (*translation.warnings, *self._node.warnings(request)):
                 progress(f"Warning: {warning}")
             async with run_concurrently(finished.report(on_layers)) if on_layers else nullcontext():
-                return await stages.target(translation)
+                image_id = await stages.target(translation)
+        await self._library.provenance.record_made(self._library.get(image_id))
+        return image_id
 
     @asynccontextmanager
     async def _local_context(self, request: BuildImage) -> AsyncGenerator[BuildImage]:
@@ -293,6 +295,7 @@ class Builder:
             if configured:
                 with suppress(Invalid):  # another commit with the same changes is using it
                     await self._buildah.run("rmi", *dict.fromkeys((base, configured)))
+        await self._library.provenance.record_made(self._library.get(image_id))
         if metadata.name:
             await self._names.give(image_id, parse(metadata.name).made_name)
         return image_id

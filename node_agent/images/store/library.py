@@ -13,6 +13,7 @@ from node_agent.images.store.naming import Names
 from node_agent.images.store.origins import Origins
 from node_agent.images.store.ownership import Ownership
 from node_agent.images.store.program import Buildah
+from node_agent.images.store.provenance import Provenance
 from node_agent.images.store.registry import Registry
 from node_agent.interfaces import Paths
 from node_agent.threads import in_thread
@@ -38,6 +39,9 @@ class Library:
         self._pulled_file = self.buildah.conf / "pulled.json"
         self.pull_times = json_records.read(self._pulled_file, dict[str, float]) or {}
         """The Unix time of the last pull of each reference."""
+        self.provenance = Provenance(
+            self.buildah.conf / "provenance.json", self.store, lambda: self.pull_times
+        )
         self.cache_use = CacheUse(self.buildah.conf / "cache-use.json", self.store, clock)
         self.ownership = Ownership(self.buildah.conf / "owners.json", self.store, clock)
 

@@ -33,9 +33,9 @@ def layers_in(manifest: bytes) -> Sequence[Blob]:
     ]
 
 
-def is_from_registry(manifest: bytes) -> bool:
-    """Return whether a manifest came from a registry: it is an index, or lists compressed layers. The manifests of
-    locally built images do neither."""
+def looks_published(manifest: bytes) -> bool:
+    """Return whether a manifest is an index or lists compressed layers, as most in registries do. This is only a guess,
+    for images without a record in `node_agent.images.store.provenance`."""
     compressed = (
         str(each.get("mediaType")).endswith(("gzip", "zstd")) for each in _objects(manifest, "layers")
     )

@@ -13,7 +13,6 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from node_agent.images.store.image_store import ImageStore, StoredImage
-from node_agent.images.store.manifests import is_from_registry
 from node_agent.images.store.program import Buildah
 from node_agent.threads import in_thread
 from pyswarm.clock import Clock
@@ -84,14 +83,10 @@ class Names:
         await self._buildah.run("tag", empty, *names)
         await self._buildah.run("rmi", *names)
 
-    async def arrived(self, image_id: str, wanted: Reference, manifest: bytes) -> None:
+    async def arrived(self, image_id: str, wanted: Reference, *, from_registry: bool) -> None:
         """Tag an image that was received from another node, unless the tag is already in use on this node."""
         if wanted.tag and not any(map(self._store.named, wanted.local_names)):
-            local_name = wanted.made_name
-            # An image from Docker Hub gets Docker Hub's spelling of the name.
-            await self._tag(
-                image_id, (is_from_registry(manifest) and other_spelling(local_name)) or local_name
-            )
+            await self._tag(image_id, stored_name(wanted, from_registry=from_registry))
 
     async def _tag(self, image_id: str, name: str) -> None:
         image = self._store.named(name)
@@ -106,20 +101,19 @@ class Names:
         return json_records.read(self._file, dict[str, float]) or {}
 
 
+def stored_name(wanted: Reference, *, from_registry: bool) -> str:
+    """Return the form in which to store a reference's tag. Only names on Docker Hub have two forms."""
+    hub_name = other_spelling(wanted.made_name)
+    return hub_name if from_registry and hub_name else wanted.made_name
+
+
 def familiar_names(image: StoredImage) -> tuple[str, ...]:
     """Return an image's tags as Docker shows them."""
     return tuple(dict.fromkeys(familiar(name) for name in image.names if "@" not in name))
 
 
-def made_here(image: StoredImage, wanted: Reference, manifests: Mapping[str, bytes] | None = None) -> bool:
-    """Return whether the reference refers to an image that was built in the cluster, as opposed to pulled from a
-    registry.
-
-    If the reference has a digest and the image's `manifests` are given, the answer comes from the manifest with that
-    digest. Otherwise it comes from the image's stored names.
-    """
-    if wanted.digest and manifests is not None:
-        return wanted.digest in manifests and not is_from_registry(manifests[wanted.digest])
+def made_here(image: StoredImage, wanted: Reference) -> bool:
+    """Return whether the image got the reference's tag in the cluster, as opposed to from a registry."""
     name = wanted.made_name
     return name.startswith("localhost/") and name in image.names
 

@@ -71,7 +71,7 @@ class Archives:
             await asyncio.to_thread(oci_layout.merge, archives, target, {ORIGINS_FILE: known})
 
     def _origin_entry(self, image: StoredImage) -> Mapping[str, Any]:
-        manifests = self._store.manifests(image).values()
+        manifests = [*self._store.manifests(image).values(), self._library.provenance.export(image)]
         return {
             "digests": dict(self._origins.digests(image)),
             "manifests": [data.decode(errors="surrogateescape") for data in manifests],
@@ -98,6 +98,7 @@ class Archives:
             for name in found:
                 await self._names.give(image_id, parse(name).made_name)
             await self._record_origins(image_id, known.get(image_id))
+            await self._library.provenance.record_made(self._library.get(image_id))
             loaded += [familiar(name) for name in found] or [f"sha256:{image_id}"]
         return loaded
 
@@ -117,6 +118,7 @@ class Archives:
         for digest in manifests:
             with suppress(Invalid):
                 proofs |= proven(digest, image_id, manifests)
+        await self._library.provenance.record_received(image_id, data)
         await self._store.keep(image_id, proofs)
         digests = found.get("digests")
         for repository, digest in cast(

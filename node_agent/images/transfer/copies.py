@@ -37,6 +37,7 @@ class Copies:
         store, image = self._library.store, self._library.get(reference)
         layers, offsets = store.layers_of(image), partial_layers(have)
         marks = [FROM_DEPLOY] if self._library.ownership.is_from_deploy(image.id) else []
+        marks.append(self._library.provenance.export(image))
         for number, manifest in enumerate([*(await in_thread(store.manifests, image)).values(), *marks]):
             yield f"{PROOF}{number}", manifest
         for name, data in directory_files(await in_thread(store.config_bytes, image), layers).items():

@@ -120,11 +120,14 @@ class Lookups:
     def built_here(self, reference: str) -> Pin | None:
         """Resolve a reference to this node's image, if that was built in the cluster and not pulled from a registry."""
         built, wanted = self._library.store.find(reference), parse(reference)
-        if built is None or not made_here(
-            built, wanted, self._library.store.manifests(built) if wanted.digest else None
-        ):
+        if built is None:
             return None
-        return Pin(wanted.digest, named_at=built.created) if wanted.digest else self.pin_local(reference)
+        if not wanted.digest:
+            return self.pin_local(reference) if made_here(built, wanted) else None
+        manifest = self._library.store.manifests(built).get(wanted.digest)
+        if manifest is None or self._library.provenance.is_from_registry(built, wanted.digest, manifest):
+            return None
+        return Pin(wanted.digest, named_at=built.created)
 
     async def locate(self, references: Sequence[str]) -> Located:
         """Return which of these images of revisions are in the store."""

@@ -196,6 +196,7 @@ class Pulls:
         if image is None:
             raise Invalid(absent(reference, "always"))
         await self._library.origins.note(image.id, wanted.repository, digest)
+        await self._library.provenance.record_published(image.id, wanted.repository, digest)
         await self._library.names.given(wanted.pull_name)
         return Pulled(image.id, digest, before is None or before.id != image.id)
 
@@ -235,7 +236,10 @@ class Pulls:
         wanted = parse(reference)
         async with self._transfer(reference, wanted.digest) as (work, manifests, _):
             image_id = await self._import(reference, wanted.digest, work, manifests)
-        await self._library.names.arrived(image_id, wanted, manifests[wanted.digest])
+        from_registry = self._library.provenance.is_from_registry(
+            self._library.get(image_id), wanted.digest, manifests[wanted.digest]
+        )
+        await self._library.names.arrived(image_id, wanted, from_registry=from_registry)
         await self._library.origins.note(image_id, wanted.repository, wanted.digest)
 
     async def prefetch(self, image_id: str) -> None:
@@ -279,6 +283,7 @@ class Pulls:
         try:
             proofs = proven(digest, image_id, manifests)
             self._check_layers(image_id, reference)
+            await self._library.provenance.record_received(image_id, manifests.values())
             await self._library.store.keep(image_id, proofs)
         except Invalid:
             if image_id not in existing:

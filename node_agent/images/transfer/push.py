@@ -55,6 +55,7 @@ class Pushes:
             await self._library.store.keep(image.id, {digest: manifest.data})
         await self._library.names.give(image.id, f"{wanted.repository}:{wanted.tag}")
         await self._library.origins.note(image.id, wanted.repository, digest)
+        await self._library.provenance.record_published(image.id, wanted.repository, digest)
         return digest
 
 
