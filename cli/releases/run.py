@@ -25,12 +25,13 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.diagnosis.convergence.progress import Progress, assess
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.objects import Service, Task
+from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.one_off import one_off, without_logging
 from pyswarm.operations.restarting import run_job
 from pyswarm.remote.resuming import log_lines
 from pyswarm.remote.wait import NotConverged, reason_of
 from pyswarm.rules.jobs import overlap_warnings
+from pyswarm.rules.pending_reasons import current_step
 from pyswarm.rules.tasks import of_service
 from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import ServiceSpec, with_container
@@ -122,6 +123,7 @@ class _Watcher:
         self._job = replace(job, spec=replace(job.spec, cron=None), job_status=unpaused)
         self._deadline = ProgressDeadline(current_app().now())
         self._warned = False
+        self._shown_steps: set[str] = set()
 
     async def progress(self) -> tuple[Progress, list[Task]]:
         """Return the run's progress and its tasks. Raises NotConverged if it cannot start."""
@@ -133,9 +135,22 @@ class _Watcher:
         if not self._warned and (found.awaits_data or any(lag.needs == "place" for lag in found.lagging)):
             self._warned = True
             warn(f"Waiting for a {'volume' if found.awaits_data else 'node'}:{reasons}")
+        for task in tasks:
+            if task.status.state == TaskState.PREPARING and task.node_id in nodes:
+                self._show_step(task, nodes[task.node_id])
         if self._deadline.over([found], [self._job], now):
             raise NotConverged(f"{found.name} did not complete:{reasons}")
         return found, tasks
+
+    def _show_step(self, task: Task, node: Node) -> None:
+        """Print a slow step of the task's preparation once, and again whenever more of its image has arrived."""
+        if not (step := current_step(task)):
+            return
+        amount = f" ({task.status.image_transfer})" if task.status.image_transfer else ""
+        line = f"Waiting for node {node.description.hostname}: {step}{amount}"
+        if line not in self._shown_steps:
+            self._shown_steps.add(line)
+            warn(line)
 
     async def task(self) -> Task | None:
         """Return the task of the job run that is being watched, or None if it has no task yet."""

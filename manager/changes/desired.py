@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
-from manager import query
+from manager import one_offs, query
 from manager.allocator import check_ports
 from manager.changes import handover
 from manager.changes.domains import check_domains
@@ -32,7 +32,7 @@ from pyswarm.objects import (
     Verification,
     Volume,
 )
-from pyswarm.one_off import ONE_OFF_LABEL, without_logging
+from pyswarm.one_off import without_logging
 from pyswarm.rules import canary
 from pyswarm.rules.rollback import restored_spec
 from pyswarm.rules.tasks import holds_resources, lost
@@ -247,9 +247,7 @@ def with_one_off_login(view: View, spec: ServiceSpec) -> ServiceSpec:
 
     The credentials are copied only if the job and the service are in the same stack. Otherwise a user could obtain the
     credentials of a service that the user has no permission to update."""
-    service = view.service_named(spec.labels.get(ONE_OFF_LABEL, ""))
-    same_stack = service is not None and stack_of(service) == stack_of(spec)
-    return with_login(spec, service if same_stack else None)
+    return with_login(spec, one_offs.origin_of(view, spec))
 
 
 def with_private_output(spec: ServiceSpec) -> ServiceSpec:

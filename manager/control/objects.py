@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TypeVar
 
-from manager import query
+from manager import one_offs, query
 from manager.auth import reserved_hosts, reserved_secrets
 from manager.auth.redaction import box, redacted
 from manager.backup_series import end_restore, request_state_backup
@@ -137,7 +137,7 @@ class ObjectService:
             return known
         if spec.service is not None:
             service = desired.with_private_output(desired.with_one_off_login(tx.view, spec.service))
-            return desired.create_service(tx, service, id)
+            return desired.create_service(tx, one_offs.with_inherited_volumes(tx.view, service), id)
         if spec.network is not None:
             return self.factory.network(tx, spec.network, id)
         if spec.volume is not None:

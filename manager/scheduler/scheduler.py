@@ -15,6 +15,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from manager import one_offs
 from manager.scheduler.filters import (
     Request,
     Static,
@@ -204,6 +205,17 @@ class Scheduler:
         self._assign(view, task, node, request, ASSIGNED_MESSAGE, plan, now)
         return True
 
+    def _prefer_nodes_with_image(
+        self, view: View, task: Task, request: Request, nodes: Mapping[str, None]
+    ) -> Mapping[str, None]:
+        """Narrow `nodes` to those that can start a one-off command without a download, if there are any."""
+        suitable = [
+            node_id
+            for node_id in sorted(one_offs.nodes_with_image(view, task))
+            if node_id in nodes and not self._refusal(request, view.node(node_id))
+        ]
+        return dict.fromkeys(suitable) or nodes
+
     def _refusal(self, request: Request, node: Node | None) -> Reason | None:
         return reason(Code.NODE_GONE) if node is None else reason_against(request, node, self.usage)
 
@@ -226,6 +238,8 @@ class Scheduler:
             eligible = self._new_homes(view, request, volumes, eligible)
         groups = VolumeGroups(view, self._homes, self.usage)
         preferred = groups.preferred_nodes(request, eligible)
+        if len(tasks) == 1:  # several tasks may not all fit on those nodes
+            preferred = self._prefer_nodes_with_image(view, first, request, preferred)
         placement = first.spec.placement
         placer = Placer(
             view,

@@ -30,11 +30,17 @@ def restart_delay(task: Task, now: float, cause: Reason | None = None) -> Reason
     return reason(Code.RESTART_DELAY, cause, countdown=f"{task.not_before - now:.0f}", failures=failures)
 
 
+def current_step(task: Task) -> str:
+    """Return the step that the task's node is working on, such as pulling the image, or "" if it reports none."""
+    status = task.status
+    busy = status.state in (TaskState.PREPARING, TaskState.STARTING)
+    return status.message if busy and status.message != status.state.name.lower() else ""
+
+
 def pending_reason(task: Task, now: float) -> Reason | None:
     """Return what holds the task back, or else the step that its node is working on, such as pulling the image."""
     status = task.status
-    busy = status.state in (TaskState.PREPARING, TaskState.STARTING)
-    step = status.message if busy and status.message != status.state.name.lower() else ""
+    step = current_step(task)
     seconds = now - status.timestamp if status.state == TaskState.PREPARING and status.timestamp else 0.0
     elapsed = f"{seconds:.0f}" if seconds >= SLOW_STEP else ""
     return blocking_reason(task, now) or (
