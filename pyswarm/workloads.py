@@ -85,6 +85,10 @@ OUTLIVES_FAILED_CHECKS = _rule(
     "No health check stops it if it runs to completion, or if nothing would replace it", STACK, RUN
 )
 
+OUTLIVES_SLOW_CHECKS = _rule(
+    "With one replica that holds data, checks that only time out neither stop it nor take its traffic", STACK
+)
+
 FAILS_DEPLOY_WITHOUT_CHECK = _rule("A health check whose program is missing fails its deploy", STACK)
 
 REACHABLE_WHILE_STARTING = _rule("While no task is healthy, its DNS name reaches the starting ones", STACK)

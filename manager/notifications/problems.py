@@ -39,6 +39,7 @@ from pyswarm.rules import jobs
 from pyswarm.rules.dns_providers import stop_reason
 from pyswarm.rules.restarts import STABLE
 from pyswarm.rules.revisions import current, in_progress, recorded_stack
+from pyswarm.rules.startup import runs_with_slow_checks
 from pyswarm.rules.tasks import (
     SELF_ENDED,
     WENT_WRONG,
@@ -178,8 +179,11 @@ def _service_problems(view: View, service: Service, cluster: Snapshot) -> Iterat
     crash = None if one_off else _repeated_crash(service, tasks, cluster.now)
     unplaced = not one_off and _has_no_node(service, tasks)
     interrupted = not one_off and bool(jobs.interrupted_tasks(service, tasks))
+    # Nothing restarts such a task, so someone has to find out whether it hangs.
+    times_out = any(_wanted(task) and runs_with_slow_checks(task) for task in tasks)
     suspect = (
         crash_looping
+        or times_out
         or interrupted
         or unplaced
         or (not one_off and any(task.status.state in WENT_WRONG for task in tasks))
@@ -198,6 +202,9 @@ def _service_problems(view: View, service: Service, cluster: Snapshot) -> Iterat
         yield Problem(
             f"{key}/unplaced", _notice("service", f"Service {name} has no running task", answer, stack)
         )
+        return
+    if times_out:
+        yield Problem(key, _notice("service", f"The health check of service {name} times out", answer, stack))
         return
     if crash is not None:
         yield Problem(key, _notice("service", f"Service {name} keeps crashing", answer, stack), crash.id)

@@ -4,10 +4,12 @@ task."""
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from manager.orchestrator import update
 from manager.orchestrator.scale_down import slots_to_remove
 from manager.orchestrator.slots import ServiceContext, Slot, fill, group, settle
+from manager.orchestrator.tasks import has_only_replica
 
 MAX_NEW_TASKS = 500
 """The maximum number of tasks created in one pass of the control loop. The rest follow in the next pass, which keeps
@@ -24,12 +26,21 @@ def reconcile(context: ServiceContext) -> None:
             context.remove(slot)
             del slots[slot.key]
     for slot in slots.values():
+        _update_only_replica(context, slot)
         settle(context, slot)
     if context.service.spec.stopped:
         return
     for slot in new_slots(context, every, -excess):
         fill(context, slot)
     update.advance(context, list(slots.values()))
+
+
+def _update_only_replica(context: ServiceContext, slot: Slot) -> None:
+    """Keep `Task.only_replica` current, since scaling does not replace a task."""
+    only_replica = has_only_replica(context.service)
+    for task in slot.live:
+        if task.only_replica != only_replica:
+            context.put(slot, replace(task, only_replica=only_replica))
 
 
 def new_slots(context: ServiceContext, every: Mapping[str, Slot], count: int) -> list[Slot]:

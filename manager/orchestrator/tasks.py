@@ -13,7 +13,7 @@ from pyswarm.objects import Meta, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.rules import route_ports
 from pyswarm.rules.tasks import PAUSED_UPDATE, lost
 from pyswarm.specs import TaskSpec
-from pyswarm.workloads import HAS_DOCKER_ID, KEEPS_HOSTNAME, RUN, workload_of
+from pyswarm.workloads import HAS_DOCKER_ID, KEEPS_HOSTNAME, OUTLIVES_SLOW_CHECKS, RUN, workload_of
 
 
 def paused(service: Service) -> bool:
@@ -24,6 +24,12 @@ def paused(service: Service) -> bool:
 def node_lost(view: View, node_id: str) -> bool:
     """Return whether the node is down or removed, so that its tasks' state is unknown."""
     return lost(view.get(Node, node_id))
+
+
+def has_only_replica(service: Service) -> bool:
+    """Return `Task.only_replica` for the service's tasks."""
+    is_single = service.spec.mode.kind == "replicated" and service.replicas == 1
+    return is_single and OUTLIVES_SLOW_CHECKS.holds(service.spec)
 
 
 def new_task(
@@ -47,6 +53,7 @@ def new_task(
         status=TaskStatus(state=TaskState.NEW, timestamp=now, message="created"),
         job_iteration=iteration,
         unproven=unproven,
+        only_replica=has_only_replica(service),
         first_start_deadline=first_start_deadline,
         replica_hostname=_replica_hostname(service, slot or node_id, earlier),
     )

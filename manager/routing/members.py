@@ -46,7 +46,7 @@ def healthy(task: Task) -> bool:
     return (
         task.status.state == TaskState.RUNNING
         and task.desired_state <= TaskState.COMPLETE
-        and task.status.health != "unhealthy"
+        and (task.status.health != "unhealthy" or startup.runs_with_slow_checks(task))
     )
 
 

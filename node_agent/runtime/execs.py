@@ -33,6 +33,7 @@ from pyswarm.concurrency import first_result, run_concurrently, writable
 from pyswarm.docker.container_state import not_started
 from pyswarm.errors import Invalid
 from pyswarm.host.descriptors import closing_fd
+from pyswarm.status.codes import CHECK_TIMED_OUT
 
 _CHUNK = 1 << 16
 _MAX_DRAINED_READS = 256
@@ -303,7 +304,7 @@ class Exec:
         except TimeoutError:
             await self._kill_children_first()
             notice = f"Health check exceeded timeout ({timeout:g}s)".encode()
-            return 124, b": ".join(filter(None, (notice, bytes(kept))))
+            return CHECK_TIMED_OUT, b": ".join(filter(None, (notice, bytes(kept))))
         finally:
             self.kill()
             self.close()

@@ -15,6 +15,7 @@ from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
 from pyswarm.host.limits import lacking
 from pyswarm.objects import Reason, TaskStatus
+from pyswarm.status.codes import Code
 
 _log = logging.getLogger(__name__)
 PROBES = 5
@@ -54,17 +55,16 @@ class ContainerHealth:
         status: TaskStatus,
         unpaused: asyncio.Event,
         show: Callable[[HealthPolicy, Health], None],
-        *,
-        forever: bool = False,
+        is_spared: Callable[[HealthPolicy, Health], bool],
     ) -> Reason:
-        """Run the container's health checks until it is unhealthy, and return the reason. With `forever`, never return,
-        and keep checking an unhealthy container too.
+        """Run the container's health checks until it is unhealthy, and return the reason. The checks of an unhealthy
+        container go on for as long as `is_spared` returns True.
 
         Checks are suspended while the container is paused, that is, while the event `unpaused` is not set. `show` is
         called with each result.
         """
-        health = self._resumed_health(status)
-        while forever or health.state != "unhealthy":
+        health = self._resumed_health(policy, status)
+        while health.state != "unhealthy" or is_spared(policy, health):
             await asyncio.sleep(max(0.0, lifecycle.next_probe(policy, health) - self._clock.monotonic()))
             await unpaused.wait()
             began = self._clock.monotonic()
@@ -82,7 +82,7 @@ class ContainerHealth:
                 _log.warning(
                     "task %s: ignoring failed health checks while the disk is stalled", self._task_id
                 )
-                health = replace(health, state=previous.state, streak=0)
+                health = replace(health, state=previous.state, streak=0, timeouts=0)
             self.probes.append(
                 Probe(self._clock.now() - ended + began, self._clock.now(), code, output, health.streak)
             )
@@ -90,15 +90,19 @@ class ContainerHealth:
             show(policy, health)
         return lifecycle.unhealthy_error(health)
 
-    def _resumed_health(self, status: TaskStatus) -> Health:
+    def _resumed_health(self, policy: HealthPolicy, status: TaskStatus) -> Health:
         """Return the initial state for a container's health checks, rebuilt from the task's status.
 
         The times in the result are from the monotonic clock, so that a change of the system clock cannot delay a check.
         """
         now = self._clock.monotonic()
         age = max(0.0, self._clock.now() - status.started_at) if status.started_at else 0.0
+        streak = policy.retries if status.health == "unhealthy" else 0
+        timed_out = status.reason is not None and status.reason.code == Code.HEALTH_CHECK_TIMES_OUT
         return replace(
             lifecycle.health_start(now - age),
+            streak=streak,
+            timeouts=streak if timed_out else 0,
             state=status.health or "starting",
             last_at=now if status.health == "healthy" else now - age,
         )

@@ -17,7 +17,7 @@ from pyswarm.objects import HealthState, Reason, Task, TaskState, TaskStatus, te
 from pyswarm.printable import one_line
 from pyswarm.specs import Healthcheck
 from pyswarm.status import external
-from pyswarm.status.codes import Code
+from pyswarm.status.codes import CHECK_TIMED_OUT, Code
 from pyswarm.status.reasons import reason
 
 Container = Literal["absent", "present", "started", "ended"]
@@ -248,6 +248,8 @@ class Health:
     exit_code: int = 0
     missing_program: str = ""
     """The check's program, if the last probe did not find it."""
+    timeouts: int = 0
+    """How many of the failures in `streak` were timeouts."""
 
 
 def health_start(now: float) -> Health:
@@ -294,13 +296,20 @@ def observe(
         missing_program=external.missing_program(policy.argv, code, output) if code else "",
     )
     if code == 0:
-        return replace(seen, state="healthy", streak=0)
+        return replace(seen, state="healthy", streak=0, timeouts=0)
     if health.state == "starting" and began < health.started_at + grace(policy):
         return seen
     streak = health.streak + 1
+    if code == CHECK_TIMED_OUT:
+        seen = replace(seen, timeouts=health.timeouts + 1)
     if health.state == "starting" and began < health.started_at + policy.first_start_deadline:
         return replace(seen, streak=streak)
     return replace(seen, streak=streak, state="unhealthy" if streak >= policy.retries else health.state)
+
+
+def only_times_out(policy: HealthPolicy, health: Health) -> bool:
+    """Return whether the container is unhealthy, but would not be without the probes that timed out."""
+    return health.state == "unhealthy" and health.streak - health.timeouts < policy.retries
 
 
 def start_error(error: PyswarmError) -> Reason:

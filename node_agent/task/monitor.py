@@ -58,12 +58,6 @@ class Monitor:
     def _starting(self) -> bool:
         return self._assigned.status.state < TaskState.RUNNING
 
-    @property
-    def _is_left_unhealthy(self) -> bool:
-        """Whether failed checks take the task's traffic away, but do not stop it."""
-        task = self._assigned.with_status()
-        return DEPENDS_ON_HEALTH.holds(task) and startup.outlives_failed_checks(task)
-
     async def run(self) -> Reason:
         """Return the reason why the container must be stopped. Never returns for a healthy container.
 
@@ -98,14 +92,23 @@ class Monitor:
             policy = replace(policy, first_start_deadline=math.inf)
         elif task.first_start_deadline is not None and self._starting:
             policy = replace(policy, first_start_deadline=task.first_start_deadline or math.inf)
-        forever = startup.outlives_failed_checks(self._assigned.with_status())
         checks = self.health.until_unhealthy(
-            policy, self._assigned.status, self._unpaused, self._show_health, forever=forever
+            policy, self._assigned.status, self._unpaused, self._show_health, self._is_spared
         )
         async with run_concurrently(checks) as (unhealthy,):
             if self.awaits_ports:
                 await first_result(self._run_once_ports_open(), until_first(unhealthy))
             return await unhealthy
+
+    def _is_spared(self, policy: HealthPolicy, health: Health) -> bool:
+        """Return whether an unhealthy container is left running."""
+        return startup.outlives_failed_checks(self._assigned.with_status()) or self._is_only_slow(
+            policy, health
+        )
+
+    def _is_only_slow(self, policy: HealthPolicy, health: Health) -> bool:
+        task = self._assigned.with_status()
+        return lifecycle.only_times_out(policy, health) and startup.outlives_slow_checks(task)
 
     def _readiness(self) -> readiness.ReadinessProbe | None:
         image = self._container.image
@@ -148,11 +151,24 @@ class Monitor:
         elif self._starting:
             message = lifecycle.waiting_message(policy, health)
             failed_check = lifecycle.failed_check(policy, health)
-        elif health.state != status.health and self._is_left_unhealthy:
-            error = lifecycle.unhealthy_error(health) if health.state == "unhealthy" else None
-            self._assigned.set_status_and_error(status.state, error, health=health.state)
+        else:
+            self._show_running_health(policy, health)
             return
         if health.state != status.health or message != status.message:
             self._assigned.set_status(
                 status.state, message=message, health=health.state, failed_check=failed_check
             )
+
+    def _show_running_health(self, policy: HealthPolicy, health: Health) -> None:
+        """Report a change in a running container's health, with an error if it is left running unhealthy."""
+        task, error = self._assigned.with_status(), None
+        is_slow = self._is_only_slow(policy, health)
+        if health.state == task.status.health and is_slow == startup.runs_with_slow_checks(task):
+            return
+        if is_slow:
+            error = reason(Code.HEALTH_CHECK_TIMES_OUT)
+        elif (
+            health.state == "unhealthy" and DEPENDS_ON_HEALTH.holds(task) and self._is_spared(policy, health)
+        ):
+            error = lifecycle.unhealthy_error(health)
+        self._assigned.set_status_and_error(task.status.state, error, health=health.state, failed_check=None)

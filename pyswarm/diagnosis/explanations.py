@@ -346,6 +346,8 @@ def _shortfall(found: Service, progress: Progress, state: Health, cluster: Snaps
             by_reason.setdefault(text, []).append(each.name)
     if state.reasons and state.reasons[0].code in (Code.LAST_RUN_FAILED, Code.JOB_WITHOUT_NODE):
         yield _sentence(state.reasons[0])
+    elif progress.verdict == "stable":  # a task is left running unhealthy
+        yield from map(_sentence, state.reasons)
     elif progress.why and not by_reason:
         failure = progress.failure
         names_replica = failure is not None and failure.code == Code.NOT_RESTARTED

@@ -206,6 +206,8 @@ class Task(Message):
     """The inherited volumes of other services that the task mounts. See `ContainerSpec.volume_sources`."""
     routes: tuple[Route, ...] = ()
     """The routes that led to the task when it was last up to date. It keeps their ports and protocols."""
+    only_replica: bool = False
+    """Whether its service has one replica now. Set only where `workloads.OUTLIVES_SLOW_CHECKS` holds."""
 
     @property
     def short_id(self) -> str:

@@ -15,7 +15,12 @@ from pyswarm.specs import Mount
 from pyswarm.status import released
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_error
-from pyswarm.workloads import DEPENDS_ON_HEALTH, FINISHES_START_WITH_DATA, OUTLIVES_FAILED_CHECKS
+from pyswarm.workloads import (
+    DEPENDS_ON_HEALTH,
+    FINISHES_START_WITH_DATA,
+    OUTLIVES_FAILED_CHECKS,
+    OUTLIVES_SLOW_CHECKS,
+)
 
 USUAL_START = 90.0
 """Seconds that an application may take to get ready before users are told to look for a fault."""
@@ -52,8 +57,23 @@ def port_wait(task: Task, now: float) -> Reason | None:
 
 def has_unlimited_start(task: Task) -> bool:
     """Return whether the task may take any time to become healthy. Its status must list the image's volumes."""
-    if not FINISHES_START_WITH_DATA.holds(task):
-        return False
+    return FINISHES_START_WITH_DATA.holds(task) and _holds_data(task)
+
+
+def outlives_slow_checks(task: Task) -> bool:
+    """Return whether checks that only time out leave the task running, with its traffic.
+
+    A busy node makes checks slow. No other task could serve instead, and a restart would only add to the load."""
+    return OUTLIVES_SLOW_CHECKS.holds(task) and task.only_replica and _holds_data(task)
+
+
+def runs_with_slow_checks(task: Task) -> bool:
+    """Return whether the task's node has left it running because its checks only time out."""
+    error = task_error(task.status)
+    return error is not None and error.code == Code.HEALTH_CHECK_TIMES_OUT
+
+
+def _holds_data(task: Task) -> bool:
     mounts = task.spec.container.mounts
     return any(map(_stores_data, mounts)) or bool(uncovered_paths(task.status.image_volumes, mounts))
 
@@ -77,7 +97,7 @@ def may_stay_starting(task: Task) -> bool:
 def runs_unhealthy(task: Task) -> bool:
     """Return whether the task has turned unhealthy, and is left running."""
     unhealthy = wanted(task) and running(task) and task.status.health == "unhealthy"
-    return unhealthy and outlives_failed_checks(task)
+    return unhealthy and (outlives_failed_checks(task) or runs_with_slow_checks(task))
 
 
 def _stores_data(mount: Mount) -> bool:

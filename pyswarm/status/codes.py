@@ -9,6 +9,9 @@ from __future__ import annotations
 
 from enum import StrEnum, auto
 
+CHECK_TIMED_OUT = 124
+"""The `exit_code` of a health check that ran out of time, as from timeout(1)."""
+
 
 class Code(StrEnum):
     ERROR = auto()
@@ -78,6 +81,7 @@ class Code(StrEnum):
     OOM_KILLED = auto()
     NODE_OUT_OF_MEMORY = auto()
     UNHEALTHY = auto()
+    HEALTH_CHECK_TIMES_OUT = auto()
     HOOK_FAILED = auto()
     NOT_LISTENING = auto()
     LISTENS_ON_OTHER_ADDRESS = auto()

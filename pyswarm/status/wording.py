@@ -19,7 +19,7 @@ from dataclasses import replace
 
 from pyswarm.compatibility import Feature
 from pyswarm.objects import Reason
-from pyswarm.status.codes import Code
+from pyswarm.status.codes import CHECK_TIMED_OUT, Code
 
 TAKE_OVER = "If the original cluster is lost, run `pyswarm backup --take-over`"
 CONTINUE_RESTORE = "If `pyswarm restore` is no longer running, repeat the same command to continue"
@@ -193,6 +193,7 @@ TEXT: dict[str, Template] = {
     Code.NODE_OUT_OF_MEMORY: "task: non-zero exit ({exit_code}): OOM killed: the node ran out of memory",
     Code.UNHEALTHY: _with("task: unhealthy container (probe exited {exit_code})", "output", ": {output}"),
     Code.HEALTH_CHECK_NOT_FOUND: "the health check cannot pass, because its program is missing: {output}",
+    Code.HEALTH_CHECK_TIMES_OUT: "its health check times out; it keeps running, as the only replica with its data",
     Code.STARTING_WITH_DATA: "{service} is still starting, and may be importing or migrating its data. "
     "Let it finish, or interrupt it by rolling it back or removing it",
     Code.NOT_LISTENING: "nothing listens on port {port}",
@@ -546,11 +547,18 @@ def _start_advice(fields: Fields) -> str:
     return f"{limit} If it should be ready by now, see `pyswarm logs {fields['name']}`."
 
 
+_MORE_CHECK_TIME = (
+    "If the application works, raise the health check's `timeout` or `retries`, or use a lighter `test`."
+)
+
+
 def _health_advice(fields: Fields) -> str:
     if fields["starting"]:
         return _start_advice(fields)
     if fields["exit_code"] == "127":
         return _NOT_IN_IMAGE
+    if fields["exit_code"] == str(CHECK_TIMED_OUT):
+        return _MORE_CHECK_TIME
     return "Correct the health check, or raise its `start_period` for a slow start."
 
 
@@ -695,6 +703,7 @@ ADVICE: Mapping[str, Template] = {
     Code.BIND_SOURCE_MISSING: "Constrain the service to the node that has {source}, or use a volume or a path in "
     "the project. An empty directory on another node would start the service without its data.",
     Code.HEALTH_CHECK_NOT_FOUND: "Add {program} to the image, or change or disable `healthcheck`.",
+    Code.HEALTH_CHECK_TIMES_OUT: f"{_MORE_CHECK_TIME} If it hangs, run `pyswarm service update --force {{name}}`.",
     Code.UNHEALTHY: _health_advice,
     Code.NOT_LISTENING: "The task gets requests once it listens on 0.0.0.0:{port}. See `pyswarm service logs {name}`.",
     Code.LISTENS_ON_OTHER_ADDRESS: "Make the application listen on 0.0.0.0:{port}, so that the proxy can reach it.",

@@ -33,6 +33,8 @@ from pyswarm.objects import (
 )
 from pyswarm.rules.tasks import running
 from pyswarm.specs import BackupSpec, VolumeSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_error
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from tests import inbox
@@ -371,3 +373,17 @@ def test_a_deploy_names_the_changed_services_that_do_not_run(swarm, project):
     swarm("stack", "deploy", "--atomic", "shop")
     assert told(swarm) == ["shop: revision 1 is live"]
     assert channel(swarm).outbox[0].body.splitlines()[2:] == ["shop_idle does not run: it has 0 replicas."]
+
+
+def test_a_task_that_outlives_its_slow_check_is_reported(swarm, project):
+    write(project, {"db": service()})
+    swarm("stack", "deploy", "shop")
+    add(swarm)
+    [task] = swarm.objects(lambda view: list(view.tasks()))
+    unhealthy = replace(task.status, health="unhealthy")
+    swarm.note(task, status=with_error(unhealthy, reason(Code.HEALTH_CHECK_TIMES_OUT), 1.0))
+    assert "The health check of service shop_db times out" in told(swarm)
+    for result in (swarm("status"), swarm("why", "shop_db", code=1)):
+        output = " ".join(result.output.split())
+        assert "health check times out" in output and "`timeout` or `retries`" in output
+        assert "start_period" not in output

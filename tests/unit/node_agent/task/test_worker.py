@@ -59,6 +59,7 @@ from pyswarm.specs import (
 from pyswarm.status import wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.status.wording import advice
 from pyswarm.transport.meter import TransferMeter
 from pyswarm.workloads import DEFAULTS_LABEL
 from tests.agent_fakes import (
@@ -506,6 +507,49 @@ async def test_a_check_stops_neither_a_step_nor_a_last_attempt(
         await bench.until(lambda: bench.last("t1").health == "healthy")
         assert (bench.last("t1").state, bench.last("t1").err) == (S.RUNNING, "")
         assert not bench.happened("kill t1 SIGTERM")
+
+
+PASS, TIMEOUT, FAIL = (0, "ok"), (124, "timeout"), (1, "down")
+DATA = (Mount(type="bind", source="/srv", target="/data"),)
+
+
+def broker(mounts=DATA, **fields):
+    checked = task(healthcheck=Healthcheck(test=("CMD", "x"), interval=0.01, retries=2), mounts=mounts)
+    return replace(checked, **{"service_labels": {DEFAULTS_LABEL: "compose"}, "only_replica": True, **fields})
+
+
+async def test_timeouts_do_not_stop_the_only_task_with_data(bench):
+    bench.machine.probes["t1"] = [PASS, TIMEOUT, TIMEOUT, FAIL, TIMEOUT]
+    for _ in range(2):  # the second agent takes over an unhealthy task
+        async with bench.agent() as worker:
+            await worker.apply(full(broker()))
+            await bench.until(lambda worker=worker: worker.controls.outcomes("t1")[1] > 4)
+            status = bench.last("t1")
+            assert (status.health, status.reason.code) == ("unhealthy", Code.HEALTH_CHECK_TIMES_OUT)
+    bench.machine.probes["t1"] = [PASS]
+    async with bench.agent() as worker:
+        await worker.apply(full(broker()))
+        await bench.until(lambda: bench.last("t1").health == "healthy")
+        assert (bench.last("t1").state, bench.last("t1").err) == (S.RUNNING, "")
+        assert not bench.happened("kill t1 SIGTERM")
+
+
+@pytest.mark.parametrize(
+    ("fields", "last_probe"),
+    [
+        ({}, FAIL),
+        ({"mounts": ()}, TIMEOUT),
+        ({"only_replica": False}, TIMEOUT),
+        ({"service_labels": {}}, TIMEOUT),
+    ],
+)
+async def test_other_failures_and_other_tasks_are_not_spared(bench, fields, last_probe):
+    bench.machine.probes["t1"] = [PASS, TIMEOUT, TIMEOUT, last_probe]
+    async with bench.agent() as worker:
+        await worker.apply(full(broker(**fields)))
+        error = (await bench.reaches("t1", S.FAILED)).reason
+        assert error.code == Code.UNHEALTHY
+        assert ("`timeout` or `retries`" in advice(error)) == (last_probe == TIMEOUT)
 
 
 async def test_a_missing_check_program_is_reported_until_it_appears(bench, monkeypatch):
