@@ -188,8 +188,12 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
         spec = replace(spec, task=replace(spec.task, force_update=service.spec.task.force_update + 1))
     if spec != service.spec:
         changed = _with_new_spec(tx, service, spec)
-        if spec.endpoint != service.spec.endpoint:
-            retry_failed(tx, changed)  # new ingress ports replace no task, but can be what it needs to start
+        # New ingress ports or a new login replace no task, but can be what a failed one needs to start.
+        if (
+            spec.endpoint != service.spec.endpoint
+            or spec.task.registry_auth != service.spec.task.registry_auth
+        ):
+            retry_failed(tx, changed)
         return changed
     if service.update_status is None or service.update_status.state != "rollback_completed":
         return service

@@ -47,7 +47,8 @@ def retry_failed(tx: Transaction, service: Service) -> bool:
 def _has_failed(context: ServiceContext, slot: Slot) -> bool:
     """Return whether the slot (replica) needs a retry: its last task with the current spec has failed or is held.
 
-    No retry is needed if the slot already has a replacement task, unless that task cannot start yet (see `_held_back`).
+    No retry is needed if the slot already has a replacement task, unless that task cannot start yet (see `_held_back`)
+    or would pull its image with an earlier login.
     """
     service = context.service
     if is_job(service) and completed(slot):
@@ -56,10 +57,17 @@ def _has_failed(context: ServiceContext, slot: Slot) -> bool:
     if is_global(service) and (node is None or not takes_new_tasks(node, service)):
         return False
     if current := [task for task in slot.live if context.clean(task)]:
+        if all(_pulls_with_old_login(task, service) for task in current):
+            return True
         return all(task.backoff and _held_back(task, context.now) for task in current)
     newest = slot.newest
     failed = (*WENT_WRONG, TaskState.SHUTDOWN) if is_job(service) else WENT_WRONG
     return newest is not None and context.clean(newest) and (slot.held or newest.status.state in failed)
+
+
+def _pulls_with_old_login(task: Task, service: Service) -> bool:
+    lacks_image = task.status.state < TaskState.READY
+    return lacks_image and task.spec.registry_auth != service.spec.task.registry_auth
 
 
 def _held_back(retry: Task, now: float) -> bool:
