@@ -33,3 +33,8 @@ def unchanged_volumes(task: Task) -> list[str]:
 def holds_changed_file(volume: Volume) -> bool:
     """Return whether the volume has a home node despite `per_node`, because a container has changed its file."""
     return bool(volume.node_id) and UNTIL_CHANGED_LABEL in volume.spec.labels
+
+
+def holds_unchanged_file(volume: Volume) -> bool:
+    """Return whether the volume's file is watched for changes, and is still as the project shipped it."""
+    return not volume.node_id and UNTIL_CHANGED_LABEL in volume.spec.labels

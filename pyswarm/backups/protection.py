@@ -14,6 +14,7 @@ from pyswarm.backups.image_rules import pending_images, verification_of
 from pyswarm.backups.unsaved_data import writable_binds
 from pyswarm.backups.volume_rules import Exclusion, as_used_by, data_settings, exclusion
 from pyswarm.backups.volume_state import failures, late, with_settings
+from pyswarm.changed_files import holds_unchanged_file
 from pyswarm.docker.human import natural
 from pyswarm.images.access import without_password
 from pyswarm.objects import Cluster, Reason, Service, Volume
@@ -32,6 +33,8 @@ class Status(StrEnum):
     ON_REQUEST = "on request"
     """A backup exists, but no schedule."""
     IN_REGISTRY = "in a registry"
+    IN_PROJECT = "in the project"
+    """A bind-mounted file that no container has changed."""
     LATE = "late"
     FAILED = "failed"
     UNREADABLE = "unreadable"
@@ -155,6 +158,8 @@ def _of_volume(volume: Volume, now: float) -> Protection:
     if settings is None:
         if (excluded := exclusion(volume)) == "opted-out":
             return replace(result, status=Status.OPTED_OUT)
+        if holds_unchanged_file(volume):
+            return replace(result, status=Status.IN_PROJECT)
         return replace(result, detail=_EXCLUDED[excluded]) if excluded else replace(result, remedy=_SET_UP)
     result, failed = replace(result, destination=without_password(settings.to)), failures(volume)
     retry = f"fix the cause, then run `pyswarm volume backup {name}`"

@@ -9,6 +9,7 @@ import pytest
 from manager.notifications import problems
 from pyswarm.api import StateBackup
 from pyswarm.backups.protection import protection
+from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.objects import Cluster, ImageBackup, Meta, Service, Verification, Volume, VolumeBackups
 from pyswarm.specs import (
     BackupSpec,
@@ -35,6 +36,7 @@ NEVER = replace(DATA, backups=VolumeBackups())
 LATE = replace(DATA, backups=replace(DONE, at=NOW - 2 * DAY))
 FAILED = replace(DATA, backups=replace(DONE, trouble="full"))
 UNREADABLE = replace(DATA, verification=Verification(reason=reason(Code.BACKUP_UNREADABLE, detail="bad")))
+BOUND_FILE = VolumeSpec(per_node=True, labels={UNTIL_CHANGED_LABEL: "true"})
 UNSCHEDULED = VolumeSpec(name="data", backup=BackupSpec(to="/b/volumes", secret="s"))
 
 
@@ -49,6 +51,8 @@ UNSCHEDULED = VolumeSpec(name="data", backup=BackupSpec(to="/b/volumes", secret=
         (ALL, replace(NEVER, node_id=""), "pending"),
         (replace(ALL, meta=Meta(updated_at=NOW)), NEVER, "pending"),
         (ALL, replace(DATA, backups=replace(DONE, destination="/former/volumes")), "pending"),
+        (ALL, replace(NEVER, spec=BOUND_FILE, node_id=""), "in the project"),
+        (STATE_ONLY, replace(NEVER, spec=BOUND_FILE), "not protected"),
         (ALL, NEVER, "late"),
         (ALL, LATE, "late"),
         (ALL, FAILED, "failed"),
