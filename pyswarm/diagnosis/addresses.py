@@ -15,7 +15,8 @@ from pyswarm.rules.tasks import lost, running
 from pyswarm.specs import PortConfig
 
 _SCHEMES = {
-    **dict.fromkeys((80, 81, 2368, 3000, 3001, 4000, 4200, 5000, 5173, 8025, 8888, 9090, 15672), "http"),
+    **dict.fromkeys((80, 81, 1880, 2368, 3000, 3001, 4000, 4200, 5000, 5173, 8025, 8888), "http"),
+    **dict.fromkeys((9090, 9091, 9093, 15672), "http"),
     **dict.fromkeys((*range(8000, 8009), *range(8080, 8091)), "http"),
     **dict.fromkeys((443, 8443, 9443), "https"),
     **dict.fromkeys((*DATABASES, 22), ""),
