@@ -12,20 +12,51 @@ import { may } from "./session.js";
 import { View } from "./view.js";
 
 const SLOT_OF = "pyswarm.slot-of";
+const DISCARD = "pyswarm.anonymous-volume.discard";
+const RENEWED = "pyswarm.anonymous-volume.renewed";
 
 /** Returns the name that users see, like `display_name` in pyswarm/volume_owners.py. */
 const displayName = ({ owner, spec }) => (owner ? `${owner.service}${owner.replica === "1" ? "" : `.${owner.replica}`}:${owner.path}` : spec.name);
 
+const containerOf = (service) => service.spec.task?.container ?? {};
+const isVolume = (mount) => (mount.type ?? "volume") === "volume";
+
 function servicesUsing(volume) {
-  const names = new Set([volume.spec.name, volume.spec.labels?.[SLOT_OF]]);
-  return cluster.all("service").filter((service) => (service.spec.task?.container?.mounts ?? []).some((mount) => (mount.type ?? "volume") === "volume" && names.has(mount.source)));
+  const names = new Set([volume.spec.name, volume.spec.labels?.[SLOT_OF]].filter(Boolean));
+  const mountsByName = (service) => (containerOf(service).mounts ?? []).some((mount) => isVolume(mount) && names.has(mount.source));
+  const services = cluster.all("service");
+  const heir = volume.owner && services.find((service) => inherits(service, volume.owner));
+  return services.filter((service) => mountsByName(service) || service === heir || (heir && shares(service, volume.owner)));
+}
+
+/** Returns whether the service's tasks get this owner's anonymous volume, like `of_service` in manager/replica_volumes.py. */
+function inherits(service, owner) {
+  const labels = containerOf(service).labels ?? {};
+  const givenUp = DISCARD in labels || Number(labels[RENEWED] ?? 0) > (owner.renewed ?? 0);
+  return service.spec.name === owner.service && !givenUp && !covers(service, owner.path);
+}
+
+/** Returns whether the service mounts this owner's anonymous volume through `volumes_from`. */
+function shares(service, owner) {
+  const leadsToOwner = (source) => source.service === owner.service && !source.except_paths?.includes(owner.path);
+  return owner.replica === "1" && (containerOf(service).volume_sources ?? []).some(leadsToOwner) && !covers(service, owner.path);
+}
+
+/** Returns whether the service mounts something other than an anonymous volume at the path. */
+function covers(service, path) {
+  return (containerOf(service).mounts ?? []).some((mount) => mount.target.replace(/\/+$/, "") === path && (mount.source || !isVolume(mount)));
 }
 
 /** Returns the other volumes that are connected to this one through the services that use them. */
 function neighbours(volume) {
   const users = new Map(cluster.all("volume").map((each) => [each, servicesUsing(each)]));
   const found = new Set([volume]);
-  for (const member of found) for (const [other, services] of users) if (services.some((service) => users.get(member).includes(service))) found.add(other);
+  for (const member of found) {
+    for (const [other, services] of users) {
+      const ofAnotherReplica = member.owner && other.owner && member.owner.replica !== other.owner.replica;
+      if (!ofAnotherReplica && services.some((service) => users.get(member).includes(service))) found.add(other);
+    }
+  }
   return [...found].slice(1);
 }
 
