@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping
 from compose.errors import Position, Report, near_miss
 from compose.tree import Node, below, child_path, mapping, sequence
 from pyswarm.hostport import parse_ip
+from pyswarm.status.note_codes import NoteCode
 
 
 def check(root: Node, report: Report, disabled: Mapping[str, Node]) -> None:
@@ -123,7 +124,10 @@ class _Checker:
             if required is not None and required.value is False:
                 if target not in self._disabled:
                     self._report.warn(
-                        f'service "{target}" is not defined: the dependency is ignored', item_path, position
+                        f'service "{target}" is not defined: the dependency is ignored',
+                        item_path,
+                        position,
+                        note_code=NoteCode.SETTING_IGNORED,
                     )
                 continue
             if target in self._disabled:
@@ -145,6 +149,7 @@ class _Checker:
                 '"test" has no effect: "disable" is set',
                 f"{path}.healthcheck",
                 health.key_position("disable"),
+                note_code=NoteCode.SETTING_IGNORED,
             )
         interval, period = health.get("start_interval"), health.get("start_period")
         if interval is not None and period is None:
@@ -152,6 +157,7 @@ class _Checker:
                 '"start_interval" applies only during "start_period", which is not set',
                 f"{path}.healthcheck.start_interval",
                 interval.pos,
+                note_code=NoteCode.SETTING_IGNORED,
             )
 
     def _scale(self, value: Mapping[str, Node], path: str) -> None:
@@ -237,7 +243,12 @@ class _Checker:
             if kind.value == "volume" and source.text() not in self._volumes:
                 self._undefined("volume", source.text(), self._volumes, item_path, source.pos)
             if kind.value == "tmpfs":
-                self._report.warn("has no effect: a tmpfs has no source", f"{item_path}.source", source.pos)
+                self._report.warn(
+                    "has no effect: a tmpfs has no source",
+                    f"{item_path}.source",
+                    source.pos,
+                    note_code=NoteCode.SETTING_IGNORED,
+                )
 
     def _build(self, value: Mapping[str, Node], path: str) -> None:
         build = value.get("build")
@@ -303,7 +314,7 @@ class _Checker:
                 if kind == "volumes":
                     self._report.error(message, path, position)
                 else:
-                    self._report.warn(message, path, position)
+                    self._report.warn(message, path, position, note_code=NoteCode.SETTING_IGNORED)
 
     def _container_names(self) -> None:
         seen: dict[str, str] = {}

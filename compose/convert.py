@@ -51,6 +51,7 @@ from pyswarm.specs import (
     with_container,
 )
 from pyswarm.stack_names import member_name, stack_labels
+from pyswarm.status.note_codes import NoteCode
 from pyswarm.validation import docker_socket, lan_networks
 from pyswarm.validation.log_drivers import problem
 from pyswarm.validation.mount_options import tmpfs
@@ -125,7 +126,9 @@ class _Converter:
             if support.kind == "refused":
                 self._report.error(f'"{key}" is not supported: {support.text}', *where)
             elif not (self._one_machine and key == "provider"):  # `compose up` runs providers
-                self._report.warn(f'"{key}" has no effect: {support.text}', *where)
+                self._report.warn(
+                    f'"{key}" has no effect: {support.text}', *where, note_code=NoteCode.SETTING_IGNORED
+                )
         services = [self._service(name, service) for name, service in sorted(self._services.items())]
         invalid = self._report.mistaken(2)
         for name, spec in zip(sorted(self._services), services, strict=True):
@@ -277,6 +280,7 @@ class _Converter:
             self._report.warn(
                 '"max_concurrent" has no effect: the service is not a replicated job',
                 *self._at(name, "x-pyswarm", "max_concurrent"),
+                note_code=NoteCode.SETTING_IGNORED,
             )
         if kind == "replicated":
             return ServiceMode(kind="replicated", replicas=count)
@@ -300,6 +304,7 @@ class _Converter:
                 self._report.warn(
                     'a job is not restarted after success: "any" is treated as on-failure',
                     *self._at(name, "deploy", "restart_policy", "condition"),
+                    note_code=NoteCode.SETTING_IGNORED,
                 )
                 condition = "on-failure"
             policy = RestartPolicy(
@@ -446,6 +451,7 @@ class _Converter:
                     f"the static address {fixed[0]} can be used by only one task at a time: the service's "
                     "other tasks wait until the address is free",
                     *self._at(name, "networks", key),
+                    note_code=NoteCode.STATIC_ADDRESS_SHARED,
                 )
             names = [*settings.aliases, name, *self._link_aliases.get(name, ())]
             if service.container_name:
@@ -479,6 +485,7 @@ class _Converter:
                 '"mac_address" is ignored: it applies only to a service with a single task on one of the '
                 "stack's networks",
                 *self._at(name, "mac_address"),
+                note_code=NoteCode.SETTING_IGNORED,
             )
             return tuple(found)
         first = max(found, key=lambda each: each.priority)
@@ -498,6 +505,7 @@ class _Converter:
             self._report.warn(
                 '"ports" has no effect: the service is not on a cluster network',
                 *self._at(name, "ports"),
+                note_code=NoteCode.SETTING_IGNORED,
             )
             return ()
         for index, port in enumerate(service.ports):
@@ -576,6 +584,7 @@ class _Converter:
                         f'the anonymous volumes of "{source}" and the VOLUMEs of its image are not shared: '
                         "give them names",
                         *self._at(name, "volumes_from"),
+                        note_code=NoteCode.SETTING_IGNORED,
                     )
                 mounts += [replace(mount, read_only=True) if access == "ro" else mount for mount in inherited]
         return mounts
@@ -673,17 +682,20 @@ class _Converter:
                     else ""
                 ),
                 *self._project.place("networks", key, "driver"),
+                note_code=None if lan else NoteCode.SETTING_IGNORED,
             )
             driver = "overlay"
         if network.ipam.driver not in ("", "default"):
             self._report.warn(
                 "a custom IPAM driver has no effect: the managers allocate the addresses",
                 *self._project.place("networks", key, "ipam", "driver"),
+                note_code=NoteCode.SETTING_IGNORED,
             )
         if network.enable_ipv6 is None and any(":" in pool.subnet for pool in network.ipam.config):
             self._report.warn(
                 "the IPv6 subnet has no effect: set enable_ipv6 to use it",
                 *self._project.place("networks", key, "ipam"),
+                note_code=NoteCode.SETTING_IGNORED,
             )
         return NetworkSpec(
             name=self._scoped(key, network.name),
@@ -768,7 +780,12 @@ class _Converter:
                 if key in used:
                     self._report.error(content.missing, path, at)
                 else:
-                    self._report.warn(f"skipped because no service uses it: {content.missing}", path, at)
+                    self._report.warn(
+                        f"skipped because no service uses it: {content.missing}",
+                        path,
+                        at,
+                        note_code=NoteCode.SETTING_IGNORED,
+                    )
                 continue
             if warning := sops.file_warning(entry.file or f"{kind} {key}", content.data):
                 self._report.warn(warning, path, at)

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from pyswarm.errors import Invalid
+from pyswarm.status.note_codes import NoteCode
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -67,6 +68,8 @@ class Problem:
     """Other relevant positions, each with a label: ("extended here", position)."""
     variables: tuple[MissingVariable, ...] = field(default=(), compare=False)
     """The variables whose values would resolve the problem."""
+    note_code: NoteCode | None = field(default=None, compare=False)
+    """Set for a warning that a deploy shows only once for its `path`. Its message must not hold a secret."""
 
     def __str__(self) -> str:
         prefix = f"{self.path}: " if self.path else ""
@@ -174,13 +177,15 @@ class Report:
         path: str = "",
         position: Position = NOWHERE,
         variables: tuple[MissingVariable, ...] = (),
+        *,
+        note_code: NoteCode | None = None,
     ) -> None:
         """Record a warning about something that is valid but that the user should know."""
         key = (message, position, path)
         if key in self._seen or len(self.warnings) >= MOST_PROBLEMS:
             return
         self._seen.add(key)
-        self.warnings.append(Problem(message, path, position, variables=variables))
+        self.warnings.append(Problem(message, path, position, variables=variables, note_code=note_code))
 
     @property
     def full(self) -> bool:

@@ -43,6 +43,7 @@ from compose.short_syntax import (
 )
 from compose.tree import Node, mapping
 from pyswarm.specs import EVERYONE
+from pyswarm.status.note_codes import NoteCode
 
 A = TypeVar("A")
 
@@ -182,7 +183,7 @@ def mounts(mount: Shape[A]) -> Shape[list[A]]:
             for key in _KINDS:
                 if key != kind.text() and key in mapping(done):
                     message = f'"{key}" is ignored for a mount of type {kind.text()}'
-                    report.warn(message, path, done.key_position(key))
+                    report.warn(message, path, done.key_position(key), note_code=NoteCode.SETTING_IGNORED)
         return done
 
     return ListOf(ShortOrObj("a string or a mapping", read_volume, Custom(mount.expected, read, mount)))
@@ -374,6 +375,7 @@ def maybe_external(fields: Shape[A], kind: str) -> Shape[A]:
                 f'"external.name" is deprecated: use "name" together with "external: true" for the {kind}',
                 path,
                 external.pos,
+                note_code=NoteCode.SYNTAX_OUTDATED,
             )
             name = external.value.get("name")
             named = entries.get("name")

@@ -40,6 +40,7 @@ from compose.typed import Typed
 from pyswarm import sops
 from pyswarm.docker.ports import parse_port_range
 from pyswarm.generated_values import is_value, placeholder
+from pyswarm.status.note_codes import NoteCode
 
 MAX_FILES = 200
 """Maximum number of files in one project, counting included and extended ones."""
@@ -412,7 +413,10 @@ class _Loader:
                     self._report.error(_bad_name(node.value), "name", node.pos)
                 elif name != node.value:
                     self._report.warn(
-                        f'the project name was changed to "{name}": {_bad_name(node.value)}', "name", node.pos
+                        f'the project name was changed to "{name}": {_bad_name(node.value)}',
+                        "name",
+                        node.pos,
+                        note_code=NoteCode.PROJECT_RENAMED,
                     )
                 return name
         self._has_own_name = False

@@ -10,6 +10,7 @@ from compose.errors import Report
 from compose.forms import NAME, NAME_DESCRIPTION, STRING_OR_LIST, TEXT, maybe_external
 from compose.shapes import Custom, ListOf, MapOf, Obj, Shape, ShortOrObj
 from compose.tree import Node, child_path, mapping
+from pyswarm.status.note_codes import NoteCode
 
 INCLUDE = Obj[Any](
     {"path": STRING_OR_LIST, "env_file": STRING_OR_LIST, "project_directory": TEXT},
@@ -72,5 +73,10 @@ def canonical(root: Node, report: Report) -> Node:
         return root.replaced({})
     done = PROJECT.read(root, "", report)
     if done.get("version") is not None:
-        report.warn('"version" is obsolete and ignored: remove it', "version", root.key_position("version"))
+        report.warn(
+            '"version" is obsolete and ignored: remove it',
+            "version",
+            root.key_position("version"),
+            note_code=NoteCode.SYNTAX_OUTDATED,
+        )
     return done.without("version")

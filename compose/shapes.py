@@ -21,6 +21,7 @@ from compose.units import (
     parse_integer,
     parse_size,
 )
+from pyswarm.status.note_codes import NoteCode
 
 T = TypeVar("T", covariant=True)
 A = TypeVar("A")
@@ -193,7 +194,10 @@ class Bool(Shape[bool]):
                 parsed = word in _TRUE
                 if word in ("y", "yes", "on", "n", "no", "off") and not node.via:
                     report.warn(
-                        f'"{value}" is a string in YAML 1.2: write {str(parsed).lower()}', path, node.pos
+                        f'"{value}" is a string in YAML 1.2: write {str(parsed).lower()}',
+                        path,
+                        node.pos,
+                        note_code=NoteCode.SYNTAX_OUTDATED,
                     )
                 return node.replaced(parsed)
             return wrong_value(f'"{shown(value)}" is not true or false', node, path, report)

@@ -22,6 +22,7 @@ from deployer.builds.platforms import platform_warnings, with_build_platforms
 from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, ignore
 from deployer.fetching import complete_stack, reading_ahead
 from deployer.loading import Stack
+from deployer.notes import NoteFilter, loader_notices
 from deployer.previews import conversion as previews
 from deployer.rollout import Rollout, continues
 from pyswarm.api import DeployRequest, DeployResponse, PreviewRequest, Release
@@ -48,6 +49,7 @@ from pyswarm.stack_kinds import (
     classify_stack,
 )
 from pyswarm.stack_names import stack_filter
+from pyswarm.status.notes import select_new
 from pyswarm.status.reasons import unresolved_image
 from pyswarm.workloads import ONE_OFF, workload_of
 
@@ -84,6 +86,8 @@ class Options:
     """For a caller that watches the project's files. Otherwise each build lists its context."""
     confirm_risks: Callable[[Sequence[Reason]], object] | None = None
     """Called before anything changes, in place of notices about volumes that get several writers. It may raise."""
+    repeat_notes: bool = False
+    """Also report the notes about the project that earlier deploys have shown, as `stack plan` does."""
 
 
 async def deploy(
@@ -141,6 +145,8 @@ class Deployment:
     """The result of `build`."""
     risks: Sequence[Reason] = field(default=(), init=False)
     """The volumes with several writers that `check` has announced."""
+    notes: Sequence[Reason] = field(default=(), kw_only=True, repr=False)
+    """The lasting notes that the steps have found in the project so far."""
 
     @classmethod
     async def prepare(
@@ -151,13 +157,18 @@ class Deployment:
         start = options.release.start or await client.deploy_start(stack.name)
         stack = await complete_stack(client, stack)
         await target.check_cluster(client, stack.project)
-        for notice in stack.notices:
+        known_notes = () if options.repeat_notes else (await client.stack_notes(stack.name)).known
+        note_filter = NoteFilter(on_event, known_notes)
+        on_event = note_filter.on_event
+        for notice in (*loader_notices(stack.specs.warnings), *stack.notices):
             on_event(notice)
         services = await client.services([stack_filter(stack.name)])
         running = [s.spec for s in services if workload_of(s.spec) is not ONE_OFF and not s.pending_delete]
         await ownership.check(client, stack, running, on_event)
         options = replace(options, prune=options.prune or IS_ALWAYS_PRUNED.holds(_kind_of(stack, options)))
-        deployment = cls(client, stack, options, on_event, start=start, running=running)
+        deployment = cls(
+            client, stack, options, on_event, start=start, running=running, notes=note_filter.found
+        )
         await deployment._fit(stack, on_event)
         if not await generation.refusal(client, deployment.stack):
             for notice in generation.notices(
@@ -346,11 +357,11 @@ class Deployment:
             changed = [
                 a.name for a in response.actions if a.kind == "service" and a.action in ("create", "update")
             ]
-            for text in await outlast_outages(
+            revealed = await outlast_outages(
                 self.client, partial(anonymous_volume_warnings, self.client, changed), self.warn
-            ):
-                if text not in response.warnings:
-                    self.on_event(Notice(text))
+            )
+            for note in select_new(revealed, (*response.known_notes, *response.notes)):
+                self.warn(note.text)
 
     @property
     def request(self) -> DeployRequest:
@@ -361,6 +372,7 @@ class Deployment:
             sources=self.stack.sources,
             build_log=self.build_log.text,
             build_node=self.build_node,
+            notes=tuple(self.notes),
         )
         if release.atomic and options.timeout:
             release = replace(release, timeout=options.timeout)

@@ -5,12 +5,13 @@ from __future__ import annotations
 from asyncio import CancelledError
 from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:
     from pyswarm.api import DeployAction, PlannedRecords
     from pyswarm.diagnosis.convergence.progress import Progress
+    from pyswarm.objects import Reason
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,6 +22,8 @@ class Notice:
     level: Literal["note", "warning"] = "warning"
     unresolved_image: str = ""
     """The image, if the warning is that its tag could not be pinned to a digest."""
+    note: Reason | None = field(default=None, compare=False)
+    """The code and arguments of a lasting note about the project, which later deploys do not repeat."""
 
 
 @dataclass(frozen=True, slots=True)

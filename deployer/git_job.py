@@ -124,7 +124,7 @@ class _Messages:
         files = _with_relative_paths(" and ".join(stack.project.given_files), job)
         self.notes = [f"Using {files} of commit {job.source.preparing[:7]}"]
         self.warnings = [
-            _with_relative_paths(text, job) for text in (*checkout.warnings(), *stack.specs.warnings)
+            _with_relative_paths(text, job) for text in (*checkout.warnings(), *stack.load_warnings)
         ]
 
     def collect(self, event: Event) -> None:
@@ -159,6 +159,7 @@ def _options(job: GitJob, attempt: str, messages: _Messages | None = None) -> Op
         logins=job.inputs.logins,
         release=release,
         wait=False,
+        repeat_notes=job.plan is not None,
     )
 
 

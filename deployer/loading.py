@@ -9,11 +9,11 @@ from copy import copy
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from pathlib import Path
-from typing import Literal, NamedTuple, TypeVar
+from typing import NamedTuple, TypeVar
 
 from compose.convert import StackSpecs
 from compose.deployment import specs_of
-from compose.errors import ComposeErrors, refusal
+from compose.errors import ComposeErrors, Problem, refusal
 from compose.importing.coolify import hints_in_errors, import_hints, is_coolify_variable
 from compose.load import load_name, load_project
 from compose.previews import without_fixed_names
@@ -35,11 +35,13 @@ from deployer.binds.content import DiskReader, Reader
 from deployer.decrypted_values import build_warnings, hidden_in_errors, hide_in_problems
 from deployer.events import Notice
 from deployer.inputs import StackInputs
+from deployer.notes import lasting_notice
 from pyswarm import sops
 from pyswarm.api import KEPT_SECRET, StackSources
 from pyswarm.generated_values import find_placeholders, is_value
 from pyswarm.objects import Preview
 from pyswarm.sops.keyring import Keyring
+from pyswarm.status.note_codes import NoteCode
 from pyswarm.validation.stacks import check_name
 
 T = TypeVar("T")
@@ -83,6 +85,11 @@ class Stack:
     """Set if the stack is a preview; see `deployer.previews`."""
     absent_files: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
     """The files that would have been read if they existed."""
+
+    @property
+    def load_warnings(self) -> list[Problem]:
+        """The loader's warnings to show every time. A deploy reports the others as events, if they are new."""
+        return [warning for warning in dict.fromkeys(self.specs.warnings) if warning.note_code is None]
 
     @property
     def name(self) -> str:
@@ -232,15 +239,20 @@ class Loader:
     ) -> Iterator[Notice]:
         # An export's stand-in for a secret keeps the deployed value, so it overrides nothing.
         local = [name for name, value in overriding.items() if not value.startswith(KEPT_SECRET.decode())]
-        yield from _notice("local values override stored variables", local, "warning")
+        if local:
+            yield Notice(f"local values override stored variables: {', '.join(sorted(local))}")
         defaults = self._read_defaults(project) if applied else {}
         shadowed = {name for name in applied if defaults.get(name, stored[name]) != stored[name]}
         shadowed -= {name for name in project.recipes if not is_value(defaults.get(name))}
-        yield from _notice("stored variables override .env", shadowed, "note")
+        yield from _note(NoteCode.DOTENV_OVERRIDDEN, "stored variables override .env", shadowed)
         unused = stored.keys() - {*overriding, *applied}
-        yield from _notice("stored variables that the files do not use", unused, "note")
+        yield from _note(NoteCode.VARIABLES_UNUSED, "stored variables that the files do not use", unused)
         unstored = project.recipes.keys() - stored.keys()
-        yield from _notice("variables with a local value are neither generated nor stored", unstored, "note")
+        yield from _note(
+            NoteCode.VARIABLES_NOT_GENERATED,
+            "variables with a local value are neither generated nor stored",
+            unstored,
+        )
 
     def _read_defaults(self, project: Project) -> dict[str, str]:
         path = Path(project.directory, ".env")
@@ -337,8 +349,9 @@ def advise_own_file(stack: str) -> str:
     )
 
 
-def _notice(text: str, names: Collection[str], level: Literal["note", "warning"]) -> list[Notice]:
-    return [Notice(f"{text}: {', '.join(sorted(names))}", level)] if names else []
+def _note(code: NoteCode, text: str, names: Collection[str]) -> list[Notice]:
+    listed = ", ".join(sorted(names))
+    return [lasting_notice(code, f"{text}: {listed}", "note", variables=listed)] if names else []
 
 
 def _files_in(

@@ -40,14 +40,16 @@ async def check(client: Client, stack: Stack, running: Sequence[ServiceSpec], on
             return
     if previous is not None and _directory(previous) == _directory(sources):
         return
+    if previous is not None and await asyncio.to_thread(
+        git_queries.is_clone, Path(project.directory), _directory(previous), previous_commit
+    ):
+        return  # such as a colleague's checkout
     origin = f"from {_directory(previous)}" if previous is not None else "by another command"
     names = {spec.name for spec in running}
     defined = {member_name(stack.name, name) for name in (*project.services, *project.disabled)}
     same_project = project.has_own_name and names <= defined
     if previous is not None and not same_project:
-        same_project = _contents(previous) == _contents(sources) or await asyncio.to_thread(
-            git_queries.is_clone, Path(project.directory), _directory(previous), previous_commit
-        )
+        same_project = _contents(previous) == _contents(sources)
     if not same_project:
         raise name_taken(stack.name, f"runs {', '.join(sorted(names))}, and was deployed {origin}")
     on_event(Notice(f"stack {stack.name} exists, and was last deployed {origin}", "note"))

@@ -6,6 +6,7 @@ from compose import plan as planning
 from compose.short_digests import with_short_digests
 from deployer.deployment import Deployment
 from pyswarm.api import PlanReport
+from pyswarm.risks import domain_choices
 
 
 async def plan_report(
@@ -20,6 +21,9 @@ async def plan_report(
         if deployment.options.release.trigger != "git":
             notes[-1] += "; `pyswarm stack plan --build` includes changes to the sources"
     notes += [f"warning: {warning}" for warning in planned.warnings]
+    if any(spec.domains for spec in deployment.stack.specs.services):
+        running = await deployment.client.stack_notes(deployment.stack.name)
+        notes += [f"note: {note}" for note in running.current if note.code in domain_choices.CODES]
     render = {"json": planning.render_json, "dot": planning.render_dot, "graph": planning.render_graph}.get(
         format
     )

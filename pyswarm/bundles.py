@@ -4,6 +4,10 @@ from pyswarm.specs import Mount
 
 CONTENT = "content"
 """The entry, at the top of a bundle or of a project path's volume, that holds the bound file or directory."""
+PATH_LABEL = "pyswarm.bind.path"
+"""The project path that a volume holds."""
+FILE_LABEL = "pyswarm.bind.file"
+"""Marks a volume that holds a single file."""
 MAX_FILES = 100_000
 """The most files and directories that one stack can ship."""
 MAX_STORED = 100 << 20

@@ -542,6 +542,14 @@ class Client:
         except Feature.REVISIONS.refusal:
             return None
 
+    async def stack_notes(self, stack: str) -> api.StackNotes:
+        """Return the stack's lasting notes. Managers before 0.8.0 keep none."""
+        request = api.RevisionsRequest(stack=stack, only_notes=True)
+        try:
+            return (await self._stub.unary(methods.REVISIONS, request)).notes or api.StackNotes()
+        except Feature.REVISIONS.refusal:
+            return api.StackNotes()
+
     async def abandon_deploy(self, stack: str) -> None:
         """Report that a deploy failed without a revision, so that a rollback does not undo the release before it."""
         await self._stub.unary(methods.ABANDON_DEPLOY, api.AbandonDeployRequest(stack=stack))

@@ -181,8 +181,12 @@ class Loaded:
     def note(self, event: Event) -> None:
         if isinstance(event, BindDecided):
             self.notes.append(f"{event.path}: {event.text}")
-        elif isinstance(event, Notice):
+        elif isinstance(event, Notice) and not self._is_in_editor(event):
             self.notes.append(event.text)
+
+    def _is_in_editor(self, notice: Notice) -> bool:
+        """Return whether the notice is one of the loader's `warnings`, which the editor shows beside their lines."""
+        return notice.note is not None and any(w.note_code == notice.note.code for w in self.warnings)
 
     @property
     def serialized(self) -> dict[str, Any]:
@@ -343,6 +347,7 @@ async def _prepare(call: Call) -> tuple[Loaded, Deployment]:
         release=Release(
             trigger="web", atomic=given.atomic, start=given.start, keep_changes=given.keep_changes
         ),
+        repeat_notes=True,  # only the plan shows them
     )
     return found, await Deployment.prepare(call.client, found.stack, options, found.note)
 

@@ -59,8 +59,8 @@ async def create(client: Client, image: str, **options: Any) -> None:
     _warn_unpinned(service, options)
     await _warn_of_database_ports(client, service.spec)
     await converge(client, [service.id], options)
-    for text in await anonymous_volume_warnings(client, [service.spec.name]):
-        warn(f"warning: {text}")
+    for note in await anonymous_volume_warnings(client, [service.spec.name]):
+        warn(f"warning: {note}")
     await show_addresses(client, [service.spec], wait=not options["detach"], write=warn)
 
 
@@ -76,8 +76,8 @@ def _warn_unpinned(service: Service, options: Mapping[str, Any]) -> None:
 
 async def _warn_of_database_ports(client: Client, spec: ServiceSpec) -> None:
     if spec.endpoint.ports:
-        for text in database_warnings([spec], await client.nodes()):
-            warn(f"warning: {text}")
+        for note in database_warnings([spec], await client.nodes()):
+            warn(f"warning: {note}")
 
 
 def _resolve(options: Mapping[str, Any]) -> str:

@@ -18,10 +18,9 @@ from cli.commands.volume import repository_node_option
 from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.project import VOLUME, name_argument
-from deployer.binds.deployed import PATH_LABEL
 from pyswarm.api.node_commands import ExtractBackup, Extracted
 from pyswarm.backups.reference import LATEST
-from pyswarm.bundles import CONTENT
+from pyswarm.bundles import CONTENT, PATH_LABEL
 from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, NoSuchObject
 from pyswarm.host import durable

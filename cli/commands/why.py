@@ -27,12 +27,15 @@ from pyswarm.remote.failures import by_cause, describe, describe_group, past_fai
 from pyswarm.remote.volumes import copies_of
 from pyswarm.risks.encryption import plain_text_warnings
 from pyswarm.stack_names import stack_of
+from pyswarm.status.note_codes import NoteCode
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
 SHOWN_FAILURES = 5
 _MEANINGS: tuple[Meaning, ...] = ("service", "stack", "node", "task", "volume", "container_name")
+_IN_DIAGNOSIS = (NoteCode.NODES_LACK_SOCKET, NoteCode.NODES_LACK_PLATFORM, NoteCode.LIMIT_IGNORED)
+"""The notes that a service's diagnosis already has."""
 
 
 @click.command(cls=GoCommand)
@@ -60,6 +63,7 @@ def why(names: tuple[str, ...]) -> int:
         for answer in answers:
             await _show(client, answer)
         for name in names:
+            await _show_notes(client, name, cluster)
             await _show_failures(client, name, cluster, answers)
         if not names:
             for warning in plain_text_warnings(info.cluster, cluster.known.nodes.values()):
@@ -140,6 +144,17 @@ async def _show(client: Client, answer: Answer) -> None:
         click.echo("\n".join(f"    {line}" for line in lines[-5:]))
     for text in answer.todo:
         click.echo(paragraph(text, "  > ", "    "))
+
+
+async def _show_notes(client: Client, name: str, cluster: Snapshot) -> None:
+    """List the lasting notes of a stack or of one of its services, which deploys show only once."""
+    stack_by_service = {service.spec.name: stack_of(service) for service in cluster.known.services.values()}
+    stack = name if name in stack_by_service.values() else stack_by_service.get(name)
+    if not stack:
+        return
+    for note in (await client.stack_notes(stack)).current:
+        if name == stack or (name == note.argument("service") and note.code not in _IN_DIAGNOSIS):
+            click.echo(paragraph(f"Note: {note}", rest="  "))
 
 
 async def _show_failures(client: Client, name: str, cluster: Snapshot, shown: Sequence[Answer]) -> None:

@@ -12,11 +12,14 @@ from cli.app import current_app, warn
 from cli.output.wrap import paragraph
 from pyswarm.diagnosis import dns
 from pyswarm.diagnosis import domains as described
+from pyswarm.risks import domain_choices
 from pyswarm.status.codes import Code
+from pyswarm.status.notes import select_new
 
 if TYPE_CHECKING:
     from pyswarm.api import Domain
     from pyswarm.client import Client
+    from pyswarm.objects import Reason
     from pyswarm.specs import ServiceSpec
 
 WAIT = 60.0
@@ -63,7 +66,12 @@ async def wait_until_settled(
 
 
 async def show_addresses(
-    client: Client, specs: Iterable[ServiceSpec], *, wait: bool, write: Callable[[str], None] = click.echo
+    client: Client,
+    specs: Iterable[ServiceSpec],
+    *,
+    wait: bool,
+    write: Callable[[str], None] = click.echo,
+    known_notes: Sequence[Reason] = (),
 ) -> None:
     """Print the URLs of the services' domains. With `wait`, first wait a limited time until no domain is pending.
 
@@ -74,27 +82,29 @@ async def show_addresses(
     if not names:
         return
     found = await wait_until_settled(client, lambda each: each.service in names, WAIT if wait else 0.0)
-    explain_all(found, waited=wait)
+    explain_all(found, waited=wait, known_notes=known_notes)
     for domain in found:
         write(sentence(domain.service, domain.url, is_served(domain)))
 
 
-def explain_all(domains: Sequence[Domain], *, waited: bool, hints: bool = True) -> None:
-    """Print the domains' problems and, with `hints`, the choices that the cluster has made for them."""
+def explain_all(
+    domains: Sequence[Domain], *, waited: bool, hints: bool = True, known_notes: Sequence[Reason] = ()
+) -> None:
+    """Print the domains' problems and, with `hints`, the new choices that the cluster has made for them."""
     explain(
         *(each for each in domains if described.needs_attention(each) or (waited and each.state == "pending"))
     )
-    for domain in domains:
-        if hints and waited and domain.chosen_port:
-            port = domain.chosen_port
-            warn(paragraph(f"{domain.address} uses the container's port {port}. Set `port` to change that."))
-    if hints and any(domain.tls == "cluster" for domain in domains):
-        warn(
-            paragraph(
-                "Domains that are not public get their certificate from the cluster's own CA. "
-                "To trust it, print its root certificate with `pyswarm domain ca`."
-            )
-        )
+    if not hints:
+        return
+    notes = [
+        domain_choices.describe_port(domain.service, domain.address, domain.chosen_port)
+        for domain in domains
+        if waited and domain.chosen_port
+    ]
+    if any(domain.tls == "cluster" for domain in domains):
+        notes.append(domain_choices.CLUSTER_CA)
+    for note in select_new(notes, known_notes):
+        warn(paragraph(note.text))
 
 
 def is_served(domain: Domain) -> bool:

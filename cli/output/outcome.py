@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from pyswarm.api import DeployResponse, Domain
     from pyswarm.client import Client
     from pyswarm.diagnosis.addresses import Address
+    from pyswarm.objects import Reason
 
 
 async def show_outcome(
@@ -32,13 +33,14 @@ async def show_outcome(
     wait: bool = False,
     brief: bool = False,
     docker_form: bool = False,
+    known_notes: Sequence[Reason] = (),
 ) -> None:
     """Print `headline` and every address. With `wait`, first wait a limited time until no domain is pending.
 
     `brief` leaves out hints, and puts the addresses on the headline. Otherwise a pipe and Docker's form get a sentence
     for each address."""
     addresses, stack_domains = await both(_addresses(client, stack), _domains(client, stack, wait))
-    domains.explain_all(stack_domains, waited=wait, hints=not brief)
+    domains.explain_all(stack_domains, waited=wait, hints=not brief, known_notes=known_notes)
     unready = {domain.url for domain in stack_domains if not domains.is_served(domain)}
     shown = [replace(a, note="not ready yet") if a.url in unready else a for a in addresses]
     columns = screen.width()

@@ -284,6 +284,7 @@ def _deploy_options(loaded: Stack, options: Mapping[str, Any]) -> Options:
         timeout=options["timeout"],
         confirm_left_data=None if options["yes"] or options["dry_run"] else confirm_left_data,
         confirm_risks=partial(_announce_risks, options),
+        repeat_notes=options["dry_run"],
     )
 
 
@@ -332,7 +333,15 @@ async def _show_deployed(client: Client, stack: Stack, response: DeployResponse,
         return
     from cli.output.outcome import show_outcome
 
-    await show_outcome(client, stack.name, headline, wait=True, brief=not changed, docker_form=docker_form)
+    await show_outcome(
+        client,
+        stack.name,
+        headline,
+        wait=True,
+        brief=not changed,
+        docker_form=docker_form,
+        known_notes=response.known_notes,
+    )
 
 
 async def _show_accepted(client: Client, stack: Stack, response: DeployResponse, waited: bool) -> None:
@@ -345,7 +354,7 @@ async def _show_accepted(client: Client, stack: Stack, response: DeployResponse,
     specs = stack.specs.services
     if stack.preview:  # its domains are not those in the files
         specs = [service.spec for service in await client.services([stack_filter(stack.name)])]
-    await show_addresses(client, specs, wait=waited)
+    await show_addresses(client, specs, wait=waited, known_notes=response.known_notes)
 
 
 def _release(stack: Stack, options: Mapping[str, Any]) -> Release:
@@ -429,7 +438,8 @@ async def _plan_from_files(
     from pyswarm.concurrency import run_concurrently
 
     async with deploy_display() as show:
-        deployment = await Deployment.prepare(client, stack, _options(options), show)
+        settings = replace(_options(options), repeat_notes=True)
+        deployment = await Deployment.prepare(client, stack, settings, show)
         if options["build"]:
             await deployment.build()
     # The client shares these reads with the plan, which would make them in turn.

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache
@@ -34,9 +34,10 @@ from pyswarm.diagnosis.repositories import CommitStatus, commit_status, state_of
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
-from pyswarm.objects import GitSettings, GitSource
+from pyswarm.objects import GitSettings, GitSource, Reason
 from pyswarm.remote import releases
 from pyswarm.remote.volume_warnings import anonymous_volume_warnings, reporting_left_data
+from pyswarm.status.notes import select_new
 from pyswarm.validation.git import check_settings
 from pyswarm.validation.stacks import check_name
 
@@ -63,6 +64,7 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
         if sys.stdin.isatty() and not options["yes"] and name in await client.stacks():
             with suppress(PyswarmError):  # the deploy reports it
                 confirm_left_data((await client.plan_git(PlanGitRequest(connection=request))).left_data)
+        notes = await client.stack_notes(name)
         await client.connect_git(request)
         if settings.follow:
             click.echo(f"Stack {name} follows {settings.ref or 'the default branch'} of {settings.url}")
@@ -77,7 +79,7 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
                 f"warning: --previews no longer has {', '.join(dropped)}: the previews of those branches stay as they "
                 "are until they expire"
             )
-        await _show_deploy(client, name, options)
+        await _show_deploy(client, name, options, notes.known)
 
     current_app().run(work)
 
@@ -165,7 +167,9 @@ async def _source(client: Client, name: str) -> GitSource | None:
     return next((source for source in await client.git_sources() if source.id == name), None)
 
 
-async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) -> None:
+async def _show_deploy(
+    client: Client, name: str, options: Mapping[str, Any], known_notes: Sequence[Reason]
+) -> None:
     """Show the deploy's progress until the requested commit is live. Raises an error if the commit cannot be deployed,
     or was rolled back."""
     await warn_if_rehearsal(client)
@@ -185,15 +189,15 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
             warn("\n".join(source.notes))
         revision = await releases.until(client, name, source.revision, lambda _: True)
         await Rollout(client, show, timeout).follow(revision)
-        for text in await anonymous_volume_warnings(client, revision.changed):
-            warn_once(text)
+        for note in select_new(await anonymous_volume_warnings(client, revision.changed), known_notes):
+            warn_once(note.text)
     for text in ((await _source(client, name)) or source).warnings:
         warn_once(text)
     headline = f"Commit {source.commit[:7]} is live as revision {source.revision} of {name}"
     if quiet:
         click.echo(headline)
     else:
-        await show_outcome(client, name, headline)
+        await show_outcome(client, name, headline, known_notes=known_notes)
 
 
 async def _wait_for_build(client: Client, name: str, quiet: bool, timeout: float | None) -> GitSource:
@@ -332,8 +336,9 @@ async def deploy_latest(
     client: Client, name: str, options: Mapping[str, Any], *, keep_changes: bool = False
 ) -> None:
     before = await _source(client, name)
+    notes = await client.stack_notes(name)
     await client.change_git(ChangeGitRequest(stack=name, action="deploy", keep_changes=keep_changes))
-    await _show_deploy(client, name, {**options, "paused": before is not None and before.paused})
+    await _show_deploy(client, name, {**options, "paused": before is not None and before.paused}, notes.known)
 
 
 @git.command()

@@ -101,9 +101,18 @@ def run_with_stack(
 
 async def load(client: Client, loader: Loader, preview: str | None = None) -> Stack:
     from deployer.fetching import fetch_inputs, load_stack
+    from deployer.loading import unused_override
+    from deployer.notes import lasting_notice
+    from pyswarm.status.note_codes import NoteCode
 
     with explained():
-        return await load_stack(client, loader, await fetch_inputs(client, loader.name(), preview))
+        stack = await load_stack(client, loader, await fetch_inputs(client, loader.name(), preview))
+    assert stack.project is not None
+    if override := unused_override(stack.project):
+        text = f"{override} is not used, because you named the files: name it too, or only the directory"
+        notice = lasting_notice(NoteCode.OVERRIDE_FILE_UNUSED, text, "note")
+        return replace(stack, notices=(notice, *stack.notices))
+    return stack
 
 
 @explained()
@@ -129,16 +138,13 @@ def make_loader(sources: Sources, name: str | None) -> Loader:
 
 def show_loaded(stack: Stack, cluster: str = "") -> None:
     from compose.start import shown_path
-    from deployer import loading
 
     assert stack.project is not None
     files = ("standard input" if file == "-" else shown_path(file) for file in stack.project.given_files)
     show_target(" and ".join(files), stack.name, cluster)
-    if override := loading.unused_override(stack.project):
-        warn(f"note: {override} is not used, because you named the files: name it too, or only the directory")
     if stack.preview and stack.preview.from_branch:
         warn(f"note: these files replace those of the branch {stack.preview.name} until its next push")
-    show_warnings(list(dict.fromkeys(stack.specs.warnings)))
+    show_warnings(stack.load_warnings)
 
 
 def _abandon_deploy(name: str, loader: Loader | None) -> None:

@@ -226,7 +226,7 @@ class Watch:
             raise Invalid(
                 f"the project is now named {stack.name}: start the watch again to deploy it as a new stack"
             )
-        for warning in stack.specs.warnings:
+        for warning in stack.load_warnings:
             self._note_once(f"warning: {warning}")
         self._watch(stack)
         return stack

@@ -10,16 +10,12 @@ from collections.abc import Mapping, Sequence
 from typing import Literal
 
 from deployer.binds.declared import Bind, below
-from pyswarm.bundles import CONTENT
+from pyswarm.bundles import CONTENT, PATH_LABEL
 from pyswarm.specs import ServiceSpec, VolumeSpec
 from pyswarm.stack_names import stack_of
 
 Sends = Literal["nothing", "files", "everything"]
 """What deploys send for a path. Unlike `files`, `everything` includes databases and the files that git ignores."""
-PATH_LABEL = "pyswarm.bind.path"
-"""The project path that a volume holds."""
-FILE_LABEL = "pyswarm.bind.file"
-"""Marks a volume that holds a single file."""
 SENDS_LABEL = "pyswarm.bind.sends"
 """A JSON object with the `Sends` of each project path in a volume."""
 

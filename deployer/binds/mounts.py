@@ -11,8 +11,8 @@ from compose.convert import StackSpecs
 from deployer.binds.bundles import Source
 from deployer.binds.decisions import Decision, Facts, InVolume, OnNode, Shipped
 from deployer.binds.declared import Bind, below
-from deployer.binds.deployed import FILE_LABEL, PATH_LABEL, SENDS_LABEL, content_path
-from pyswarm.bundles import CONTENT
+from deployer.binds.deployed import SENDS_LABEL, content_path
+from pyswarm.bundles import CONTENT, FILE_LABEL, PATH_LABEL
 from pyswarm.changed_files import STATIC_SUFFIXES, UNTIL_CHANGED_LABEL
 from pyswarm.grouping import group_by
 from pyswarm.specs import Driver, Mount, ServiceSpec, VolumeSpec, with_container

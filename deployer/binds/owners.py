@@ -18,6 +18,7 @@ from compose.convert import StackSpecs
 from deployer.binds.content import Content
 from deployer.events import Notice
 from deployer.loading import Stack
+from deployer.notes import lasting_notice
 from pyswarm.bundles import MAX_OWNERS
 from pyswarm.specs import (
     IMAGE_LABEL,
@@ -29,6 +30,7 @@ from pyswarm.specs import (
     with_container,
 )
 from pyswarm.stack_names import member_name
+from pyswarm.status.note_codes import NoteCode
 from pyswarm.workloads import SECRETS_KEEP_OWNERS
 
 OWNERS_LABEL = "pyswarm.owners"
@@ -85,7 +87,11 @@ class Owners:
                 text = (
                     "gets your files' owners and modes when its image, command, environment or mounts change"
                 )
-                self.notices.append(Notice(f"{spec.name} {text}", "note"))
+                self.notices.append(
+                    lasting_notice(
+                        NoteCode.OWNERS_POSTPONED, f"{spec.name} {text}", "note", service=spec.name
+                    )
+                )
             return spec
         plain = container.secrets + container.configs
         taken = [reference.target for reference in secrets + configs if reference not in plain]
@@ -129,7 +135,8 @@ class Owners:
                 text = (
                     f"the owner changes more than {MAX_OWNERS} times, so all files get the directory's owner"
                 )
-                self.notices.append(Notice(f"in {mount.project_path}, {text}"))
+                path = mount.project_path
+                self.notices.append(lasting_notice(NoteCode.OWNERS_TOO_MANY, f"in {path}, {text}", path=path))
                 owners = tuple(owner for owner in owners if not owner.name)
             unsent = content.kind == "directory" and not (mount.bundle and content.entries)
             prepared = owners or status.st_mode & stat.S_IWOTH

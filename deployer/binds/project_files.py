@@ -14,13 +14,14 @@ from deployer import lfs
 from deployer.binds import bundles, device_volumes, nodes, wording
 from deployer.binds.content import Content, Reader
 from deployer.binds.copying import Copy
-from deployer.binds.decisions import Facts, InVolume, decide
+from deployer.binds.decisions import Decision, Facts, InVolume, decide
 from deployer.binds.declared import Bind, below, binds_of
 from deployer.binds.deployed import Deployed, content_path
 from deployer.binds.mounts import Layout
 from deployer.binds.owners import Owners
 from deployer.events import BindDecided, Listener, Notice
 from deployer.loading import Stack
+from deployer.notes import lasting_notice
 from pyswarm import sops
 from pyswarm.api import KEPT_SECRET
 from pyswarm.compatibility import Feature, supports
@@ -29,6 +30,8 @@ from pyswarm.host import listed_files
 from pyswarm.objects import NodeState
 from pyswarm.sops.keyring import MAX_BYTES
 from pyswarm.specs import ServiceSpec
+from pyswarm.status.note_codes import NoteCode
+from pyswarm.status.notes import lasting_note
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -86,12 +89,9 @@ async def convert(
                 bind.path, wording.describe(bind, decision, facts, sent), routine, layout.root(bind) in kept
             )
         )
+        for notice in _list_notes(bind, decision, facts, layout):
+            on_event(notice)
         warnings = (
-            wording.left_out(bind, decision, facts),
-            wording.not_shared(bind, layout.separated_from(bind), decision, facts),
-            wording.other_stacks(bind, decision, facts),
-            wording.stays_behind(bind, decision, facts),
-            wording.stops_first(bind, decision),
             await asyncio.to_thread(_content_warning, bind, layout)
             if bundle is not None and facts.contents[bind.path].kind == "file"
             else "",
@@ -106,6 +106,23 @@ async def convert(
     owners = Owners(stack, {bind.path: (bind.source, facts.contents[bind.path]) for bind in facts.binds})
     specs = await _with_owners(owners, layout.rewrite(specs, ids), running, on_event)
     return specs, ProjectFiles(tuple(packed.values()), copies)
+
+
+def _list_notes(bind: Bind, decision: Decision, facts: Facts, layout: Layout) -> list[Notice]:
+    outer = layout.separated_from(bind)
+    texts = {
+        NoteCode.BIND_CONTENT_LEFT_OUT: wording.left_out(bind, decision, facts),
+        NoteCode.BIND_SEPARATE_FROM_PARENT: wording.not_shared(bind, outer, decision, facts),
+        NoteCode.BIND_STAYS_BEHIND: wording.stays_behind(bind, decision, facts),
+        NoteCode.BIND_STOPS_FIRST: wording.stops_first(bind, decision),
+    }
+    notices = [lasting_notice(code, text, path=bind.path) for code, text in texts.items() if text]
+    if text := wording.other_stacks(bind, decision, facts):
+        # The stack's viewers read the stored text, and may not be allowed to see those stacks.
+        stored_text = f"{bind.path} is not shared with other stacks"
+        note = lasting_note(NoteCode.BIND_SEPARATE_FROM_STACKS, stored_text, path=bind.path)
+        notices.append(Notice(text, note=note))
+    return notices
 
 
 def _content_warning(bind: Bind, layout: Layout) -> str:

@@ -15,12 +15,14 @@ from deployer.builds.parallel import run_builds
 from deployer.builds.prefetch import prefetch
 from deployer.builds.submit import build_on, request_for
 from deployer.events import BuildFinished, BuildOutput, BuildStarted, Event, Listener, Notice, Uploading
+from deployer.notes import lasting_notice
 from pyswarm.api.node_commands import PrefetchLayers
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background
 from pyswarm.errors import Outage, PyswarmError, reworded
 from pyswarm.images.references import tagged
 from pyswarm.specs import ServiceSpec, with_container
+from pyswarm.status.note_codes import NoteCode
 from pyswarm.transport.meter import TransferMeter
 
 if TYPE_CHECKING:
@@ -72,7 +74,11 @@ async def build_images(
 
         if len(build.platforms) > 1:
             on_event(
-                Notice(f"services.{build.service}.build.platforms: building only for the node's own platform")
+                lasting_notice(
+                    NoteCode.BUILD_PLATFORMS_IGNORED,
+                    f"services.{build.service}.build.platforms: building only for the node's own platform",
+                    build=build.service,
+                )
             )
         on_event(BuildStarted(build.image))
         request = replace(

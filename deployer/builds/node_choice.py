@@ -12,9 +12,11 @@ from typing import TYPE_CHECKING
 from compose.builds import Build, in_order
 from deployer.builds.submit import needs_local_paths
 from deployer.events import Listener, Notice
+from deployer.notes import lasting_notice
 from pyswarm.compatibility import Feature
 from pyswarm.objects import Node, NodeState
 from pyswarm.rules.revisions import current
+from pyswarm.status.note_codes import NoteCode
 from pyswarm.validation.constraints import normal_architecture
 
 if TYPE_CHECKING:
@@ -48,12 +50,16 @@ async def choose_build_node(
         native = (manager for manager in ready if _architecture(manager) == architecture)
         if other := min(native, key=lambda manager: manager.id, default=None):
             text = f"building on {other.description.hostname}, which is {architecture}"
-            on_event(Notice(f"{obstacle}: {text}, and {_RESTARTS}") if obstacle else Notice(text, "note"))
+            if obstacle:
+                on_event(Notice(f"{obstacle}: {text}, and {_RESTARTS}"))
+            else:
+                on_event(lasting_notice(NoteCode.BUILD_NODE_CHOSEN, text, "note", node=other.id))
             return other.id
     if obstacle:
         on_event(Notice(f"{obstacle}: building on this manager, which {_RESTARTS}"))
     elif node and node.id != info.node_id:
-        on_event(Notice(f"building on {node.description.hostname}, which built the running images", "note"))
+        text = f"building on {node.description.hostname}, which built the running images"
+        on_event(lasting_notice(NoteCode.BUILD_NODE_CHOSEN, text, "note", node=node.id))
         return node.id
     return info.node_id
 

@@ -12,6 +12,7 @@ from compose.convert import StackSpecs
 from deployer.builds.parallel import base_images
 from deployer.events import Notice
 from deployer.loading import Stack
+from deployer.notes import lasting_notice
 from pyswarm.images.references import tagged
 from pyswarm.objects import Preview
 from pyswarm.rules import previews as rules
@@ -28,6 +29,7 @@ from pyswarm.specs import (
     with_container,
 )
 from pyswarm.stack_names import member_key, member_name, preview_stack_name, stack_labels
+from pyswarm.status.note_codes import NoteCode
 from pyswarm.validation.label_registry import LABELS
 
 NAME_VARIABLE, URL_VARIABLE = "PYSWARM_PREVIEW", "PYSWARM_PREVIEW_URL"
@@ -59,19 +61,25 @@ def restricted(specs: StackSpecs, preview: Preview) -> StackSpecs:
 def notices(written: StackSpecs, converted: StackSpecs, preview: Preview) -> Iterator[Notice]:
     usual = preview_stack_name(preview.of, rules.slug(preview.name, rules.NAME_LENGTH))
     if preview.stack != usual:
-        yield Notice(f"the name {usual} was in use, so its variables do not apply to {preview.stack}")
+        text = f"the name {usual} was in use, so its variables do not apply to {preview.stack}"
+        yield lasting_notice(NoteCode.PREVIEW_RENAMED, text)
     labels = {key for spec in written.services for key in (*spec.labels, *spec.task.container.labels)}
     if dropped := {key.partition(".")[0] for key in labels - LABELS.keys()}:
-        yield Notice(f"a preview leaves out the labels that begin with {', '.join(sorted(dropped))}", "note")
+        prefixes = ", ".join(sorted(dropped))
+        text = f"a preview leaves out the labels that begin with {prefixes}"
+        yield lasting_notice(NoteCode.PREVIEW_WITHOUT_LABELS, text, "note", prefixes=prefixes)
     hosts = {r.host for s in written.services for r in s.domains if not rules.owns_host(preview, r.host)}
     values = " ".join(entry for spec in converted.services for entry in spec.task.container.env)
     for host in sorted(hosts.intersection(re.findall(r"(?://[^\s/]*@)?([\w.@-]+)", values))):
         yield Notice(f"the preview's environment names production's host {host}: use ${{{URL_VARIABLE}}}")
     if jobs := [member_key(written.stack, spec.name) for spec in written.services if spec.cron]:
-        yield Notice(f"a preview has no scheduled jobs, so it leaves out {', '.join(jobs)}", "note")
+        names = ", ".join(jobs)
+        text = f"a preview has no scheduled jobs, so it leaves out {names}"
+        yield lasting_notice(NoteCode.PREVIEW_WITHOUT_JOBS, text, "note", jobs=names)
     if not any(spec.domains for spec in converted.services):
-        yield Notice(
-            "the preview has no URL: give a service `x-pyswarm: {domains: [...]}`, or publish its HTTP port"
+        yield lasting_notice(
+            NoteCode.PREVIEW_WITHOUT_URL,
+            "the preview has no URL: give a service `x-pyswarm: {domains: [...]}`, or publish its HTTP port",
         )
 
 

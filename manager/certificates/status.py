@@ -15,12 +15,13 @@ from manager.routing.members import healthy
 from manager.routing.previews import served_route
 from manager.routing.proxy_nodes import proxy_nodes, runs_proxy, understands_routes
 from manager.routing.reachability import Reach, Reachability
+from manager.routing.targets import chosen_port
 from manager.state import View
 from pyswarm.api import Domain, DomainState
 from pyswarm.compatibility import Feature, supports
 from pyswarm.diagnosis.domains import utc
 from pyswarm.objects import Certificate, DnsName, ProxyReport, Reason, RouteTraffic, Service
-from pyswarm.rules import route_ports, startup
+from pyswarm.rules import startup
 from pyswarm.specs import ProxySettings, Route
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
@@ -213,7 +214,7 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         errors=sum(each.errors for each in traffic),
         latency=_mean_latency(traffic),
         traffic=tuple(traffic),
-        chosen_port=_chosen_port(view, service, route),
+        chosen_port=chosen_port(view, service, route),
         sign_in=admitted,
         dns_zone=name.zone if name else "",
         dns_addresses=dns_status.published(view, name) if name else (),
@@ -229,14 +230,6 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         renew_at=due_at(record) or 0.0,
         attempt_failed=record.reason is not None,
     )
-
-
-def _chosen_port(view: View, service: Service, route: Route) -> int:
-    if route.port or route.redirect:
-        return 0
-    serving = filter(healthy, view.tasks_of_service(service.id))
-    newest = max(serving, key=lambda task: task.meta.created_at, default=None)
-    return route_ports.published_port(service.spec) or (route_ports.image_port(newest) if newest else 0)
 
 
 def _reach_findings(service: Service, reach: Reach, previous: Service | None) -> Iterator[_Finding]:

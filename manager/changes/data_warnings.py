@@ -18,26 +18,36 @@ from pyswarm.risks.volume_writers import added_writers, lasting_specs
 from pyswarm.rules.generations import has_data
 from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import VolumeSpec
+from pyswarm.status.note_codes import NoteCode
+from pyswarm.status.notes import lasting_note
 from pyswarm.validation.constraints import meets_placement
 from pyswarm.volume_owners import display_name, inherited_at
+from pyswarm.volume_titles import describe_volume
 
 
-def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
-    """Yield warnings about data that the services of a deploy could lose. Data is at risk if it is in an anonymous
+def data_warnings(view: View, services: Iterable[Service]) -> Iterator[Reason]:
+    """Yield lasting notes about data that the services of a deploy could lose. Data is at risk if it is in an anonymous
     volume, or in a writable bind mount of a service whose tasks may move to another node."""
     for service in services:
         name = service.spec.name
-        if text := anonymous_volume_warning(service.spec, view.tasks_of_service(service.id), view.nodes()):
-            yield text
-        if warning := _node_path_warning(view, service):
-            yield f"service {name}: {warning}"
+        yield from anonymous_volume_notes(view, [service])
+        if note := _node_path_note(view, service):
+            yield note
         for own, source in shared_volumes.kept_apart(view, service):
-            yield (
+            text = (
                 f"service {name} keeps its own data in {display_name(own)}, so `volumes_from` does not share that "
                 f"path. To share it, mount a named volume there in {source}"
             )
+            yield lasting_note(NoteCode.ANONYMOUS_VOLUME_UNSHARED, text, service=name, volume=own.spec.name)
         for volume, obstacle in tmpfs_obstacles(view, service):
-            yield f"service {name} may not see the same files in tmpfs volume {volume} as other services: {obstacle}"
+            text = f"service {name} may not see the same files in tmpfs volume {volume} as other services: {obstacle}"
+            yield lasting_note(NoteCode.TMPFS_UNSHARED, text, service=name, volume=volume)
+
+
+def anonymous_volume_notes(view: View, services: Iterable[Service]) -> Iterator[Reason]:
+    for service in services:
+        if note := anonymous_volume_warning(service.spec, view.tasks_of_service(service.id), view.nodes()):
+            yield note
 
 
 def unused_data_warnings(view: View, volume: Volume, spec: VolumeSpec) -> Iterator[str]:
@@ -45,7 +55,7 @@ def unused_data_warnings(view: View, volume: Volume, spec: VolumeSpec) -> Iterat
     added = {"per_node": spec.per_node and not volume.spec.per_node, "driver_opts": spec.driver.options}
     for key in filter(added.get, added) if has_data(volume) else ():
         yield (
-            f"volume {spec.name}: with `{key}`, new tasks may start without its data, which stays on "
+            f"{describe_volume(volume)}: with `{key}`, new tasks may start without its data, which stays on "
             f"{view.hostname(volume.node_id)}. To use that data, remove `{key}` again and restart the services"
         )
 
@@ -62,7 +72,7 @@ def left_behind(tx: Transaction, stack: str) -> tuple[list[Reason], list[str]]:
             before.spec, successors, view.tasks_of_service(before.id), view.nodes()
         )
     notes = [
-        f"{inherited_at(source)} is copied into volume {target.spec.name}, and the service is stopped meanwhile"
+        f"{inherited_at(source)} is copied into {describe_volume(target)}, and the service is stopped meanwhile"
         for source, target in outcome.named
     ]
     return list(dict.fromkeys(outcome.left)), list(dict.fromkeys(notes))
@@ -75,18 +85,21 @@ def staged_writers(tx: Transaction) -> list[Reason]:
     return added_writers(lasting_specs(before), lasting_specs(after), list(tx.view.volumes()))
 
 
-def _node_path_warning(view: View, service: Service) -> str:
+def _node_path_note(view: View, service: Service) -> Reason | None:
     paths = ", ".join(bound_paths(service.spec) + device_paths(service.spec, view.volumes()))
     if not paths or not _may_change_nodes(view, service):
-        return ""
-    text = f"{paths} does not move with its tasks to another node"
+        return None
+    name = service.spec.name
+    text = f"service {name}: {paths} does not move with its tasks to another node"
     shared = "If it is shared storage, set `x-pyswarm: {shared_binds: true}` on the service"
     if path_affinity.paths_of(view, service, service.spec.task):
-        return f"{text}, so the service stays on one node, even if that is drained or down. {shared}"
-    return (
+        text = f"{text}, so the service stays on one node, even if that is drained or down. {shared}"
+        return lasting_note(NoteCode.NODE_PATH_TIES_SERVICE, text, service=name, paths=paths)
+    text = (
         f"{text}, so after a drain or a node failure they may start on an empty directory. Use a named volume, mount "
         f"the path read-only, or constrain the service to one node. {shared}"
     )
+    return lasting_note(NoteCode.NODE_PATH_STAYS_BEHIND, text, service=name, paths=paths)
 
 
 def _may_change_nodes(view: View, service: Service) -> bool:

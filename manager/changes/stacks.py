@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from manager import query, replica_volumes
-from manager.changes import handover, holds, leftovers
-from manager.changes.data_warnings import data_warnings, left_behind, staged_writers, unused_data_warnings
+from manager.changes import handover, holds, leftovers, notes
+from manager.changes.data_warnings import left_behind, staged_writers, unused_data_warnings
 from manager.changes.desired import (
     RemovalPending,
     changed_service,
@@ -21,7 +21,8 @@ from manager.changes.removal import users_of
 from manager.changes.retry import retry_failed
 from manager.changes.scaling import with_stored_count
 from manager.changes.schedules import ended_pauses, schedule_warnings
-from manager.changes.volumes import notes_on_protection, notes_on_volumes, with_new_spec
+from manager.changes.volume_notes import volume_warnings
+from manager.changes.volumes import with_new_spec
 from manager.orchestrator.config_gc import versions
 from manager.planner import Transaction
 from manager.state import View, base_name
@@ -41,12 +42,6 @@ from pyswarm.objects import (
     StoredBundle,
     Volume,
 )
-from pyswarm.risks.database_ports import database_warnings
-from pyswarm.risks.encryption import plain_text_warnings
-from pyswarm.risks.ignored_limits import limit_warnings
-from pyswarm.risks.private_domains import describe_bypasses
-from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
-from pyswarm.risks.traefik_labels import traefik_warnings
 from pyswarm.specs import (
     VERSION_OF_LABEL,
     ConfigSpec,
@@ -60,6 +55,7 @@ from pyswarm.specs import (
 )
 from pyswarm.stack_names import stack_of
 from pyswarm.validation import validate, volume_groups
+from pyswarm.volume_titles import describe_volume
 from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
 
 
@@ -69,6 +65,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     actions: list[DeployAction] = []
     problems: list[str] = []
     warnings: list[str] = []
+    known_notes = notes.read_known(tx.view, request.stack)
 
     def attempt(work: Callable[[], DeployAction]) -> bool:
         try:
@@ -107,31 +104,36 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     if request.prune:
         actions += _prune_resources(tx, request, names, warnings)
     problems += _port_problems(tx, existing)
-    unprotected = volume_groups.problems(request.volumes, request.services)
-    problems += [f"volume {problem.volume}: {problem.text}" for problem in unprotected]
+    problems += _protection_problems(request)
     if problems:
         raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
-    warnings += [*notes_on_volumes(tx.view, existing), *notes_on_sockets(list(tx.view.nodes()), existing)]
-    warnings += notes_on_platforms(list(tx.view.nodes()), (service.spec for service in existing))
-    warnings += notes_on_protection(tx.view, request.volumes)
-    changed = {action.id for action in actions if action.action != "unchanged"}
-    warnings += data_warnings(tx.view, (service for service in existing if service.id in changed))
-    changed_specs = (service.spec for service in existing if service.id in changed)
-    warnings += database_warnings(changed_specs, list(tx.view.nodes()))
-    warnings += (bypass.text for bypass in describe_bypasses(service.spec for service in existing))
-    warnings += limit_warnings(list(tx.view.nodes()), existing)
-    warnings += [*schedule_warnings(tx.view, existing), *ended_pauses(tx, request.stack)]
-    warnings += traefik_warnings(
-        request.services, (service.spec for service in tx.view.services() if not service.pending_delete)
+    changed_ids = {action.id for action in actions if action.action != "unchanged"}
+    changed = [service for service in existing if service.id in changed_ids]
+    warnings += dict.fromkeys(volume_warnings(tx.view, existing))
+    lasting = notes.find(tx.view, existing, request.volumes)
+    shown = notes.select_shown(
+        lasting, () if request.dry_run else known_notes, {service.spec.name for service in changed}
     )
-    warnings += plain_text_warnings(tx.view.cluster, tx.view.nodes())
-    leftovers.start_after_removed(tx, (service.id for service in existing if service.id in changed))
+    warnings += (note.text for note in shown)
+    warnings += [*schedule_warnings(tx.view, existing), *ended_pauses(tx, request.stack)]
+    leftovers.start_after_removed(tx, (service.id for service in changed))
     left, copied = left_behind(tx, request.stack)
     writers = tuple(staged_writers(tx))
     warnings += [*copied, *(notice.text for notice in (*left, *writers))]
     return DeployResponse(
-        actions=tuple(actions), warnings=tuple(warnings), left_data=tuple(left), added_writers=writers
+        actions=tuple(actions),
+        warnings=tuple(warnings),
+        left_data=tuple(left),
+        added_writers=writers,
+        notes=tuple(lasting),
+        known_notes=tuple(known_notes),
     )
+
+
+def _protection_problems(request: DeployRequest) -> list[str]:
+    volumes = {spec.name: Volume(id="", spec=spec) for spec in request.volumes}
+    problems = volume_groups.problems(request.volumes, request.services)
+    return [f"{describe_volume(volumes[problem.volume])}: {problem.text}" for problem in problems]
 
 
 def _deploy_network(tx: Transaction, factory: ObjectFactory, spec: NetworkSpec) -> DeployAction:

@@ -1,10 +1,9 @@
-"""Handles users' volume requests, and produces a deploy's warnings about volumes."""
+"""Handles users' volume requests."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from functools import cache
 
 from manager import query
 from manager.backup_series import destination_of, take_over_volume
@@ -13,7 +12,6 @@ from manager.changes.retry import retry_failed
 from manager.orchestrator.volume_migration import with_new_move
 from manager.orchestrator.volume_replication import (
     consistency_group,
-    replica_shortfall,
     restore_group,
 )
 from manager.orchestrator.volume_users import is_data_missing, move_group, stranded_service, users
@@ -21,10 +19,6 @@ from manager.planner import Transaction
 from manager.scheduler.filters import node_reason
 from manager.scheduler.volume_affinity import (
     in_final_sync,
-    is_unbound,
-    spread_out,
-    waiting_for_volume,
-    writers,
 )
 from manager.state import View
 from manager.volume_generations import (
@@ -37,19 +31,17 @@ from manager.volume_generations import (
 from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.series import is_copy
 from pyswarm.backups.volume_rules import OPTED_OUT, exclusion
-from pyswarm.backups.volume_state import SLOW_FREEZE, lacks_reflinks
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Conflict
-from pyswarm.objects import Node, OtherData, Service, Volume, VolumeMove
+from pyswarm.objects import Node, OtherData, Volume, VolumeMove
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.generations import generation_of, has_data
 from pyswarm.rules.tasks import live, lost
-from pyswarm.specs import Mount, VolumeSpec
+from pyswarm.specs import VolumeSpec
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
-from pyswarm.status.wording import advice
-from pyswarm.volume_owners import display_name, inherited_at
+from pyswarm.volume_owners import display_name
 
 
 def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
@@ -214,7 +206,7 @@ def restore_volume(
         raise Conflict(
             f"volume {moving.spec.name} is moving to another node: restore it when the move has finished"
         )
-    eligible = _eligible_nodes(tx.view, group)
+    eligible = eligible_nodes(tx.view, group)
     to = tx.view.get(Node, wanted) or next(iter(eligible), None)
     if to is None:
         raise Conflict(
@@ -264,7 +256,7 @@ def _refuse_split(view: View, volume: Volume, restored: Sequence[Volume], hostna
         )
 
 
-def _eligible_nodes(view: View, volumes: Sequence[Volume]) -> list[Node]:
+def eligible_nodes(view: View, volumes: Sequence[Volume]) -> list[Node]:
     return [node for node in view.nodes() if not stranded_service(view, volumes, node)]
 
 
@@ -311,102 +303,3 @@ def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
             with_home(volume, "", volume.meta.updated_at), spec=spec, scattered=False, other_data=left
         )
     return replace(volume, spec=spec, scattered=False)
-
-
-def notes_on_volumes(view: View, services: Iterable[Service]) -> list[str]:
-    """Return deploy warnings about the services' volumes. There is a warning if a service must wait for the node that
-    has its volume, or if each node gets a separate volume."""
-
-    @cache
-    def is_spread(name: str) -> bool:
-        return spread_out(view, name, view.by_name(Volume, name))
-
-    return [
-        note
-        for service in services
-        if service.spec.mode.kind.startswith("replicated") and not service.spec.volumes_per_slot
-        for mount in service.spec.task.container.mounts
-        if mount.type == "volume"
-        and mount.source
-        and (note := _note(view, service, mount, is_spread(mount.source)))
-    ]
-
-
-def _note(view: View, service: Service, mount: Mount, spread: bool) -> str:
-    name, volume = mount.source, view.by_name(Volume, mount.source)
-    unbound = is_unbound(volume, mount)
-    if (volume is not None and volume.scattered) or (not unbound and spread):
-        return (
-            f"volume {name}: each node has its own volume, with only the data that {service.spec.name} writes "
-            "on that node; set `x-pyswarm: {per_node: true}` on the volume if this is intended, or "
-            "`per_node: false` to run all tasks on one node"
-        )
-    if unbound:
-        return ""
-    if volume is not None and volume.node_id:
-        node = view.get(Node, volume.node_id)
-        reason = node_reason([service.spec.task.placement], node)
-        if not reason:
-            shortfall = replica_shortfall(view, volume)
-            return f"volume {name}: {shortfall}" if shortfall else ""
-        waiting = waiting_for_volume(view, name, volume.node_id, reason)
-        return f"service {service.spec.name} is {waiting}. {advice(waiting)}"
-    return ""
-
-
-def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[str]:
-    """Return the warnings that a deploy prints about volumes with replication or backups.
-
-    One warning is for a volume that is replicated or backed up while other volumes of the same services are not.
-    Another is for a service that will be paused for a long time whenever its volume is copied.
-    """
-    found = (view.by_name(Volume, spec.name) for spec in specs)
-    notes = (note for volume in found if volume is not None for note in _protection_notes(view, volume))
-    return list(dict.fromkeys(notes))
-
-
-def _protection_notes(view: View, volume: Volume) -> Iterable[str]:
-    spec = volume.spec
-    if spec.copies <= 1 and spec.backup is None:
-        if (spec.before or spec.after) and not destination_of(view, volume):
-            yield (
-                f"volume {spec.name}: `before` and `after` run only for copies and backups, and it has neither: "
-                "set `copies: 2`, or run `pyswarm backup --to`"
-            )
-        return
-    group = consistency_group(view, volume)
-    for each in group:
-        backed_up = destination_of(view, each)
-        if (place := inherited_at(each)) and (spec.copies > 1 or not backed_up):
-            yield (
-                f"{place} has no {'copies' if backed_up else 'copies or backups'}, although it is used together "
-                f"with {spec.name}: mount a named volume there"
-            )
-    for each in (each for each in group if writers(view, each.spec.name)):
-        other = each.spec
-        for protection, protected, unprotected in (
-            ("copies", spec.copies > 1, other.copies <= 1),
-            (
-                "backup",
-                spec.backup is not None,
-                not destination_of(view, each) and exclusion(each) != "opted-out",
-            ),
-        ):
-            if protected and unprotected:
-                yield (
-                    f"volume {other.name} has no {protection}, although it is used together with {spec.name}: set "
-                    f"`{protection}` on both volumes"
-                )
-    home = view.get(Node, volume.node_id)
-    nodes = [home] if home is not None else _eligible_nodes(view, [volume])
-    if home is None and 0 < len(nodes) < spec.copies:
-        yield f"volume {spec.name}: {reasons.reason(Code.COPIES_MISSING, count=spec.copies - len(nodes))}"
-    slow = sorted({node.description.volume_filesystem for node in nodes if lacks_reflinks(node)})
-    if slow:
-        names = ", ".join(
-            each.spec.name for each in group if each.spec.copies > 1 or each.spec.backup is not None
-        )
-        yield (
-            f"volume {names}: {' and '.join(slow)} cannot clone files, so each copy or backup freezes the service "
-            f"{SLOW_FREEZE}. `pyswarm why {group[0].spec.name}` shows the measured time"
-        )

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.auth.rbac import Access
+from manager.changes import notes
 from manager.changes.factory import ObjectFactory
 from manager.control.permissions import Permissions
 from manager.control.variables import inputs_of
@@ -50,6 +51,8 @@ class RevisionService:
         await self.supervisor.advance(
             request.stack
         )  # a client that saw the stack converge must also see the revision's outcome
+        if request.only_notes:
+            return await self.controller.read_latest(lambda view: self._read_notes(view, request.stack, peer))
         return await self.controller.read_latest(
             lambda view: RevisionsResponse(
                 revisions=reading.revisions(view, request.stack, self.permissions.access(view, peer)),
@@ -58,6 +61,10 @@ class RevisionService:
                 else None,
             )
         )
+
+    def _read_notes(self, view: View, stack: str, peer: Peer) -> RevisionsResponse:
+        may_read = stack and self.permissions.access(view, peer).may("viewer", stack)
+        return RevisionsResponse(notes=notes.report(view, stack) if may_read else None)
 
     async def get_revision(self, request: GetRevisionRequest, peer: Peer) -> GetRevisionResponse:
         return await self.controller.read_latest(

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 
 from manager.auth.rbac import Access
 from manager.changes import leftovers, openings, stacks
+from manager.changes import notes as lasting_notes
 from manager.changes.factory import ObjectFactory
 from manager.dns_records import status as dns_status
 from manager.orchestrator.config_gc import versions
@@ -91,6 +92,8 @@ def deploy(
     else:
         revision = updated(revision, RevisionProgress.of(revision).applied(tx.now))
         revision = history.record(tx, factory, revision, before, staged.content)
+    if release.trigger != "image":  # nobody reads an image update's warnings
+        lasting_notes.remember(tx, stack, staged.response.notes, release.notes)
     response = replace(staged.response, stack_revision=history.summary(revision))
     return _with_warnings(response, warnings(revision))
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from manager.changes import notes
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import Release
@@ -87,6 +88,7 @@ def note_scaling(tx: Transaction, stack: str, service: str) -> None:
 
 def note_removal(tx: Transaction, stack: str) -> None:
     note_change(tx, StackRevision(id="", stack=stack, author=tx.by))
+    notes.remember(tx, stack, cluster_notes=(), project_notes=())
     _forget_old_removals(tx)
 
 

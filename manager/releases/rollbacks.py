@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from manager.auth.rbac import Access
+from manager.changes import notes as lasting_notes
 from manager.changes import openings, stacks
 from manager.changes.desired import with_login
 from manager.changes.factory import ObjectFactory
@@ -178,6 +179,8 @@ def _restore(
         reported=plan.automatic,  # the failed revision's notification covers it
     )
     revision = history.record(tx, factory, revision, before, restored)
+    if not plan.automatic:  # nobody reads an automatic rollback's warnings
+        lasting_notes.remember(tx, stack, response.notes, project_notes=None)
     _skip_canaries(tx, scope.changed_services(before.running, contents.specs_by_name(restored)))
     return replace(
         response,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from manager.routing.members import ingress_target
+from manager.routing.members import healthy, ingress_target
 from manager.routing.previews import served_route
 from manager.state import View
 from pyswarm.objects import ProxyService, ProxyTarget, Secret, Service, Task
@@ -148,3 +148,12 @@ def _passes_guard(route: Route, old: Route, current: Mapping[str, Route]) -> boo
     # An edited guard replaces the old one, unless the old port now belongs to another route.
     edited = old.address == route.address and all(new.port != old.port for new in current.values())
     return old.port != route.port and any(was and was != now and not (edited and now) for was, now in guards)
+
+
+def chosen_port(view: View, service: Service, route: Route) -> int:
+    """Return the container port that the cluster has chosen for a route without one, or 0."""
+    if route.port or route.redirect:
+        return 0
+    serving = filter(healthy, view.tasks_of_service(service.id))
+    newest = max(serving, key=lambda task: task.meta.created_at, default=None)
+    return published_port(service.spec) or (image_port(newest) if newest else 0)

@@ -309,6 +309,10 @@ class DeployResponse(Message):
     """The addresses that more visitors can reach after this change. `warnings` has the texts too."""
     kept_protection: tuple[Reason, ...] = ()
     """The addresses that a commit would have opened without asking for it. `warnings` has the texts too."""
+    notes: tuple[Reason, ...] = ()
+    """The leader's lasting notes. `warnings` has the texts of the new ones, or of all for a dry run of a deploy."""
+    known_notes: tuple[Reason, ...] = ()
+    """`StackNotes.known` before this change. Managers before 0.8.0 send neither list."""
 
     @property
     def risks(self) -> tuple[Reason, ...]:

@@ -6,7 +6,15 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.message import Message, dataclass
-from pyswarm.objects import Config, DeployStart, PreviewSettings, RevisionTrigger, Secret, StackRevision
+from pyswarm.objects import (
+    Config,
+    DeployStart,
+    PreviewSettings,
+    Reason,
+    RevisionTrigger,
+    Secret,
+    StackRevision,
+)
 from pyswarm.specs import NetworkSpec, ServiceSpec, StrMap, VolumeSpec
 
 KEPT_SECRET = b"pyswarm-kept-secret:"
@@ -95,6 +103,8 @@ class Release(Message):
     """Keep the changes that were made outside the files, such as scaling."""
     from_watch: bool = False
     """Whether this is a round of `deploy --watch`."""
+    notes: tuple[Reason, ...] = ()
+    """The lasting notes that the client found in the project, for the leader to remember."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,6 +134,18 @@ class RevisionContent(Message):
 class RevisionsRequest(Message):
     stack: str
     """The stack's name, or "" for the newest revision of every stack."""
+    only_notes: bool = False
+    """Return the stack's lasting notes instead. Managers before 0.8.0 ignore this."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StackNotes(Message):
+    """A stack's lasting notes. See `pyswarm.status.notes`."""
+
+    current: tuple[Reason, ...] = ()
+    """The notes that apply now."""
+    known: tuple[Reason, ...] = ()
+    """The notes that earlier deploys have shown. They may lack their texts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -132,6 +154,7 @@ class RevisionsResponse(Message):
     """The revisions, oldest first, without their content."""
     start: DeployStart | None = None
     """The start of a deploy of this stack that begins now. Managers before 0.4.0 send none."""
+    notes: StackNotes | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

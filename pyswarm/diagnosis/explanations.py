@@ -20,6 +20,7 @@ from pyswarm.backups.volume_state import (
     late,
     on_its_way,
 )
+from pyswarm.bundles import FILE_LABEL
 from pyswarm.diagnosis import dns, domains, health
 from pyswarm.diagnosis.convergence.causes import obstacles, root_cause
 from pyswarm.diagnosis.convergence.progress import Progress, Verb
@@ -687,7 +688,7 @@ def _freeze_cost(found: Volume, cluster: Snapshot) -> Iterable[str]:
     if seconds := last_freeze(found):
         yield f"The last snapshot froze its services for {seconds:.2f} s."
     home = cluster.known.node(found.node_id)
-    if home is not None and lacks_reflinks(home):
+    if home is not None and lacks_reflinks(home) and FILE_LABEL not in found.spec.labels:
         yield f"On {home.description.volume_filesystem}, each snapshot freezes the volume's services {SLOW_FREEZE}."
 
 

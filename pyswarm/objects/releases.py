@@ -40,7 +40,7 @@ class ServiceCount(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StackOrder(Message):
-    """The order of a stack's changes. Its id is the stack's name, and it outlives the stack."""
+    """The order of a stack's changes, and their notes. Its id is the stack's name, and it outlives the stack."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
@@ -56,6 +56,10 @@ class StackOrder(Message):
     """By service: the value of `changes` after it was last scaled."""
     abandoned: bool = False
     """Whether a deploy has failed without a revision since the latest change."""
+    project_notes: tuple[Reason, ...] = ()
+    """The lasting notes that the latest deploy found in the project. See `pyswarm.status.notes`."""
+    cluster_notes: tuple[Reason, ...] = ()
+    """Those that the leader found at the latest deploy or rollback, without their texts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

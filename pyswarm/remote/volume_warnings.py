@@ -34,14 +34,14 @@ async def check_writers(
     return added_writers(before.values(), (before | changed).values(), await client.volumes())
 
 
-async def anonymous_volume_warnings(client: Client, names: Sequence[str]) -> list[str]:
+async def anonymous_volume_warnings(client: Client, names: Sequence[str]) -> list[Reason]:
     """Return the warnings about the named services' anonymous volumes. Returns none if the managers do not answer,
     because the change itself has succeeded."""
     if not names:
         return []
     try:
         tasks = await client.tasks([("service", name) for name in names])
-        warnings: list[str] = []
+        warnings: list[Reason | None] = []
         for service in await client.services([("name", name) for name in names]):
             own = [task for task in tasks if task.service_id == service.id]
             if service.spec.name in names and anonymous_paths(service.spec, own):

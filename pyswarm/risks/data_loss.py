@@ -26,8 +26,11 @@ from pyswarm.rules.node_paths import SHARED_LABEL, bound_device, is_system_path,
 from pyswarm.rules.tasks import may_be_cut_off, running, wanted
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
+from pyswarm.status.note_codes import NoteCode
+from pyswarm.status.notes import lasting_note
 from pyswarm.status.reasons import reason
 from pyswarm.validation.constraints import meets_placement
+from pyswarm.volume_titles import bound_path
 from pyswarm.workloads import STAYS_WITH_NODE_PATHS, keeps_anonymous_volumes
 
 _ACTION = re.compile(r"\{\{.*?\}\}")
@@ -74,22 +77,27 @@ def anonymous_paths(spec: ServiceSpec, tasks: Iterable[Task]) -> list[str]:
     return writable_paths(declared, spec.task.container.mounts)
 
 
-def anonymous_volume_warning(spec: ServiceSpec, tasks: Iterable[Task], nodes: Iterable[Node]) -> str:
-    """Return what a deploy says about the service's anonymous volumes, or "" if it has none or has opted out."""
+def anonymous_volume_warning(
+    spec: ServiceSpec, tasks: Iterable[Task], nodes: Iterable[Node]
+) -> Reason | None:
+    """Return the lasting note about the service's anonymous volumes, unless it has none or has opted out."""
     discarded = DISCARD_LABEL in spec.task.container.labels
     paths = "" if discarded else ", ".join(anonymous_paths(spec, filter(wanted, tasks)))
     if not paths:
-        return ""
+        return None
     eligible = (node for node in nodes if meets_placement(spec.task.placement, node))
     if keeps_anonymous_volumes(spec) and all(supports(node, Feature.INHERITED_VOLUMES) for node in eligible):
-        return (
+        text = (
             f"service {spec.name}: once a replica writes to its anonymous volume at {paths}, it stays with that "
-            "volume and is updated stop-first. For a cache, set `x-pyswarm: {keep_anonymous_volumes: false}`"
+            "volume and is updated stop-first. For data such as uploads, mount a named volume there. Only if every "
+            "update may discard the files, set `x-pyswarm: {keep_anonymous_volumes: false}`"
         )
-    return (
+        return lasting_note(NoteCode.ANONYMOUS_VOLUME_KEPT, text, service=spec.name, paths=paths)
+    text = (
         f"service {spec.name}: every new task starts with an empty anonymous volume at {paths}, and the previous "
         "task's data goes to the trash (`pyswarm volume trash`). Mount a named volume there to keep it"
     )
+    return lasting_note(NoteCode.ANONYMOUS_VOLUME_EMPTIED, text, service=spec.name, paths=paths)
 
 
 def unused_inherited_volume(
@@ -233,7 +241,7 @@ def drain_notices(
             users = ""  # an anonymous volume that was renewed, or whose replica is gone
         if volume.move is not None and users:
             move, its = ("move", "their") if ", " in users else ("moves", "its")
-            what = title(volume) if volume.owner else f"{its} volume {name}"
+            what = title(volume) if volume.owner or bound_path(volume) else f"{its} volume {name}"
             notices.append(f"{users} {move} to {hosts.get(volume.move.to, '?')}, with {what}")
         elif users:
             notices.append(

@@ -7,8 +7,10 @@ from ipaddress import ip_network
 
 from pyswarm.data_path import is_private_address
 from pyswarm.hostport import parse_ip
-from pyswarm.objects import Node
+from pyswarm.objects import Node, Reason
 from pyswarm.specs import PortConfig, ServiceSpec
+from pyswarm.status.note_codes import NoteCode
+from pyswarm.status.notes import lasting_note
 from pyswarm.validation.constraints import meets_placement
 
 DATABASES = {
@@ -32,17 +34,24 @@ _UNROUTED = tuple(map(ip_network, ("100.64.0.0/10", "fc00::/7", "fe80::/10", "::
 """Besides the private IPv4 ranges, the internet cannot reach these: VPNs and carrier NAT, and local IPv6."""
 
 
-def database_warnings(services: Iterable[ServiceSpec], nodes: Collection[Node]) -> Iterator[str]:
+def database_warnings(services: Iterable[ServiceSpec], nodes: Collection[Node]) -> Iterator[Reason]:
     """Yield a warning for each well-known database port that a service publishes on a public address."""
     for spec in services:
         for port in spec.endpoint.ports:
             database = DATABASES.get(port.target_port) or DATABASES.get(port.published_port)
             if database and (address := min(_public_addresses(spec, port, nodes), default="")):
                 published = f"port {port.published_port}" if port.published_port else "a port"
-                yield (
+                text = (
                     f"service {spec.name} opens {published} ({database}) on the public address {address}, and a host "
                     "firewall such as ufw does not close it. Services on its networks need no published port: remove "
                     f"it, and connect with `pyswarm port-forward {spec.name} {port.target_port}`"
+                )
+                yield lasting_note(
+                    NoteCode.DATABASE_PORT_PUBLIC,
+                    text,
+                    service=spec.name,
+                    published=port.published_port,
+                    target=port.target_port,
                 )
 
 

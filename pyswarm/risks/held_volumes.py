@@ -14,6 +14,7 @@ from pyswarm.risks.left_data import holds_offered_data
 from pyswarm.rules.tasks import holds_resources, wanted
 from pyswarm.status.wording import MOVE_STEPS
 from pyswarm.volume_owners import inherited_at
+from pyswarm.volume_titles import bound_path
 from pyswarm.workloads import FOLLOWS_AVAILABILITY, keeps_anonymous_volumes
 
 
@@ -119,7 +120,9 @@ def _inherits(service: Service, volume: Volume, tasks: Sequence[Task]) -> bool:
 
 
 def title(volume: Volume) -> str:
-    """Return `volume NAME`, or the service, path and short name of an anonymous volume."""
+    """Return `volume NAME`, with a relative bind's path, or the service, path and short name of an anonymous one."""
+    if path := bound_path(volume):
+        return f"volume {volume.spec.name} ({path})"
     anonymous = inherited_at(volume)
     return f"{anonymous} ({volume.spec.name[:12]})" if anonymous else f"volume {volume.spec.name}"
 

@@ -6,9 +6,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 
 from pyswarm.docker import human
-from pyswarm.objects import Node, Service
+from pyswarm.objects import Node, Reason, Service
 from pyswarm.risks.skipped_workers import MAX_NAMED
 from pyswarm.specs import ResourceRequirements
+from pyswarm.status.note_codes import NoteCode
+from pyswarm.status.notes import lasting_note
 from pyswarm.validation.constraints import node_matches
 
 
@@ -44,21 +46,23 @@ def ignored_settings(wanted: ResourceRequirements, missing: Collection[str]) -> 
     }
 
 
-def limit_warnings(nodes: Collection[Node], services: Iterable[Service]) -> list[str]:
+def limit_warnings(nodes: Collection[Node], services: Iterable[Service]) -> list[Reason]:
     """Return a warning for each service and each controller that it lacks on a node that its constraints allow."""
     lacking = [node for node in nodes if node.description.missing_controllers]
-    warnings: list[str] = []
+    warnings: list[Reason] = []
     for service in services:
         task, hosts = service.spec.task, dict[tuple[str, str], list[str]]()
         for node in lacking:
             if node_matches(task.placement.constraints, node):
                 for ignored in ignored_settings(task.resources, node.description.missing_controllers).items():
                     hosts.setdefault(ignored, []).append(node.hostname_or_id)
-        warnings += (
-            f"service {service.spec.name} runs without its {settings} on {_listed(names)}, where the kernel has no "
-            f"{controller} cgroup controller"
-            for (controller, settings), names in sorted(hosts.items())
-        )
+        for (controller, settings), names in sorted(hosts.items()):
+            name = service.spec.name
+            text = (
+                f"service {name} runs without its {settings} on {_listed(names)}, where the kernel has no "
+                f"{controller} cgroup controller"
+            )
+            warnings.append(lasting_note(NoteCode.LIMIT_IGNORED, text, service=name, controller=controller))
     return warnings
 
 

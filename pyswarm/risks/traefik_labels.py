@@ -5,7 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
+from pyswarm.objects import Reason
 from pyswarm.specs import ServiceSpec
+from pyswarm.status.note_codes import NoteCode
+from pyswarm.status.notes import lasting_note
 
 _IMAGE = re.compile(r"(?:^|/|:-)traefik(?:[:@}][^/]{0,250})?$")
 _FLAGS = ("--providers.docker", "--providers.swarm")
@@ -16,22 +19,24 @@ def is_traefik(image: str, arguments: Iterable[str]) -> bool:
     return bool(_IMAGE.search(image)) or any(word.lower().startswith(_FLAGS) for word in arguments)
 
 
-def traefik_warnings(deployed: Iterable[ServiceSpec], cluster: Iterable[ServiceSpec]) -> Iterator[str]:
+def traefik_warnings(deployed: Iterable[ServiceSpec], cluster: Iterable[ServiceSpec]) -> Iterator[Reason]:
     """Yield warnings for middlewares beside domains, and for rules without a domain if no service runs Traefik."""
     names: list[str] = []
     for spec in sorted(deployed, key=lambda spec: spec.name):
         if spec.domains and _has_label(spec, ".middlewares"):
-            yield (
+            text = (
                 f"the Traefik middlewares in the labels of {spec.name} do not protect its domains: "
                 "give the domains `basic_auth`, `allow` or `sign_in` as needed, and remove the labels"
             )
+            yield lasting_note(NoteCode.TRAEFIK_MIDDLEWARES_IGNORED, text, service=spec.name)
         elif not spec.domains and _has_label(spec, ".rule"):
             names.append(spec.name)
     if names and not any(map(_runs_traefik, cluster)):
-        yield (
+        text = (
             f"nothing serves the routes in the Traefik labels of {', '.join(names)}, because no service runs "
             "Traefik: convert them to domains with `pyswarm stack import FILE`"
         )
+        yield lasting_note(NoteCode.TRAEFIK_ROUTES_UNSERVED, text, services=", ".join(names))
 
 
 def _runs_traefik(spec: ServiceSpec) -> bool:

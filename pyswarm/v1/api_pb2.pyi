@@ -286,7 +286,7 @@ class DeployAction(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., action: _Optional[str] = ..., image: _Optional[str] = ..., retry: _Optional[bool] = ...) -> None: ...
 
 class DeployResponse(_message.Message):
-    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records", "left_data", "image_warnings", "added_writers", "openings", "kept_protection")
+    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records", "left_data", "image_warnings", "added_writers", "openings", "kept_protection", "notes", "known_notes")
     ACTIONS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -299,6 +299,8 @@ class DeployResponse(_message.Message):
     ADDED_WRITERS_FIELD_NUMBER: _ClassVar[int]
     OPENINGS_FIELD_NUMBER: _ClassVar[int]
     KEPT_PROTECTION_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
+    KNOWN_NOTES_FIELD_NUMBER: _ClassVar[int]
     actions: _containers.RepeatedCompositeFieldContainer[DeployAction]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     revision: int
@@ -311,7 +313,9 @@ class DeployResponse(_message.Message):
     added_writers: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
     openings: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
     kept_protection: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
-    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ..., left_data: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., image_warnings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., added_writers: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., openings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., kept_protection: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
+    notes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    known_notes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ..., left_data: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., image_warnings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., added_writers: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., openings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., kept_protection: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., known_notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
 
 class RemoveStackRequest(_message.Message):
     __slots__ = ("stack", "only_preview")
@@ -474,7 +478,7 @@ class StackSources(_message.Message):
     def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ..., stored_variables: _Optional[_Iterable[str]] = ..., recipe_variables: _Optional[_Iterable[str]] = ..., generated_variables: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Release(_message.Message):
-    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "git_warnings", "build_log", "commit_author", "min_wait", "start", "build_node", "git_given", "keep_changes", "from_watch")
+    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt", "git_notes", "git_warnings", "build_log", "commit_author", "min_wait", "start", "build_node", "git_given", "keep_changes", "from_watch", "notes")
     TRIGGER_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -492,6 +496,7 @@ class Release(_message.Message):
     GIT_GIVEN_FIELD_NUMBER: _ClassVar[int]
     KEEP_CHANGES_FIELD_NUMBER: _ClassVar[int]
     FROM_WATCH_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     trigger: str
     commit: str
     message: str
@@ -509,7 +514,8 @@ class Release(_message.Message):
     git_given: _containers.RepeatedScalarFieldContainer[str]
     keep_changes: bool
     from_watch: bool
-    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., git_warnings: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ..., build_node: _Optional[str] = ..., git_given: _Optional[_Iterable[str]] = ..., keep_changes: _Optional[bool] = ..., from_watch: _Optional[bool] = ...) -> None: ...
+    notes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ..., git_notes: _Optional[_Iterable[str]] = ..., git_warnings: _Optional[_Iterable[str]] = ..., build_log: _Optional[str] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ..., build_node: _Optional[str] = ..., git_given: _Optional[_Iterable[str]] = ..., keep_changes: _Optional[bool] = ..., from_watch: _Optional[bool] = ..., notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
 
 class RevisionContent(_message.Message):
     __slots__ = ("services", "networks", "volumes", "secrets", "configs", "sources", "declared", "previews")
@@ -532,18 +538,30 @@ class RevisionContent(_message.Message):
     def __init__(self, services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.Config, _Mapping]]] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., declared: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., previews: _Optional[_Union[_objects_pb2.PreviewSettings, _Mapping]] = ...) -> None: ...
 
 class RevisionsRequest(_message.Message):
-    __slots__ = ("stack",)
+    __slots__ = ("stack", "only_notes")
     STACK_FIELD_NUMBER: _ClassVar[int]
+    ONLY_NOTES_FIELD_NUMBER: _ClassVar[int]
     stack: str
-    def __init__(self, stack: _Optional[str] = ...) -> None: ...
+    only_notes: bool
+    def __init__(self, stack: _Optional[str] = ..., only_notes: _Optional[bool] = ...) -> None: ...
+
+class StackNotes(_message.Message):
+    __slots__ = ("current", "known")
+    CURRENT_FIELD_NUMBER: _ClassVar[int]
+    KNOWN_FIELD_NUMBER: _ClassVar[int]
+    current: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    known: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    def __init__(self, current: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., known: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
 
 class RevisionsResponse(_message.Message):
-    __slots__ = ("revisions", "start")
+    __slots__ = ("revisions", "start", "notes")
     REVISIONS_FIELD_NUMBER: _ClassVar[int]
     START_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     revisions: _containers.RepeatedCompositeFieldContainer[_objects_pb2.StackRevision]
     start: _objects_pb2.DeployStart
-    def __init__(self, revisions: _Optional[_Iterable[_Union[_objects_pb2.StackRevision, _Mapping]]] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ...) -> None: ...
+    notes: StackNotes
+    def __init__(self, revisions: _Optional[_Iterable[_Union[_objects_pb2.StackRevision, _Mapping]]] = ..., start: _Optional[_Union[_objects_pb2.DeployStart, _Mapping]] = ..., notes: _Optional[_Union[StackNotes, _Mapping]] = ...) -> None: ...
 
 class GetRevisionRequest(_message.Message):
     __slots__ = ("stack", "number", "secrets")

@@ -2211,7 +2211,7 @@ class ServiceCount(_message.Message):
     def __init__(self, service: _Optional[str] = ..., count: _Optional[int] = ...) -> None: ...
 
 class StackOrder(_message.Message):
-    __slots__ = ("id", "meta", "changes", "latest", "revision", "author", "trigger", "scaled", "abandoned")
+    __slots__ = ("id", "meta", "changes", "latest", "revision", "author", "trigger", "scaled", "abandoned", "project_notes", "cluster_notes")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
@@ -2221,6 +2221,8 @@ class StackOrder(_message.Message):
     TRIGGER_FIELD_NUMBER: _ClassVar[int]
     SCALED_FIELD_NUMBER: _ClassVar[int]
     ABANDONED_FIELD_NUMBER: _ClassVar[int]
+    PROJECT_NOTES_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_NOTES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     changes: int
@@ -2230,7 +2232,9 @@ class StackOrder(_message.Message):
     trigger: str
     scaled: _containers.RepeatedCompositeFieldContainer[ServiceCount]
     abandoned: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., changes: _Optional[int] = ..., latest: _Optional[_Union[DeployStart, _Mapping]] = ..., revision: _Optional[int] = ..., author: _Optional[str] = ..., trigger: _Optional[str] = ..., scaled: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., abandoned: _Optional[bool] = ...) -> None: ...
+    project_notes: _containers.RepeatedCompositeFieldContainer[Reason]
+    cluster_notes: _containers.RepeatedCompositeFieldContainer[Reason]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., changes: _Optional[int] = ..., latest: _Optional[_Union[DeployStart, _Mapping]] = ..., revision: _Optional[int] = ..., author: _Optional[str] = ..., trigger: _Optional[str] = ..., scaled: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., abandoned: _Optional[bool] = ..., project_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., cluster_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ...) -> None: ...
 
 class InheritedChanges(_message.Message):
     __slots__ = ("since", "services", "author", "author_id")

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Volume
 from pyswarm.specs import Mount, ServiceSpec, TaskSpec, VolumeSpec
-from pyswarm.volume_owners import inherited_at
+from pyswarm.volume_titles import bound_path, describe_volumes
 from pyswarm.workloads import RUN, workload_of
 
 ServicesWith = Callable[[str], Iterable[ServiceSpec]]
@@ -140,26 +140,41 @@ def _failover_obstacle(
 
 def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> str:
     """Return a message if the configuration prevents this group of volumes from failing over together, or "" if it does
-    not. The message gives the cause and the fix. Whether the replicas are up to date is not checked."""
-    for volume in group:
-        if place := inherited_at(volume):
-            return (
-                f"{place} has data, but no copies. Mount a named volume there, or set "
-                "`x-pyswarm: {keep_anonymous_volumes: false}` on the service if it may start empty"
+    not. The message gives all causes and fixes. Whether the replicas are up to date is not checked."""
+    sentences: list[str] = []
+    if anonymous := [volume for volume in group if volume.owner]:
+        paths = {(volume.owner.service, volume.owner.path) for volume in anonymous if volume.owner}
+        sentences.append(
+            f"{describe_volumes(anonymous)} {'has' if len(paths) == 1 else 'have'} data, but no copies. Mount a named "
+            "volume there, with the same `copies` and `failover`. Only if every update may discard that data, set "
+            "`x-pyswarm: {keep_anonymous_volumes: false}` on the service"
+        )
+    if uncopied := [volume for volume in group if not volume.owner and volume.spec.copies <= 1]:
+        has, it = ("has", "it") if len(uncopied) == 1 else ("have", "each")
+        sentences.append(
+            f"{describe_volumes(uncopied)} {has} to fail over together with this volume, but {has} no copies. "
+            f"Give {it} the same `copies` and `failover`, or `per_node: true` if a failover may leave its data behind"
+        )
+        sentences += advise_on_binds(uncopied)
+    by_name = {volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name): volume for volume in group}
+    for name, service in unfenced(group, services_with):
+        if by_name[name] not in uncopied:  # otherwise the advice above covers it
+            subject = bound_path(by_name[name]) or f"its volume {name}"
+            sentences.append(
+                f"service {service.name} would not be stopped on a lost node. Set `failover` on {subject} too"
             )
-        if volume.spec.copies <= 1:
-            return (
-                f"volume {volume.spec.name} has to fail over together with this volume, but has no copies. "
-                "Give that volume the same `copies` and `failover`, or `per_node: true` if it may start "
-                "empty on another node"
-            )
-    return next(
-        (
-            f"service {service.name} would not be stopped on a lost node. Set `failover` on its volume {name} too"
-            for name, service in unfenced(group, services_with)
-        ),
-        "",
-    )
+    return ". ".join(sentences)
+
+
+def advise_on_binds(volumes: Iterable[Volume]) -> list[str]:
+    """Return the sentences that say how to give the relative binds among these volumes a setting, or avoid it."""
+    path = next(filter(None, map(bound_path, volumes)), None)
+    if path is None:
+        return []
+    return [
+        f"A bind takes settings in the long syntax: `{{type: bind, source: {path}, target: ..., x-pyswarm: {{...}}}}`",
+        "If its files all come from the project, and the service never changes them, add `:ro` instead",
+    ]
 
 
 def unfenced(group: Sequence[Volume], services_with: ServicesWith) -> Iterator[tuple[str, ServiceSpec]]:

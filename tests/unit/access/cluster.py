@@ -32,6 +32,8 @@ from pyswarm.concurrency import end
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.host.nodeconfig import NodeConfig, Ports
 from pyswarm.objects import Grant, NodeState, NodeStatus, TaskState, TaskStatus, kind_of
+from pyswarm.status.note_codes import NoteCode
+from pyswarm.status.notes import lasting_note
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import TLS, Stub, channel
 from tests.etcd_rig import free_port
@@ -88,6 +90,7 @@ def shop(greeting):
         secrets=(specs.SecretSpec(name="shop_secret", labels=SHOP, data=SECRET.encode()),),
         configs=(specs.ConfigSpec(name="shop_config", labels=SHOP, data=b"x"),),
         resolve_image="never",
+        release=api.Release(notes=(lasting_note(NoteCode.SETTING_IGNORED, "a note about shop"),)),
     )
 
 

@@ -85,6 +85,7 @@ RPCS = (
     Rpc("- + - + + - -", "Control.AbandonDeploy", api.AbandonDeployRequest(stack="shop")),
     Rpc("- + - + + - -", "Control.RollbackStack", api.RollbackStackRequest(stack="shop", number=1)),
     Rpc("+ + 0 + + - -", "Control.Revisions", api.RevisionsRequest(stack="shop")),
+    Rpc("+ + 0 + + - -", "Control.Revisions", api.RevisionsRequest(stack="shop", only_notes=True)),
     Rpc("- + - + + - -", "Control.GetReleaseLog", api.ReleaseLogRequest(stack="shop")),
     Rpc("+ + ? + + - -", "Control.GetRevision", api.GetRevisionRequest(stack="shop", number=1)),
     Rpc("- - ? - + - -", "Control.GetRevision", api.GetRevisionRequest(stack="shop", number=1, secrets=True)),

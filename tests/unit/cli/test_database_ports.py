@@ -54,4 +54,4 @@ def test_commands_that_publish_a_database_warn(tmp_path):
 def test_an_external_address_counts_as_public(host_ip, warned):
     server = replace(node("n", addr=PRIVATE, data_path_addr=PRIVATE), external_addrs=(PUBLIC,))
     database = service("db", ports=[PortConfig(target_port=5432, published_port=5432, host_ip=host_ip)])
-    assert any(PUBLIC in text for text in database_warnings([database.spec], [server])) == warned
+    assert any(PUBLIC in note.text for note in database_warnings([database.spec], [server])) == warned

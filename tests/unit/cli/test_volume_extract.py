@@ -5,7 +5,8 @@ from pathlib import PurePosixPath
 import pytest
 
 from cli.commands.volume_extract import stored_path
-from deployer.binds.deployed import PATH_LABEL, content_path
+from deployer.binds.deployed import content_path
+from pyswarm.bundles import PATH_LABEL
 from pyswarm.objects import Volume
 from pyswarm.specs import VolumeSpec
 

@@ -32,4 +32,4 @@ def test_middlewares_beside_domains_get_a_warning():
         container=ContainerSpec(image="web", labels={"traefik.http.routers.a.middlewares": "auth"})
     )
     [warning] = traefik_warnings([ServiceSpec(name="web", task=task, domains=(Route(host="a.test"),))], [])
-    assert "do not protect its domains" in warning
+    assert "do not protect its domains" in warning.text

@@ -204,3 +204,14 @@ async def test_the_virtual_project_directory_is_never_shown(tmp_path) -> None:
         )
     assert deploying.UPLOAD_DIR.strip("/") not in str(answer)
     assert answer["missing"] == ["c.yml"]
+
+
+async def test_only_the_first_deploy_and_plans_show_a_lasting_note(tmp_path: Path) -> None:
+    upload = sent("version: '3'\nservices: {web: {image: x, labels: [traefik.http.routers.web.rule=a]}}")
+    async with web_client_over(tmp_path) as ui:
+        first = await ui("POST", "/api/compose/deploy", upload)
+        (note,) = (text for text in first["warnings"] if "Traefik" in text)
+        assert note not in (await ui("POST", "/api/compose/deploy", upload))["warnings"]
+        plan = await ui("POST", "/api/compose/plan", upload)
+        assert note in plan["notes"] and "obsolete" not in str(plan["notes"])
+        assert [warning["line"] for warning in plan["warnings"]] == [1]

@@ -222,8 +222,9 @@ def test_a_file_that_was_deployed_separately_keeps_both_copies(swarm, project, m
     with monkeypatch.context() as earlier_release:
         earlier_release.setattr(decisions, "_may_join_directory", lambda *_: False)
         deploy(swarm)
-    output = deploy(swarm)
-    assert "is up to date" in output and "separate from its copy in ./data" in output and remedy in output
+    assert "is up to date" in deploy(swarm)
+    output = deploy(swarm, "--dry-run")
+    assert "separate from its copy in ./data" in output and remedy in output
     deploy(swarm, "--bind", "./data/a.json=files")
     assert (mounts(swarm, "backup")["/a.json"].source == "shop_bind-data") == (access == "ro")
 

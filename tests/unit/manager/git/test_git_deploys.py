@@ -537,3 +537,17 @@ def test_a_volumes_device_in_the_repository_is_a_relative_bind(swarm, repository
     repository.push("First", {"compose.yml": text})
     connect(swarm, repository)
     assert [mount.source for mount in specs(swarm)["shop_web"].task.container.mounts] == ["shop_bind-data"]
+
+
+def test_only_the_first_commit_and_plans_show_a_lasting_note(swarm, repository):
+    def commit(version):
+        repository.push(
+            "Next", {"compose.yml": json.dumps({"version": "3", "services": {"web": service(version)}})}
+        )
+
+    commit(1)
+    assert connect(swarm, repository).stderr.count("is obsolete") == 1
+    commit(2)
+    assert "warning" not in swarm("stack", "git", "deploy", "shop").stderr
+    assert source(swarm).warnings == ()
+    assert swarm("stack", "plan", "--git", repository.url, "shop").stderr.count("is obsolete") == 1

@@ -12,7 +12,8 @@ from deployer.anonymous_volumes import with_renewal
 from manager import query
 from manager.changes.data_warnings import data_warnings
 from manager.changes.nodes import volumes_held_by
-from manager.changes.volumes import notes_on_protection, request_backup, with_new_spec
+from manager.changes.volume_notes import notes_on_protection
+from manager.changes.volumes import request_backup, with_new_spec
 from manager.dispatcher.records import merged, report
 from manager.orchestrator.volume_replication import consistency_group, replica_shortfall
 from manager.replica_volumes import new_records, of_replica
@@ -139,8 +140,8 @@ def test_the_deploy_names_the_key_with_which_a_cache_opts_out(stage, monkeypatch
     play(stage, "create db image=a:1")
     write(stage, running(stage)[0])
     (warning,) = data_warnings(stage.view, [stage.view.by_name(Service, "db")])
-    assert "keep_anonymous_volumes: false" in warning
-    assert "trash" not in warning + notices()
+    assert "keep_anonymous_volumes: false" in warning.text
+    assert "trash" not in warning.text + notices()
     update(stage, monkeypatch, lambda spec: with_container(spec, labels={DISCARD_LABEL: "true"}))
     assert mounted(running(stage)[0]) == []
     assert stage.view.by_name(Volume, write(stage, running(stage)[0])) is None
@@ -355,7 +356,7 @@ def test_an_inherited_volume_blocks_a_failover_until_the_service_opts_out(stage,
     play(stage, "volume rows copies=2 failover=2m", "create db image=a:1 volume=rows", "copied rows n2")
     write(stage, running(stage)[0], paths=("/db",))
     assert "the anonymous volume of db at /db has data" in replica_shortfall(stage.view, rows()).text
-    assert "/db has no copies or backups" in notes_on_protection(stage.view, [rows().spec])[0]
+    assert "/db has no copies or backups" in notes_on_protection(stage.view, [rows().spec])[0].text
     play(stage, "down n1", "tick 10m")
     assert rows().node_id == "n1"
     update(stage, monkeypatch, lambda spec: with_container(spec, labels={DISCARD_LABEL: "true"}))

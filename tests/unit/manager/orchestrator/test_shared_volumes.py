@@ -131,7 +131,9 @@ def test_a_sharer_keeps_its_own_data_with_a_warning():
     shop.deploy(OWNER, sharer(ANONYMOUS))
     shop.report_volume()
     assert shop.mounted() == {"/db": own.spec.name}
-    assert "keeps its own data in shop_app:/db" in "".join(data_warnings(shop.view, shop.view.services()))
+    assert "keeps its own data in shop_app:/db" in "".join(
+        note.text for note in data_warnings(shop.view, shop.view.services())
+    )
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from manager.backup_series import PROVISIONAL_PERIOD
-from manager.changes.volumes import notes_on_volumes
+from manager.changes.volume_notes import notes_on_spread_volumes, volume_warnings
 from manager.orchestrator.volume_replication import (
     backups_due,
     due,
@@ -114,7 +114,8 @@ def test_a_deploy_warns_if_each_node_gets_its_own_volume(words: str, first: str,
     for warnings in (first, then):
         service = stage.view.by_name(Service, "web")
         assert service is not None
-        notes = "".join(notes_on_volumes(stage.view, [service]))
+        notes = "".join(map(str, notes_on_spread_volumes(stage.view, [service])))
+        notes += "".join(volume_warnings(stage.view, [service]))
         assert warnings in notes and bool(warnings) == bool(notes), notes
         stage.do("new-leader")
 

@@ -8,7 +8,8 @@ from manager import query
 from manager.changes.data_warnings import unused_data_warnings
 from manager.changes.removal import remove
 from manager.changes.volume_copy import copy_volume
-from manager.changes.volumes import move_volume, notes_on_protection, with_new_spec
+from manager.changes.volume_notes import notes_on_protection
+from manager.changes.volumes import move_volume, with_new_spec
 from manager.dispatcher.assignments import _newer
 from manager.orchestrator.volume_rejoin import _renamed
 from manager.orchestrator.volume_replication import backups_due, due, next_backup, replica_shortfall
@@ -201,7 +202,7 @@ def test_the_first_deploy_of_a_pinned_service_warns_that_it_gets_no_replica():
         "nobody-leads",
         "create db image=a:1 volume=data constraint=node.id==n1",
     )
-    assert "no other node can take" in notes_on_protection(stage.view, [record(stage).spec])[0]
+    assert "no other node can take" in notes_on_protection(stage.view, [record(stage).spec])[0].text
 
 
 def test_a_restore_takes_over_from_a_move_whose_source_has_died():

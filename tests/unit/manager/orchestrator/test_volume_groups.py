@@ -8,7 +8,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from cli.backups.restoring import check_group_split, other_services_data
-from manager.changes.volumes import bind_volume, notes_on_protection, restore_volume
+from manager.changes.volume_notes import notes_on_protection
+from manager.changes.volumes import bind_volume, restore_volume
 from manager.orchestrator.volume_discovery import HomeFinder
 from manager.orchestrator.volume_replication import backups_due, consistency_group, due, replica_shortfall
 from manager.planner import Transaction
@@ -155,7 +156,7 @@ def test_a_deploy_names_partial_protection_and_the_cost_of_a_freeze(reflinks: bo
     node = stage.view.get(Node, "n1")
     described = replace(node.description, volume_filesystem="ext4", volume_reflinks=reflinks)
     stage._put(replace(node, description=described))
-    partial, *freeze = notes_on_protection(stage.view, [_volume(stage, "data").spec])
+    partial, *freeze = map(str, notes_on_protection(stage.view, [_volume(stage, "data").spec]))
     assert partial.startswith("volume wal has no copies")
     assert ["ext4 cannot clone files" in note for note in freeze] == ([] if reflinks else [True])
 

@@ -128,5 +128,5 @@ def test_a_deploy_says_why_a_tmpfs_cannot_be_shared(on, kind, obstacle) -> None:
     rounds, first, second = Rounds(), mounting("a", "tmpfs", on="n1"), mounting("b", "tmpfs", on=on)
     second = replace(second, spec=replace(second.spec, mode=ServiceMode(kind=kind)))
     rounds.put(node("n1"), node("n2"), first, second)
-    warnings = "".join(data_warnings(rounds.view, [first]))
+    warnings = "".join(note.text for note in data_warnings(rounds.view, [first]))
     assert obstacle in warnings and bool(warnings) == bool(obstacle)

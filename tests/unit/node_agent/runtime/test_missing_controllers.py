@@ -83,7 +83,7 @@ def test_a_service_is_warned_about_only_for_its_own_limits_and_nodes() -> None:
         service("unlimited", ResourceRequirements()),
         service("elsewhere", WANTED, "node.hostname==server"),
     )
-    assert limit_warnings([node("pi", "memory"), node("server")], services) == [
+    assert [note.text for note in limit_warnings([node("pi", "memory"), node("server")], services)] == [
         "service web runs without its memory limit and soft memory limit on pi, where the kernel has no memory "
         "cgroup controller"
     ]

@@ -1,0 +1,147 @@
+"""Produces a deploy's warnings and lasting notes about where volumes are, and how they are protected. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cache
+
+from manager.backup_series import destination_of
+from manager.changes.volumes import eligible_nodes
+from manager.orchestrator.volume_replication import consistency_group, replica_shortfall
+from manager.scheduler.filters import node_reason
+from manager.scheduler.volume_affinity import is_unbound, spread_out, waiting_for_volume, writers
+from manager.state import View
+from pyswarm.backups.volume_rules import exclusion
+from pyswarm.backups.volume_state import SLOW_FREEZE, lacks_reflinks
+from pyswarm.bundles import FILE_LABEL
+from pyswarm.objects import Node, Reason, Service, Volume
+from pyswarm.specs import Mount, VolumeSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.note_codes import NoteCode
+from pyswarm.status.notes import lasting_note, select_new
+from pyswarm.status.reasons import reason
+from pyswarm.status.wording import advice
+from pyswarm.validation.volume_groups import advise_on_binds
+from pyswarm.volume_titles import describe_volume, describe_volumes
+
+
+def volume_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
+    """Yield a warning if a service must wait for the node that has its volume, or the volume lacks a replica."""
+    for service, mount, is_spread in _list_mounts(view, services):
+        volume = view.by_name(Volume, mount.source)
+        if is_spread or volume is None or not volume.node_id or is_unbound(volume, mount):
+            continue
+        if obstacle := node_reason([service.spec.task.placement], view.get(Node, volume.node_id)):
+            waiting = waiting_for_volume(view, mount.source, volume.node_id, obstacle)
+            yield f"service {service.spec.name} is {waiting}. {advice(waiting)}"
+        elif shortfall := replica_shortfall(view, volume):
+            yield f"{describe_volume(volume)}: {shortfall}"
+
+
+def notes_on_spread_volumes(view: View, services: Iterable[Service]) -> Iterator[Reason]:
+    for service, mount, is_spread in _list_mounts(view, services):
+        if is_spread:
+            name, subject = service.spec.name, mount.project_path or f"volume {mount.source}"
+            text = (
+                f"{subject}: each node has its own volume, with only the data that {name} writes on that node; "
+                "set `x-pyswarm: {per_node: true}` on the volume if this is intended, or `per_node: false` to run "
+                "all tasks on one node"
+            )
+            yield lasting_note(NoteCode.VOLUME_ON_EACH_NODE, text, service=name, volume=mount.source)
+
+
+def _list_mounts(view: View, services: Iterable[Service]) -> Iterator[tuple[Service, Mount, bool]]:
+    """Yield each volume mount that a service's replicas share, and whether nodes get separate volumes unasked."""
+
+    @cache
+    def has_spread_users(name: str) -> bool:
+        return spread_out(view, name, view.by_name(Volume, name))
+
+    for service in services:
+        if not service.spec.mode.kind.startswith("replicated") or service.spec.volumes_per_slot:
+            continue
+        for mount in service.spec.task.container.mounts:
+            if mount.type == "volume" and mount.source:
+                volume = view.by_name(Volume, mount.source)
+                is_scattered = volume is not None and volume.scattered
+                will_scatter = not is_unbound(volume, mount) and has_spread_users(mount.source)
+                yield service, mount, is_scattered or will_scatter
+
+
+def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[Reason]:
+    """Return the notes about volumes with replication or backups. Those about a whole group appear once."""
+    volumes = filter(None, (view.by_name(Volume, spec.name) for spec in specs))
+    return select_new((note for volume in volumes for note in _protection_notes(view, volume)), ())
+
+
+def _protection_notes(view: View, volume: Volume) -> Iterator[Reason]:
+    spec = volume.spec
+    if not _is_protected(volume):
+        if (spec.before or spec.after) and not destination_of(view, volume):
+            text = (
+                f"{describe_volume(volume)}: `before` and `after` run only for copies and backups, and it has "
+                "neither: set `copies: 2`, or run `pyswarm backup --to`"
+            )
+            yield lasting_note(NoteCode.VOLUME_HOOKS_UNUSED, text, volume=spec.name)
+        return
+    group = consistency_group(view, volume)
+    yield from _anonymous_members(view, volume, group)
+    yield from _unprotected_members(view, volume, group)
+    home = view.get(Node, volume.node_id)
+    nodes = [home] if home is not None else eligible_nodes(view, [volume])
+    if home is None and 0 < len(nodes) < spec.copies:
+        missing = spec.copies - len(nodes)
+        text = f"{describe_volume(volume)}: {reason(Code.COPIES_MISSING, count=missing)}"
+        yield lasting_note(NoteCode.TOO_FEW_NODES_FOR_COPIES, text, volume=spec.name, count=missing)
+    yield from _slow_freeze(group, nodes)
+
+
+def _anonymous_members(view: View, volume: Volume, group: Sequence[Volume]) -> Iterator[Reason]:
+    for member in group:
+        backed_up = destination_of(view, member)
+        if (owner := member.owner) and (volume.spec.copies > 1 or not backed_up):
+            text = (
+                f"{describe_volume(member)} has no {'copies' if backed_up else 'copies or backups'}, although it is "
+                f"used together with {describe_volume(volume)}: mount a named volume there"
+            )
+            yield lasting_note(NoteCode.GROUP_PARTLY_PROTECTED, text, service=owner.service, path=owner.path)
+
+
+def _unprotected_members(view: View, volume: Volume, group: Sequence[Volume]) -> Iterator[Reason]:
+    written = [member for member in group if writers(view, member.spec.name)]
+    lacking: dict[str, list[Volume]] = {}
+    if volume.spec.copies > 1:
+        lacking["copies"] = [member for member in written if member.spec.copies <= 1]
+    if volume.spec.backup is not None:
+        lacking["backup"] = [
+            m for m in written if not destination_of(view, m) and exclusion(m) != "opted-out"
+        ]
+    for key, members in lacking.items():
+        if members:
+            has, it_is = ("has", "it is") if len(members) == 1 else ("have", "they are")
+            text = (
+                f"{describe_volumes(members)} {has} no {key}, although {it_is} used together with "
+                f"{describe_volume(volume)}: set `{key}` on each"
+            )
+            text = ". ".join((text, *advise_on_binds(members)))
+            yield lasting_note(NoteCode.GROUP_PARTLY_PROTECTED, text, key=key, volumes=_join_names(members))
+
+
+def _slow_freeze(group: Sequence[Volume], nodes: Iterable[Node]) -> Iterator[Reason]:
+    filesystems = sorted({node.description.volume_filesystem for node in nodes if lacks_reflinks(node)})
+    # A single bound file is nearly always a few settings, which take no time to read.
+    copied = [member for member in group if _is_protected(member) and FILE_LABEL not in member.spec.labels]
+    if filesystems and copied:
+        text = (
+            f"{describe_volumes(copied)}: {' and '.join(filesystems)} cannot clone files, so each copy or backup "
+            f"freezes the service {SLOW_FREEZE}. `pyswarm why {copied[0].spec.name}` shows the measured time"
+        )
+        yield lasting_note(NoteCode.FREEZE_SLOW, text, volumes=_join_names(copied))
+
+
+def _is_protected(volume: Volume) -> bool:
+    return volume.spec.copies > 1 or volume.spec.backup is not None
+
+
+def _join_names(volumes: Iterable[Volume]) -> str:
+    return ", ".join(volume.spec.name for volume in volumes)

@@ -1,0 +1,52 @@
+"""Lists the kinds of lasting notes. See `pyswarm.status.notes`."""
+
+from enum import StrEnum
+
+
+class NoteCode(StrEnum):
+    """The values are stored, so changing one shows its notes once more."""
+
+    # The deploy library finds these in the project.
+    SETTING_IGNORED = "setting-ignored"
+    SYNTAX_OUTDATED = "syntax-outdated"
+    PROJECT_RENAMED = "project-renamed"
+    STATIC_ADDRESS_SHARED = "static-address-shared"
+    OVERRIDE_FILE_UNUSED = "override-file-unused"
+    DOTENV_OVERRIDDEN = "dotenv-overridden"
+    VARIABLES_UNUSED = "variables-unused"
+    VARIABLES_NOT_GENERATED = "variables-not-generated"
+    BUILD_NODE_CHOSEN = "build-node-chosen"
+    BUILD_PLATFORMS_IGNORED = "build-platforms-ignored"
+    BIND_CONTENT_LEFT_OUT = "bind-content-left-out"
+    BIND_SEPARATE_FROM_PARENT = "bind-separate-from-parent"
+    BIND_SEPARATE_FROM_STACKS = "bind-separate-from-stacks"
+    BIND_STAYS_BEHIND = "bind-stays-behind"
+    BIND_STOPS_FIRST = "bind-stops-first"
+    OWNERS_POSTPONED = "owners-postponed"
+    OWNERS_TOO_MANY = "owners-too-many"
+    PREVIEW_RENAMED = "preview-renamed"
+    PREVIEW_WITHOUT_LABELS = "preview-without-labels"
+    PREVIEW_WITHOUT_JOBS = "preview-without-jobs"
+    PREVIEW_WITHOUT_URL = "preview-without-url"
+
+    # The leader finds these in the cluster, as well as `Code.GUARD_BYPASSED`.
+    ANONYMOUS_VOLUME_KEPT = "anonymous-volume-kept"
+    ANONYMOUS_VOLUME_EMPTIED = "anonymous-volume-emptied"
+    ANONYMOUS_VOLUME_UNSHARED = "anonymous-volume-unshared"
+    NODE_PATH_TIES_SERVICE = "node-path-ties-service"
+    NODE_PATH_STAYS_BEHIND = "node-path-stays-behind"
+    TMPFS_UNSHARED = "tmpfs-unshared"
+    VOLUME_ON_EACH_NODE = "volume-on-each-node"
+    VOLUME_HOOKS_UNUSED = "volume-hooks-unused"
+    GROUP_PARTLY_PROTECTED = "group-partly-protected"
+    TOO_FEW_NODES_FOR_COPIES = "too-few-nodes-for-copies"
+    FREEZE_SLOW = "freeze-slow"
+    NODES_LACK_SOCKET = "nodes-lack-socket"
+    NODES_LACK_PLATFORM = "nodes-lack-platform"
+    LIMIT_IGNORED = "limit-ignored"
+    DATABASE_PORT_PUBLIC = "database-port-public"
+    TRAEFIK_MIDDLEWARES_IGNORED = "traefik-middlewares-ignored"
+    TRAEFIK_ROUTES_UNSERVED = "traefik-routes-unserved"
+    TRAFFIC_UNENCRYPTED = "traffic-unencrypted"
+    DOMAIN_PORT_CHOSEN = "domain-port-chosen"
+    DOMAIN_FROM_CLUSTER_CA = "domain-from-cluster-ca"
