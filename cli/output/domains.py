@@ -102,7 +102,7 @@ def explain_all(
         if waited and domain.chosen_port
     ]
     if any(domain.tls == "cluster" for domain in domains):
-        notes.append(domain_choices.CLUSTER_CA)
+        notes.append(domain_choices.describe_cluster_ca())
     for note in select_new(notes, known_notes):
         warn(paragraph(note.text))
 

@@ -131,7 +131,7 @@ def _find_domain_choices(view: View, services: Iterable[Service]) -> Iterator[Re
             if port := chosen_port(view, service, route):
                 yield domain_choices.describe_port(service.spec.name, route.address, port)
             if route.tls != "off" and source_of(route, view.settings.acme).kind == "cluster":
-                yield domain_choices.CLUSTER_CA
+                yield domain_choices.describe_cluster_ca()
 
 
 def _read_record(view: View, stack: str) -> StackOrder:
