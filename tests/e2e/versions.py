@@ -21,7 +21,7 @@ CODE_0_2 = ROOT / "tests/fixtures/code-0.2.0.tar.xz"
 CODE_0_3 = ROOT / "tests/fixtures/code-0.3.0.tar.xz"
 CODE_0_5 = ROOT / "tests/fixtures/code-0.5.0.tar.xz"
 CODE_0_6 = ROOT / "tests/fixtures/code-0.6.0.tar.xz"
-_PACKAGES = ("cli", "deployer", "engine_api", "pyswarm", "manager", "node_agent", "compose", "web")
+PACKAGES = ("cli", "deployer", "engine_api", "pyswarm", "manager", "node_agent", "compose", "web")
 
 
 def previous_wheel(directory: Path, code: Path = PREVIOUS_CODE) -> Path:
@@ -38,7 +38,7 @@ def current_wheel(directory: Path, version: str = "", needs: str = "", **changed
     """Build a wheel of this checkout. `needs` adds a requirement. `changed` replaces the text of files, which are named
     with `__` for `/` and without `.py`."""
     version = version or f"{__version__}.1"
-    paths = (path for package in _PACKAGES for path in (ROOT / package).rglob("*"))
+    paths = (path for package in PACKAGES for path in (ROOT / package).rglob("*"))
     kept = (path for path in paths if path.is_file() and "__pycache__" not in path.parts)
     files = {str(path.relative_to(ROOT)): path.read_bytes() for path in kept}
     first = files["pyswarm/__init__.py"].replace(f'"{__version__}"'.encode(), f'"{version}"'.encode())
