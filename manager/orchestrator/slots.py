@@ -348,7 +348,11 @@ def create_successor(context: ServiceContext, slot: Slot) -> Task:
         succession = restarts.Succession(delay=delay)
         rollout = "filling" if updating(service) else ""
     else:
-        succession = restarts.after_end(old, service) if exited_by_itself else restarts.after_eviction(old)
+        if exited_by_itself:
+            succession = restarts.after_end(old, service)
+        else:
+            recovered = restarts.has_recovered(old, service.spec.task.restart, context.now)
+            succession = restarts.after_eviction(old, recovered=recovered)
         rollout = "failed" if failed_rollout(context, old) else ""
         if not rollout and not exited_by_itself and old.rollout in ROLLED_OUT:
             rollout = "filling"

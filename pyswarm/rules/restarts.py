@@ -211,15 +211,32 @@ def fails_each_time(task: Task, former: Task | None, now: float) -> bool:
     return task.not_before > now and task.backoff >= (REJECTIONS if rejected else CRASHES)
 
 
-def after_eviction(task: Task) -> Succession:
-    """Return the counters for the replacement of an evicted task: there is no delay, and no restart is counted."""
+def after_eviction(task: Task, *, recovered: bool = False) -> Succession:
+    """Return the counters for the replacement of an evicted task: there is no delay, and no restart is counted.
+
+    The replacement continues the task's crash loop, unless the task had `recovered` from it."""
     return Succession(
-        0.0, task.restarts, task.backoff, task.window_start, task.window_restarts, task.failing_since
+        restarts=task.restarts,
+        backoff=0 if recovered else task.backoff,
+        window_start=task.window_start,
+        window_restarts=task.window_restarts,
+        failing_since=0.0 if recovered else task.failing_since,
     )
+
+
+def has_recovered(task: Task, policy: RestartPolicy, now: float) -> bool:
+    """Like `ran_well`, for a task that may still be running."""
+    if running(task):
+        return now - running_since(task) >= _time_to_recover(task, policy)
+    return ran_well(task, policy)
 
 
 def ran_well(task: Task, policy: RestartPolicy) -> bool:
     """Whether the task ran for long enough to end a crash loop."""
     ran = ran_for(task)
+    return ran is not None and ran >= _time_to_recover(task, policy)
+
+
+def _time_to_recover(task: Task, policy: RestartPolicy) -> float:
     waited = crash_delay(policy, task.backoff) if task.backoff else 0.0
-    return ran is not None and ran >= max(STABLE, 2 * waited)
+    return max(STABLE, 2 * waited)

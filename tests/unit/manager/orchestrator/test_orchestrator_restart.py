@@ -14,6 +14,7 @@ from pyswarm.rules.restarts import after_end, after_eviction, crash_delay, shoul
 from pyswarm.specs import RestartPolicy, ServiceMode, ServiceSpec, TaskSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
+from tests.golden.stage import Stage
 
 Condition = Literal["none", "on-failure", "any"]
 
@@ -81,6 +82,18 @@ def test_an_eviction_does_not_count_as_an_attempt() -> None:
     assert should_restart(ended(TaskState.SHUTDOWN, restarts=7), service(policy))
     heir = after_eviction(ended(TaskState.SHUTDOWN, restarts=7, backoff=3))
     assert (heir.delay, heir.restarts, heir.backoff) == (0.0, 7, 3)
+
+
+@pytest.mark.parametrize(("since_crash", "is_crash_loop"), [("30s", True), ("120s", False)])
+def test_a_drain_carries_over_only_a_recent_crash(since_crash: str, is_crash_loop: bool) -> None:
+    stage = Stage()
+    for line in ("node n1", "create web image=app:1", "tick 1s", "fail web.1", f"tick {since_crash}"):
+        stage.do(line)
+    for line in ("node n2", "availability n1 drain", "tick 1s"):
+        stage.do(line)
+    (moved,) = (task for task in stage.view.all(Task) if task.node_id == "n2")
+    assert bool(moved.backoff) == is_crash_loop
+    assert bool(moved.failing_since) == is_crash_loop
 
 
 @pytest.mark.parametrize(
