@@ -289,7 +289,7 @@ class Agent:
                     await stop.wait()
                     if await asyncio.to_thread(daemons.is_shutting_down):
                         log.info("the machine is shutting down: stopping its containers")
-                        await shutdown.stop_containers(self._worker, session)
+                        await shutdown.stop_containers(self._worker, session, self._proxy)
                     else:
                         await session.announce_restart()
                     for task in work:

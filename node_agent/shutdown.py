@@ -13,6 +13,7 @@ import os
 import socket
 from contextlib import suppress
 
+from node_agent.proxy.service import Proxy
 from node_agent.session.lifecycle import Session
 from node_agent.worker import Worker
 from pyswarm.concurrency import run_concurrently
@@ -21,11 +22,12 @@ _TIMEOUT_EXTENSION = 60
 """Seconds by which each of the repeated requests extends systemd's stop timeout."""
 
 
-async def stop_containers(worker: Worker, session: Session) -> None:
-    """Ask the managers to reschedule this node's tasks, stop all containers, and report that they have stopped."""
+async def stop_containers(worker: Worker, session: Session, proxy: Proxy) -> None:
+    """Ask the managers to reschedule this node's tasks, stop all containers and the proxy, and report that."""
     async with run_concurrently(_extend_stop_timeout()):
         await session.announce_shutdown()
         await worker.shut_down()
+        await proxy.close()  # last, because it also serves the tasks on other nodes
         await session.leave()
 
 

@@ -135,11 +135,17 @@ class HAProxy:
             self._file(generation, suffix).unlink(missing_ok=True)
         self._log_socket(generation).unlink(missing_ok=True)
 
+    def finish(self, seconds: float) -> None:
+        """Close the ports, and wait at most so long for the current process to answer its open requests."""
+        if pid := self.pid:
+            with suppress(ProcessLookupError):
+                _end(pid, signal.SIGUSR1, seconds)  # HAProxy's graceful stop
+
     def stop(self) -> None:
         """Kill all HAProxy processes, which closes their connections, and delete their files."""
         for pid in filter(None, map(self._pid, self._generations())):
             with suppress(ProcessLookupError):
-                _kill(pid)
+                _end(pid, signal.SIGKILL, TIMEOUT)
         shutil.rmtree(self._directory, ignore_errors=True)
 
     # ------------------------------------------------------------------------------------ the runtime API
@@ -195,12 +201,12 @@ def _run(argv: list[str], directory: Path, inherited: int) -> None:
         raise Unavailable(f"HAProxy did not start: {next(alerts, f'exit code {done.returncode}')}")
 
 
-def _kill(pid: int) -> None:
+def _end(pid: int, stop_signal: signal.Signals, seconds: float) -> None:
     with closing_fd(os.pidfd_open(pid)) as descriptor:
-        signal.pidfd_send_signal(descriptor, signal.SIGKILL)
+        signal.pidfd_send_signal(descriptor, stop_signal)
         exit_ = select.poll()
         exit_.register(descriptor, select.POLLIN)
-        exit_.poll(TIMEOUT * 1000)
+        exit_.poll(seconds * 1000)
 
 
 def _account() -> tuple[str, str]:

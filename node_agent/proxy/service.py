@@ -29,6 +29,8 @@ _log = logging.getLogger(__name__)
 PERIOD = 2.0
 """Seconds between readings of the counters, and between attempts after a failure."""
 SETTLE_TIMEOUT = 10.0
+FINISH_TIMEOUT = 5.0
+"""Seconds that open requests get at a shutdown. A WebSocket or an idle connection uses them up."""
 RESTART_PAUSE = 0.1
 """Seconds before a proxy that has exited is started again."""
 
@@ -61,6 +63,8 @@ class Proxy:
         self._pending = asyncio.Event()
         self._applied = asyncio.Event()
         self._applied.set()
+        self._closing = asyncio.Event()
+        self._running = asyncio.Lock()
         self._report = ProxyReport()
         self._reported = asyncio.Event()
         """Wakes its waiters when the proxy's status report changes: the event is set and then replaced with a new
@@ -82,6 +86,14 @@ class Proxy:
         """Stop the proxy, which otherwise outlives the agent."""
         await asyncio.to_thread(self._driver.stop)
 
+    async def close(self) -> None:
+        """Refuse new connections and finish the open requests, because the machine is shutting down.
+
+        Visitors then try their domain's next address. Otherwise systemd's SIGTERM would cut their requests off."""
+        self._closing.set()
+        async with self._running:  # `run` would start another HAProxy
+            await asyncio.to_thread(self._haproxy.finish, FINISH_TIMEOUT)
+
     async def reports(self) -> AsyncIterator[ProxyReport]:
         """Yield the proxy's status report (its certificates, problems and request counts) each time that it changes.
         The current report is yielded first, unless it is empty."""
@@ -94,8 +106,9 @@ class Proxy:
                 yield sent
 
     async def run(self) -> None:
-        """Keep HAProxy configured, and probe its tasks."""
-        await first_result(self._follow_tables(), self._prober.run())
+        """Keep HAProxy configured, and probe its tasks, until `close`."""
+        async with self._running:
+            await first_result(self._follow_tables(), self._prober.run(), self._closing.wait())
 
     def _note_probes(self) -> None:
         self._publish(self._report)

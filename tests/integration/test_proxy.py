@@ -551,6 +551,24 @@ async def test_the_proxy_runs_only_with_a_domain_and_outlives_the_agent(rig):
     assert not any(map(listening, PORTS)) and not (rig.directory / "proxy").exists()
 
 
+async def test_a_shutdown_refuses_new_connections_and_answers_open_requests(rig):
+    app = await rig.app("web")
+    await rig.serve(service("web", [plain("shop.test")], app))
+
+    async def upload():
+        yield b"x" * 100_000
+        await until(lambda: not any(map(listening, PORTS)))
+        yield b"x"
+
+    request = asyncio.create_task(rig.seen("shop.test", method="POST", data=upload()))
+    await until(lambda: "POST" in app.seen)
+    await rig.proxy.close()
+    assert (await request)["size"] == 100_001
+    await rig.client.close()
+    await until(lambda: not rig.pid)
+    assert not any(map(listening, PORTS))
+
+
 async def test_a_proxy_that_dies_is_started_again(rig):
     await rig.serve(service("web", [plain("shop.test")], await rig.app("web")))
     pid = rig.pid
