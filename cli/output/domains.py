@@ -104,7 +104,7 @@ def explain_all(
     if any(domain.tls == "cluster" for domain in domains):
         notes.append(domain_choices.describe_cluster_ca())
     for note in select_new(notes, known_notes):
-        warn(paragraph(note.text))
+        warn(paragraph(f"note: {note.text}", rest="  "))
 
 
 def is_served(domain: Domain) -> bool:
