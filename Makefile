@@ -106,13 +106,11 @@ host.gitops = $(PYTEST) -q tests/e2e/test_gitops.py tests/e2e/test_followed_sour
 host.ingress = PYSWARM_TRAFFIC_FOR=$(or $(FOR),10m) $(PYTEST) -s tests/e2e/test_ingress.py -k no_request_fails
 host.migrate = $(PYTEST) -v -s tests/migrate
 host.previews = tests/tools/with-gitea.sh $(PYTEST) -s tests/e2e/test_previews.py
-host.project = $(PYTEST) tests/e2e/test_real_project.py
 host.routed-managers = $(PYTEST) tests/e2e/test_routed_managers.py
 host.s3 = $(PYTEST) -q tests/e2e/test_backup_targets.py
 host.scenarios = $(PYTEST) tests/e2e/test_scenarios.py
 host.ssh = $(PYTEST) tests/e2e/test_ssh_faults.py
 host.sso = tests/tools/with-gitea.sh $(PYTEST) -s tests/e2e/test_sso.py
-host.stateful = $(PYTEST) -s tests/e2e/test_stateful_project.py
 host.tools = tests/tools/with-tools.sh $(PYTEST) -v tests/tools
 
 $(call targets,host): test-%: deps-dev .venv/installed-dev
@@ -211,6 +209,9 @@ sim: .venv/installed-dev ## Simulate clusters, stacks, releases and DNS records 
 
 fuzz: .venv/installed-fuzz ## Fuzz each parser for three minutes (ARGS="cron dns --seconds 60")
 	$(BIN)/python -m tests.fuzz $(ARGS)
+
+routines: deps-dev .venv/installed-dev ## Take real apps through a team's routines on three servers (MANAGERS=3, ROUTINE=drain; as root)
+	$(BIN)/python -m tests.routines --managers $(or $(MANAGERS),1) $(ROUTINE) $(ARGS)
 
 chaos: deps-dev .venv/installed-dev ## Inject faults into a real cluster and check its invariants (SEED=7, CHAOS=1h; as root)
 	$(BIN)/python -m tests.chaos --seed $(or $(SEED),1)

@@ -103,6 +103,7 @@ nav:
           - reference/builds.md
           - reference/nodes.md
           - reference/labels.md
+          - reference/routines.md
           - reference/limits.md
           - reference/retention.md
           - reference/migration.md

@@ -171,11 +171,15 @@ def fetch(address: str, seconds: float = 3.0, path: str = "/cgi-bin/who") -> str
         connection.close()
 
 
+def inside(machine: Machine) -> contextlib.AbstractContextManager[None]:
+    return in_network(machine.directory / "net")
+
+
 @contextmanager
-def inside(machine: Machine) -> Iterator[None]:
-    """Move this thread to the machine's network namespace. Threads and processes that it starts stay there."""
+def in_network(namespace: Path) -> Iterator[None]:
+    """Move this thread to a network namespace. Threads and processes that it starts stay there."""
     libc, kind = ctypes.CDLL(None), 0x40000000  # CLONE_NEWNET
-    with open("/proc/thread-self/ns/net") as original, (machine.directory / "net").open() as target:
+    with open("/proc/thread-self/ns/net") as original, namespace.open() as target:
         assert libc.setns(target.fileno(), kind) == 0
         try:
             yield

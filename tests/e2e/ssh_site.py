@@ -11,7 +11,6 @@ import subprocess
 import sysconfig
 import tempfile
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
@@ -21,7 +20,8 @@ from tests.e2e.systemd_machine import SystemdMachine
 
 PASSWORD = "correct horse $battery"
 """The password of the user `ann`, who may use sudo on every server."""
-OPEN_PORTS = "22, 8080"
+OPEN_PORTS = "22, 80, 443, 8080-8089"
+MAX_SERVERS = 9
 NOBODY = 65534
 _CHECKOUT = Path(__file__).parents[2]
 _SERVER = r"""
@@ -60,37 +60,40 @@ class Site:
         self.directory = Path(tempfile.mkdtemp(prefix="ssh-", dir="/var/tmp"))
         self.directory.chmod(0o755)
         self.home = self.directory / "home"
+        self.share = self.directory / "share"
+        """A directory that all servers mount, like a network share."""
         self.servers: list[SystemdMachine] = []
         self._laptop = subprocess.Popen(["unshare", "--net", "--mount", "cat"], stdin=subprocess.PIPE)
 
     def start(self, servers: int) -> None:
         until(lambda: Path(f"/proc/{self._laptop.pid}/comm").read_text() == "cat\n", "the laptop exists")
-        self._set_up_laptop(servers)
-        self.servers += [SystemdMachine(self.directory / f"server{n + 1}") for n in range(servers)]
-        self._boot()
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(self._set_up_server, range(1, servers + 1)))
+        self._set_up_laptop()
+        self.share.mkdir()
+        for _ in range(servers):
+            self.add_server()
 
-    def power_cycle(self) -> None:
-        """Cut the power of all servers, and boot them again."""
-        for server in self.servers:
-            server.cut_power()
-        self.cut_connections()
-        # The kernel removes a dead namespace's interfaces in the background.
-        links = Path(f"/proc/{self._laptop.pid}/net/dev")
-        until(lambda: "port" not in links.read_text(), "the servers' interfaces are gone")
-        self._boot()
-        for server in self.servers:
-            server.run("sh", "-c", _START_SSHD)
+    def add_server(self) -> None:
+        number = len(self.servers) + 1
+        server = SystemdMachine(self.directory / f"server{number}", shared=[self.share])
+        self.servers.append(server)
+        server.boot(connect=partial(self._connect, number))
+        keys = ((self.directory / name).read_text() for name in ("host", "home/key.pub"))
+        server.run("bash", "-c", _SERVER + _START_SSHD, "bash", f"server{number}", *keys, PASSWORD)
 
-    def finish_reboot(self, number: int) -> None:
-        """Boot a server that was told to reboot, as its firmware would."""
+    def power_on(self, number: int) -> None:
+        """Boot a server that is off."""
         server = self.servers[number - 1]
-        server.wait_until_off()
-        links = Path(f"/proc/{self._laptop.pid}/net/dev")
-        until(lambda: f"port{number}" not in links.read_text(), "the server's interface is gone")
+        # A dead namespace keeps its interface until its last connection has timed out.
+        subprocess.run(
+            [*self._enter(), "ip", "link", "del", f"port{number}"], capture_output=True, check=False
+        )
         server.boot(connect=partial(self._connect, number))
         server.run("sh", "-c", _START_SSHD)
+
+    def cut_power(self, number: int) -> None:
+        """Unplug the server first, so that its connections fall silent instead of closing."""
+        _call(*self._enter(), "ip", "link", "del", f"port{number}")
+        self.servers[number - 1].cut_power()
 
     def close(self) -> None:
         self.cut_connections()
@@ -107,11 +110,11 @@ class Site:
     def _enter(self) -> list[str]:
         return ["nsenter", f"--target={self._laptop.pid}", "--net", "--mount"]
 
-    def _set_up_laptop(self, servers: int) -> None:
+    def _set_up_laptop(self) -> None:
         self.home.mkdir()
         for key in ("host", "home/key"):
             _call("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self.directory / key)
-        numbers = range(1, servers + 1)
+        numbers = range(1, MAX_SERVERS + 1)
         host_key = (self.directory / "host.pub").read_text()
         (self.home / "known_hosts").write_text("".join(f"{address_of(n)} {host_key}" for n in numbers))
         (self.home / "config").write_text(
@@ -126,7 +129,7 @@ class Site:
             _call(*self._enter(), "mount", "--bind", "-o", "ro", source, self.directory / name)
         firewall = (
             "table ip laptop { chain out { type filter hook output priority 0; "
-            f'oifname "lan" tcp dport != {{ {OPEN_PORTS} }} drop; }}; }}'
+            f'oifname "lan" tcp flags & (syn | ack) == syn tcp dport != {{ {OPEN_PORTS} }} drop; }}; }}'
         )
         for command in (
             "ip link set lo up",
@@ -136,21 +139,12 @@ class Site:
         ):
             _call(*self._enter(), *shlex.split(command))
 
-    def _boot(self) -> None:
-        for number, server in enumerate(self.servers, 1):
-            server.boot(connect=partial(self._connect, number))
-
     def _connect(self, number: int) -> None:
         pid = self.servers[number - 1].pid
         peer = f"name eth0 address 02:00:00:00:00:{number:02x} netns {pid}"
         _call(*self._enter(), *f"ip link add port{number} master lan up type veth peer {peer}".split())
         for command in (f"ip addr add {address_of(number)}/24 dev eth0", "ip link set eth0 up"):
             _call("nsenter", f"--target={pid}", "--net", *command.split())
-
-    def _set_up_server(self, number: int) -> None:
-        server = self.servers[number - 1]
-        keys = ((self.directory / name).read_text() for name in ("host", "home/key.pub"))
-        server.run("bash", "-c", _SERVER + _START_SSHD, "bash", f"server{number}", *keys, PASSWORD)
 
     # ------------------------------------------------------------------------------ the laptop
 
@@ -161,6 +155,10 @@ class Site:
         _call(*self._enter(), "cp", "--archive", source, disk / name)
         _call(*self._enter(), "chown", "-R", str(NOBODY), disk)
         return disk / name
+
+    def host_path(self, path: Path) -> Path:
+        """Return where this process finds a path of the laptop."""
+        return Path(f"/proc/{self._laptop.pid}/root{path}")
 
     def popen(self, *command: str | Path, cwd: Path | None = None) -> subprocess.Popen[str]:
         """Start a program on the laptop. `pyswarm` stands for the checkout's command line, and a leading `sudo` for

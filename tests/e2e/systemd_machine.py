@@ -9,7 +9,7 @@ import signal
 import subprocess
 import sys
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from tests.e2e.cluster import DEADLINE, until
@@ -23,12 +23,13 @@ _NAMESPACES = ("--mount", "--pid", "--net", "--ipc", "--uts", "--cgroup")
 class SystemdMachine:
     """`boot` starts the machine and waits until systemd reports that it is running. `shut_down` shuts it down cleanly,
     and `cut_power` kills all its processes at once; it can then boot again from its disk. `close` removes it
-    completely."""
+    completely. It mounts the host's directories in `shared` at the same paths."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, shared: Sequence[Path] = ()) -> None:
         if not SYSTEMD.exists():
             raise AssertionError("systemd is not installed: apt-get install systemd")
         self.directory = directory
+        self._shared = {_CHECKOUT, Path(sys.prefix).resolve(), Path(sys.prefix), *shared}
         for name in ("root", "upper", "work", "state"):
             (directory / name).mkdir(parents=True)
         self._group = f"pyswarm-systemd-{uuid.uuid4().hex[:8]}"
@@ -40,7 +41,7 @@ class SystemdMachine:
 
     def boot(self, connect: Callable[[], None] | None = None) -> None:
         """`connect` runs as soon as the machine has a network namespace, so that its units find their interfaces."""
-        shown = sorted({str(path) for path in (_CHECKOUT, Path(sys.prefix).resolve(), Path(sys.prefix))})
+        shown = sorted(self._shared)
         log = (self.directory / "console").open("ab")
         self._unshare = subprocess.Popen(
             ["unshare", *_NAMESPACES, "--fork", "--kill-child", "bash", _BOOT, self.directory, *shown],
@@ -105,6 +106,10 @@ class SystemdMachine:
         if ok and done.returncode:
             raise AssertionError(f"{' '.join(command)}: {done.returncode}\n{done.stdout}{done.stderr}")
         return done.stdout
+
+    @property
+    def is_on(self) -> bool:
+        return self._unshare is not None
 
     @property
     def pid(self) -> int:

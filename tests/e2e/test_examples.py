@@ -22,8 +22,7 @@ from tests.e2e.machine import Traces
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(700)]
 
 PORT = re.compile(r"\$\{([A-Z_]*PORT):-\d+\}")
-EXAMPLES = sorted({path.parent.name for path in STACKS.glob("*/compose.yml")} - {"wordpress"})
-"""`make test-project` tests WordPress."""
+EXAMPLES = sorted(path.parent.name for path in STACKS.glob("*/compose.yml"))
 KINDS = ("service", "network", "secret", "config")
 
 

@@ -12,7 +12,7 @@ from tests.compose.differ import oracle
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.ssh_site import PASSWORD, Site, address_of, traces
 
-pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.mark.timeout(900)]
 
 ADD = "node add ssh://ann@server2 --sudo-password-stdin"
 STACK = """\

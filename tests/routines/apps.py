@@ -1,0 +1,275 @@
+"""The three applications: how the team changes each project, and how visitors use it."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import json
+import time
+import xmlrpc.client
+from abc import ABC, abstractmethod
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from xml.parsers.expat import ExpatError
+
+import aiohttp
+import yaml
+
+from tests.e2e.example_stacks import STACKS
+from tests.routines import registry
+from tests.routines.laptop import Laptop
+from tests.routines.visitors import Browser, VisitFailed, Visitor
+
+_PROJECTS = Path(__file__).with_name("projects")
+
+
+class App(ABC):
+    """A project on the laptop. Each has a service `db` with the volume `data`."""
+
+    name: str
+    source: Path
+    images: tuple[str, ...]
+    published_port: int
+    web = "web"
+    web_port = 8000
+    own_services: tuple[str, ...]
+    """The services that run the app's own code, and so restart for a new version or setting."""
+    pages_need: tuple[str, ...] = ()
+    records_need: tuple[str, ...]
+    """The services with data that a page, or a write, needs."""
+    pause = 0.25
+    log_text: str
+    one_off: tuple[str, str]
+    """A command for `stack run`, and a part of its output."""
+    broken_release: Mapping[str, str]
+    """Files with which the app exits at its start, after printing `oops`."""
+
+    def __init__(self, laptop: Laptop, browser: Browser, directory: Path) -> None:
+        self._laptop, self._browser, self.directory = laptop, browser, directory
+        self.url = f"http://{self.name}.test:{self.published_port}"
+        self.acknowledged: dict[str, float] = {}
+        """The time at which the app acknowledged each record."""
+        self.visitors: list[Visitor] = []
+        self._visiting: list[asyncio.Task[None]] = []
+        self._record_numbers = itertools.count(1)
+        self._versions = itertools.count(2)
+
+    # ------------------------------------------------------------------------------ the team
+
+    def compose_file(self) -> dict:
+        return yaml.safe_load(self._laptop.read(self.directory / "compose.yml"))
+
+    @contextmanager
+    def editing(self) -> Iterator[dict]:
+        """Yield the Compose file's content, and save it afterwards."""
+        content = self.compose_file()
+        yield content
+        self.write("compose.yml", yaml.safe_dump(content, sort_keys=False))
+
+    def write(self, name: str, text: str) -> None:
+        self._laptop.write(self.directory / name, text)
+
+    def next_version(self) -> str:
+        return str(next(self._versions))
+
+    def prepare_release(self, *, broken: bool = False) -> str:
+        """Put a new version into the project, and return its number."""
+        version = self.next_version()
+        with self.editing() as file:
+            name = file["services"][self.web]["image"].partition(":")[0]
+            file["services"][self.web]["image"] = f"{name}:{version}"
+        registry.push_release(
+            name, version, {"app/VERSION": version, **(self.broken_release if broken else {})}
+        )
+        return version
+
+    # ------------------------------------------------------------------------------ the visitors
+
+    async def open_to_visitors(self) -> None:
+        self.visitors = [
+            Visitor("pages", self.read_page, self.pages_need, self.pause),
+            Visitor("writes", self.add_record, self.records_need, 2 * self.pause),
+        ]
+        self._visiting = [asyncio.create_task(visitor.run()) for visitor in self.visitors]
+
+    async def close_to_visitors(self) -> None:
+        self.visitors = []
+        while self._visiting:
+            task = self._visiting.pop()
+            task.cancel()
+            with suppress(asyncio.CancelledError):
+                await task
+
+    async def add_record(self) -> str:
+        record = f"record-{next(self._record_numbers)}"
+        await self._store(record)
+        self.acknowledged[record] = time.time()
+        return record
+
+    async def about(self) -> dict:
+        """Return the running app's `version` and `greeting`."""
+        return json.loads(await self._fetch("/"))
+
+    async def read_page(self) -> None:
+        await self.about()
+
+    @abstractmethod
+    async def stored_records(self) -> set[str]: ...
+
+    @abstractmethod
+    async def _store(self, record: str) -> None: ...
+
+    async def _fetch(self, path: str, data: object = None) -> str:
+        return await self._browser.fetch(self.url + path, data)
+
+
+class Blog(App):
+    """WordPress with MariaDB. A record is an upload: a row, and a file in the image's anonymous volume."""
+
+    name = "blog"
+    source = _PROJECTS / "blog"
+    images = ("wordpress:1", "mariadb:1")
+    published_port = 8081
+    web = "wordpress"
+    web_port = 80
+    own_services = ("wordpress",)
+    pages_need = records_need = ("wordpress", "db")
+    pause = 1.0
+    log_text = "GET /"
+    one_off = ("ls wp-content", "uploads")
+    broken_release = {"etc/apache2/conf-enabled/broken.conf": "oops\n"}
+    _PASSWORD = "example-admin-password"
+
+    async def open_to_visitors(self) -> None:
+        form = {"weblog_title": "Field notes", "user_name": "admin", "admin_email": "ann@blog.test"}
+        form |= {"admin_password": self._PASSWORD, "admin_password2": self._PASSWORD}
+        assert "Success!" in await self._fetch("/wp-admin/install.php?step=2", form)
+        await super().open_to_visitors()
+
+    async def about(self) -> dict:
+        return json.loads(await self._fetch("/about"))
+
+    async def read_page(self) -> None:
+        if "Hello world!" not in await self._fetch("/?feed=rss2"):
+            raise VisitFailed("the feed lacks the first post")
+
+    async def stored_records(self) -> set[str]:
+        uploads = {"post_type": "attachment", "post_status": "inherit", "number": 100_000}
+        rows = await self._call("wp.getPosts", uploads, ["post_title"])
+        files = (await self.about())["uploads"]
+        return {files[row["post_title"]] for row in rows if row["post_title"] in files}
+
+    async def _store(self, record: str) -> None:
+        await self._call(
+            "wp.uploadFile", {"name": f"{record}.txt", "type": "text/plain", "bits": record.encode()}
+        )
+
+    async def _call(self, method: str, *arguments: object):
+        request = xmlrpc.client.dumps((1, "admin", self._PASSWORD, *arguments), method)
+        try:
+            (result,), _ = xmlrpc.client.loads(await self._fetch("/xmlrpc.php", request))
+        except (xmlrpc.client.Error, ExpatError) as error:
+            raise VisitFailed(f"{method}: {error}") from error
+        return result
+
+
+class Shop(App):
+    """The Django example, with its databases from the registry. It needs ten seconds to start. A record is an order."""
+
+    name = "shop"
+    source = STACKS / "django"
+    images = ("debian-base:latest", "postgres:1", "redis:1")
+    published_port = 8080
+    own_services = ("web", "worker")
+    records_need = ("db", "redis")
+    log_text = "Listening at"
+    one_off = ("python manage.py migrate", "No migrations to apply")
+    broken_release = {"app/shop/wsgi.py": "import oops\n"}
+
+    def __init__(self, laptop: Laptop, browser: Browser, directory: Path) -> None:
+        super().__init__(laptop, browser, directory)
+        self._last_migration = "0001_initial"
+        laptop.replace(
+            directory / "app/shop/wsgi.py", "\napplication", "import time\ntime.sleep(10)\napplication"
+        )
+        with self.editing() as file:
+            file["services"]["web"]["ports"] = ["${PORT:-8080}:8000"]
+            for service, image in (("db", "postgres:1"), ("redis", "redis:1")):
+                del file["services"][service]["build"]
+                file["services"][service]["image"] = image
+
+    def prepare_release(self, *, broken: bool = False) -> str:
+        """A good release also has a migration, which places the order `migration-VERSION`."""
+        version = self.next_version()
+        files = self.broken_release if broken else self._migration(version)
+        for name, text in {"app/VERSION": version, **files}.items():
+            self.write(name, text)
+        return version
+
+    def _migration(self, version: str) -> dict[str, str]:
+        previous, self._last_migration = self._last_migration, f"{version:0>4}_order"
+        statement = f"INSERT INTO shop_order (name, confirmed) VALUES ('migration-{version}', true)"
+        code = (
+            "from django.db import migrations\n"
+            "class Migration(migrations.Migration):\n"
+            f"    dependencies = [('shop', {previous!r})]\n"
+            f"    operations = [migrations.RunSQL({statement!r})]\n"
+        )
+        return {f"app/shop/migrations/{self._last_migration}.py": code}
+
+    async def stored_records(self) -> set[str]:
+        return set(json.loads(await self._fetch("/orders"))["orders"])
+
+    async def _store(self, record: str) -> None:
+        await self._fetch("/orders", {"name": record})
+
+    async def receipt(self, record: str) -> str:
+        """Fails until Celery has confirmed the order."""
+        return await self._fetch(f"/orders/{record}/receipt")
+
+
+class Chat(App):
+    """Node with Redis, and no health checks. A record is a message on a WebSocket that stays open."""
+
+    name = "chat"
+    source = _PROJECTS / "chat"
+    images = ("chat:1", "redis:1")
+    published_port = 8082
+    own_services = ("web",)
+    records_need = ("db",)
+    log_text = "Listening at"
+    one_off = ("ls", "server.mjs")
+    broken_release = {"app/server.mjs": "oops\n"}
+
+    def __init__(self, laptop: Laptop, browser: Browser, directory: Path) -> None:
+        super().__init__(laptop, browser, directory)
+        self._socket: aiohttp.ClientWebSocketResponse | None = None
+        self._socket_url = self.url
+
+    async def stored_records(self) -> set[str]:
+        return set(json.loads(await self._fetch("/messages")))
+
+    async def _store(self, record: str) -> None:
+        """Like any chat client, this one connects again if its socket was closed since the last message."""
+        socket, self._socket = self._socket, None
+        if socket and self._socket_url != self.url:  # the app has got its domain
+            await socket.close()
+        if socket is None or not await self._send(socket, record):
+            self._socket_url = self.url
+            socket = await self._browser.session.ws_connect(self.url)
+            if not await self._send(socket, record):
+                raise VisitFailed("a new WebSocket was closed")
+        self._socket = socket
+
+    async def _send(self, socket: aiohttp.ClientWebSocketResponse, record: str) -> bool:
+        """Return True once the record is acknowledged, or False if the socket is closed."""
+        with suppress(ConnectionError):
+            await socket.send_str(record)
+        reply = await socket.receive()
+        if reply.data == aiohttp.WSCloseCode.INTERNAL_ERROR:
+            raise VisitFailed("the chat could not store a message")
+        return reply.data == record
+
+
+APPS = {app.name: app for app in (Blog, Shop, Chat)}

@@ -1,0 +1,85 @@
+"""All routines, in the order in which they are played. docs/reference/routines.md has a row for each."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from tests.routines import daily_work, data, releases, servers
+from tests.routines.costs import KnownFault
+from tests.routines.playing import Routine, in_projects
+
+_START = (
+    Routine("set-up", servers.set_up),
+    Routine("deploy", in_projects(daily_work.deploy)),
+    Routine("use", in_projects(daily_work.use)),
+    Routine("domain", in_projects(daily_work.add_domain)),
+)
+ROUTINES = (
+    *_START,
+    Routine("look-inside", in_projects(daily_work.look_inside)),
+    Routine("one-off", in_projects(daily_work.run_one_off)),
+    Routine("background-work", in_projects(daily_work.run_background_work, ["shop"])),
+    Routine("psql", in_projects(daily_work.connect_psql, ["shop"])),
+    Routine("unchanged", in_projects(releases.deploy_unchanged)),
+    Routine("setting", in_projects(releases.change_setting)),
+    Routine("new-version", in_projects(releases.deploy_new_version)),
+    Routine("bad-release", in_projects(releases.roll_back_bad_release)),
+    Routine("scale", in_projects(releases.restart_and_scale, ["shop", "chat"])),
+    Routine("image-update", in_projects(releases.follow_image, ["blog", "chat"])),
+    Routine("git-connect", in_projects(releases.connect_repository)),
+    Routine("git-commit", in_projects(releases.commit_new_version), needs=["git-connect"]),
+    Routine(
+        "readme-commit",
+        in_projects(releases.commit_readme, ["blog", "shop"]),
+        needs=["git-connect"],
+        known_fault=KnownFault(
+            "any commit updates the database to its tag's newest image", ["restarts", "requests"]
+        ),
+    ),
+    Routine("git-disconnect", in_projects(releases.disconnect_repository), needs=["git-connect"]),
+    Routine("database-update", in_projects(releases.update_database, ["blog", "shop"])),
+    Routine("password", in_projects(daily_work.change_password, ["shop"])),
+    Routine("staging", in_projects(daily_work.copy_to_staging, ["shop"])),
+    Routine("crash", in_projects(data.crash_database)),
+    Routine("power-cut", servers.cut_all_power),
+    Routine("backup", data.back_up),
+    Routine("restore", in_projects(data.restore), needs=["backup"]),
+    Routine("upgrade", servers.upgrade_pyswarm),
+    Routine("volume-move", servers.move_volume),
+    Routine(
+        "reboot",
+        servers.reboot_without_drain,
+        needs=["volume-move"],
+        known_fault=KnownFault("a shutdown moves the databases to other servers", ["step", "restarts"]),
+    ),
+    Routine("drain", servers.drain_and_reboot),
+    Routine(
+        "reboot-all",
+        servers.reboot_all,
+        known_fault=KnownFault(
+            "each drain moves the databases, and ends before they serve", ["restarts", "requests"]
+        ),
+    ),
+    Routine("named-volume", in_projects(data.name_anonymous_volume, ["blog", "shop"])),
+    Routine(
+        "failover-setting",
+        in_projects(data.turn_on_failover),
+        needs=["named-volume"],
+        known_fault=KnownFault(
+            "a file that is bound without `:ro` needs its own setting", ["step", "warning"]
+        ),
+    ),
+    Routine("dead-server", data.lose_server, needs=["volume-move", "failover-setting"]),
+    Routine("bigger-server", servers.move_to_bigger_server),
+    Routine("remove", in_projects(daily_work.remove)),
+    Routine("uninstall", servers.uninstall, needs=["remove"]),
+)
+
+
+def select(names: Collection[str]) -> list[Routine]:
+    """Return these routines, with the earlier ones that they need."""
+    wanted = {*names, *(routine.name for routine in _START)}
+    for routine in reversed(ROUTINES):
+        if routine.name in wanted:
+            wanted.update(routine.needs)
+    return [routine for routine in ROUTINES if routine.name in wanted]

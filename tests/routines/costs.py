@@ -1,0 +1,115 @@
+"""What a routine has cost an app, what it may cost, and the faults that follow from the two. Does no I/O."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Literal
+
+from tests.routines.visitors import Visit, longest_outage
+
+Kind = Literal["step", "requests", "writes", "restarts", "warning"]
+_WARNING = re.compile(r"^(?:warning|note)\b.*(?:\n +.*)*", re.MULTILINE | re.IGNORECASE)
+
+
+@dataclass(frozen=True)
+class Fault:
+    kind: Kind
+    text: str
+
+
+@dataclass
+class Allowance:
+    """What a routine may cost an app. By default, that is nothing."""
+
+    restarts: dict[str, int] = field(default_factory=dict)
+    """How often each replica of a service may restart."""
+    any_request_fails: bool = False
+    """Otherwise only the requests that need a service with data may fail, and only if it was rightly restarted."""
+    writes_lost_since: float | None = None
+    warnings: list[str] = field(default_factory=list)
+    """A pattern for each warning or note that may be printed."""
+
+
+@dataclass(frozen=True)
+class Traffic:
+    """One visitor's requests during a routine."""
+
+    name: str
+    needs: Sequence[str]
+    visits: Sequence[Visit]
+
+    @property
+    def errors(self) -> list[str]:
+        return [visit.error for visit in self.visits if visit.error]
+
+
+@dataclass(frozen=True)
+class Cost:
+    allowance: Allowance
+    traffic: Sequence[Traffic] = ()
+    lost_writes: Mapping[str, float] = field(default_factory=dict)
+    """The time at which each lost record was acknowledged."""
+    restarts: Mapping[str, int] = field(default_factory=dict)
+    """For each service that restarted, the most restarts of one replica."""
+    warnings: Sequence[str] = ()
+    failed_steps: Sequence[str] = ()
+
+    @property
+    def outage(self) -> float:
+        return max((longest_outage(traffic.visits) for traffic in self.traffic), default=0)
+
+    @property
+    def needless_restarts(self) -> Counter[str]:
+        return Counter(self.restarts) - Counter(self.allowance.restarts)
+
+    def faults(self) -> Iterator[Fault]:
+        for step in self.failed_steps:
+            yield Fault("step", step)
+        for traffic in self.traffic:
+            if traffic.errors and not self._may_fail(traffic):
+                yield Fault(
+                    "requests", f"{len(traffic.errors)} {traffic.name} failed, first with {traffic.errors[0]}"
+                )
+        since = self.allowance.writes_lost_since
+        if lost := [record for record, at in self.lost_writes.items() if since is None or at < since]:
+            yield Fault("writes", f"{len(lost)} acknowledged writes are lost, first {lost[0]}")
+        for service in self.needless_restarts:
+            allowed = self.allowance.restarts.get(service, 0)
+            yield Fault("restarts", f"restarts of {service}: {self.restarts[service]} instead of {allowed}")
+        for warning in self._unexpected_warnings():
+            yield Fault("warning", warning)
+
+    def _may_fail(self, traffic: Traffic) -> bool:
+        rightly_restarted = self.restarts.keys() & self.allowance.restarts.keys()
+        return self.allowance.any_request_fails or not rightly_restarted.isdisjoint(traffic.needs)
+
+    def _unexpected_warnings(self) -> Iterator[str]:
+        unused = list(self.allowance.warnings)
+        for warning in self.warnings:
+            if pattern := next((pattern for pattern in unused if re.search(pattern, warning)), None):
+                unused.remove(pattern)
+            else:
+                yield warning
+
+
+@dataclass(frozen=True)
+class KnownFault:
+    """Marks a routine as an expected failure. It must then fail, and only with these kinds of fault."""
+
+    reason: str
+    kinds: Collection[Kind]
+
+
+def warnings_in(output: str) -> list[str]:
+    return [" ".join(warning.split()) for warning in _WARNING.findall(output)]
+
+
+def problems(costs: Mapping[str, Cost], known: KnownFault | None) -> list[str]:
+    """Return why a routine with these costs by app fails the run."""
+    faults = [(app, fault) for app, cost in costs.items() for fault in cost.faults()]
+    if known and not faults:
+        return [f"it passes, so remove its known fault: {known.reason}"]
+    return [f"{app}: {fault.text}" for app, fault in faults if not known or fault.kind not in known.kinds]

@@ -1,0 +1,112 @@
+"""Routines that protect the apps' data, and that need that protection."""
+
+from __future__ import annotations
+
+import time
+
+from tests.e2e.cluster import until
+from tests.routines import manual
+from tests.routines.lab import DEADLINE
+from tests.routines.playing import in_projects
+from tests.routines.servers import server_with_data
+from tests.routines.shells import Project, Team
+
+_ANONYMOUS_VOLUMES = {"blog": ("wordpress", "/var/www/html"), "shop": ("redis", "/data")}
+
+
+def crash_database(project: Project) -> None:
+    project.may_restart("db")
+    lab, service = project.lab, f"{project.app.name}_db"
+    state = lab.state()
+    (task,), (server,) = state.running(service), state.servers_of(service)
+    assert task.status.pid > 1
+    lab.machine(server).run("kill", "-9", str(task.status.pid))
+    until(
+        lambda: [new for new in lab.state().running(service) if new.id != task.id],
+        f"{service} restarts",
+        DEADLINE,
+    )
+
+
+def back_up(team: Team) -> None:
+    team.may_warn("on the manager's own disk")  # the lab's share is a bind mount
+    team.lab.laptop.write(team.directory / "restic.env", "RESTIC_PASSWORD=a long random password\n")
+    team.follow("Make a backup", {"/mnt/backups": str(team.lab.site.share)})
+    assert "not protected" not in team.run("pyswarm backup --status")
+
+
+def restore(project: Project) -> None:
+    app = project.app
+    project.may_restart("db")
+    project.allowed.writes_lost_since = time.time()
+    project.run("pyswarm volume backup data")
+    mistake = project.lab.browser.call(app.add_record())
+    project.follow("Restore a volume")
+    project.wait_for_answer(app.stored_records, "the database answers")
+    assert mistake not in project.stored_records()
+
+
+def name_anonymous_volume(project: Project) -> None:
+    service, path = _ANONYMOUS_VOLUMES[project.app.name]
+    project.may_restart(service)
+    project.may_warn("is copied into volume")
+    with project.app.editing() as file:
+        file["services"][service].setdefault("volumes", []).append(f"files:{path}")
+        file["volumes"]["files"] = None
+    project.deploy()
+
+
+def turn_on_failover(project: Project) -> None:
+    """One setting on each service's named volume, and one deploy, must be enough."""
+    app = project.app
+    setting = manual.setting("Replication and failover", "docs/guides/volumes.md")["volumes"]["data"]
+    setting["x-pyswarm"] |= {"every": "20s", "failover": "40s"}
+    del setting["x-pyswarm"]["before"]
+    with app.editing() as file:
+        file["volumes"] = dict.fromkeys(file["volumes"], setting)
+        project.may_warn(*(f"{name}.* cannot clone files" for name in file["volumes"]))
+    if project.attempt(project.deploy_command).code:
+        project.failed_steps.append("the deploy that turns on failover is refused")
+        _bind_settings_read_only(project)
+
+    names = {f"{app.name}_{name}" for name in app.compose_file()["volumes"]}
+
+    def has_replicas() -> bool:
+        return names <= {volume.spec.name for volume in project.lab.state().volumes if volume.copies}
+
+    until(has_replicas, f"{app.name}'s volumes have replicas", DEADLINE)
+
+
+def _bind_settings_read_only(project: Project) -> None:
+    with project.app.editing() as file:
+        for name, service in file["services"].items():
+            for position, mount in enumerate(service.get("volumes", ())):
+                if mount.startswith("./"):
+                    service["volumes"][position] = f"{mount}:ro"
+                    project.may_restart(name)
+    project.deploy()
+
+
+def lose_server(team: Team) -> None:
+    """A server dies. It comes back only after all apps work without it."""
+    lab = team.lab
+    server = server_with_data(lab)
+    node = lab.state().node(server)
+    team.may_restart_services_on(server)
+    team.may_fail_any_request()
+    for project in team.projects:
+        volumes = [volume for volume in lab.state().volumes if volume.spec.name.startswith(project.app.name)]
+        replicas = [copy for volume in volumes if volume.node_id == node.id for copy in volume.copies]
+        project.allowed.writes_lost_since = min((replica.at for replica in replicas), default=None)
+
+    def has_failed_over() -> bool:
+        state = lab.state()
+        return state.is_settled() and not any(
+            server in state.servers_of(service.spec.name) for service in state.services
+        )
+
+    lab.cut_power(server)
+    until(has_failed_over, f"all services have left {server}", DEADLINE)
+    in_projects(lambda project: project.wait_for_answer(project.app.add_record, "a write succeeds"))(team)
+    lab.power_on(server)
+    lab.wait_until_ready(server)

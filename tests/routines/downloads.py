@@ -1,0 +1,98 @@
+"""Prepares all that the lab would download: the apps' images, and the wheels of pyswarm's dependencies.
+
+They come from the package registries once, and stay under build/routines until their sources change."""
+
+from __future__ import annotations
+
+import hashlib
+import shutil
+import subprocess
+import sys
+import tempfile
+import tomllib
+from collections.abc import Callable, Iterable
+from functools import partial
+from pathlib import Path
+
+from tests.e2e.example_stacks import ROOT, STACKS, base_context
+
+CACHE = ROOT / "build" / "routines"
+_IMAGES = Path(__file__).with_name("images")
+_REQUIREMENTS = STACKS / "django/app/requirements.txt"
+_CONTEXTS = {
+    "chat:1": _IMAGES / "chat",
+    "debian-base:latest": _IMAGES / "python",
+    "mariadb:1": _IMAGES / "mariadb",
+    "postgres:1": STACKS / "django/postgres",
+    "redis:1": STACKS / "hits/redis",
+    "wordpress:1": _IMAGES / "wordpress",
+}
+_PYTHON = "/usr/bin/python3"
+"""The laptop, the servers and the images all have this machine's distribution, and thus this Python."""
+
+
+def wheels() -> Path:
+    """Return a directory with the wheels that build and run pyswarm."""
+    pyproject, constraints = ROOT / "pyproject.toml", ROOT / "constraints.txt"
+    project = tomllib.loads(pyproject.read_text())
+    requirements = [*project["build-system"]["requires"], *project["project"]["dependencies"]]
+
+    def download(directory: Path) -> None:
+        _download_wheels(directory, "--constraint", constraints, *requirements)
+
+    return _cached("wheels", [pyproject, constraints], download)
+
+
+def image(reference: str) -> Path:
+    """Return a directory with the image's `manifest.json`, and its blobs under their SHA-256 digests."""
+    context = _CONTEXTS[reference]
+    sources = [*context.iterdir(), _REQUIREMENTS, ROOT / "examples/base/rootfs.sh"]
+    return _cached(context.name, sources, partial(_build, context))
+
+
+def _cached(name: str, sources: Iterable[Path], create: Callable[[Path], None]) -> Path:
+    digest = hashlib.sha256(b"".join(path.read_bytes() for path in sorted(sources)))
+    target = CACHE / f"{name}-{digest.hexdigest()[:12]}"
+    if not target.exists():
+        print(f"preparing {target.relative_to(ROOT)}", flush=True)
+        CACHE.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
+            unfinished = Path(scratch, name)
+            create(unfinished)
+            unfinished.rename(target)
+    return target
+
+
+def _build(sources: Path, target: Path) -> None:
+    context = Path(shutil.copytree(sources, target.with_name("context")))
+    if (context / "package.json").exists():
+        _call("npm", "install", "--prefix", context, "--ignore-scripts", "--no-audit", "--no-fund")
+    if sources == _IMAGES / "python":
+        _download_wheels(context / "wheels", "--requirement", _REQUIREMENTS)
+
+    # A mount namespace keeps buildah's mounts off this machine.
+    buildah = ("unshare", "--mount", "buildah", "--storage-driver=overlay")
+    buildah += (f"--root={CACHE}/buildah", f"--runroot={CACHE}/buildah-run")
+    build = (*buildah, "build", "--isolation=chroot", "--pull-never", "--format=docker")
+    if "localhost/debian-base" not in _call(*buildah, "images"):
+        _call(*build, "--tag", "debian-base", base_context())
+    _call(*build, "--tag", sources.name, context)
+    _call(
+        *buildah,
+        "push",
+        "--disable-compression=false",
+        "--compression-level=1",
+        sources.name,
+        f"dir:{target}",
+    )
+    _call(*buildah, "rmi", sources.name)
+
+
+def _download_wheels(directory: Path, *requirements: str | Path) -> None:
+    _call(sys.executable, "-m", "pip", "--python", _PYTHON, "wheel", "--wheel-dir", directory, *requirements)
+
+
+def _call(*command: str | Path) -> str:
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, f"{command}:\n{done.stdout[-3000:]}{done.stderr[-3000:]}"
+    return done.stdout

@@ -1,0 +1,134 @@
+"""Routines that change an app: by a deploy, a commit or a new image."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from pyswarm.objects import StackRevision
+from tests.e2e.cluster import until
+from tests.routines import manual, registry
+from tests.routines.lab import DEADLINE
+from tests.routines.shells import Project
+
+GIT_GUIDE = "docs/guides/git.md"
+
+
+def deploy_unchanged(project: Project) -> None:
+    assert "up to date" in project.deploy()
+
+
+def change_setting(project: Project) -> None:
+    project.may_restart(*project.app.own_services)
+    expected = {"greeting": "Hello"}
+    if project.app.name == "blog":
+        project.app.write("uploads.ini", "upload_max_filesize = 128M\n")
+        expected["upload_limit"] = "128M"
+    project.follow("Set an environment variable")
+    assert expected.items() <= project.about().items()
+
+
+def deploy_new_version(project: Project) -> None:
+    project.may_restart(*project.app.own_services)
+    version = project.app.prepare_release()
+    project.deploy()
+    _check_version(project, version)
+
+
+def roll_back_bad_release(project: Project) -> None:
+    # The broken version may start several times before the deploy gives up.
+    project.may_restart(*project.app.own_services, times=10)
+    good_version = project.about()["version"]
+    project.run("cp -a . ../good")
+    project.app.prepare_release(broken=True)
+    output = project.attempt(project.deploy_command)
+    assert output.code == 1 and "oops" in output.text, "the deploy fails with the app's own error"
+    history, _ = project.follow("Roll back a deploy (undo, rollback)")
+    assert "failed" in history
+    assert project.about()["version"] == good_version
+    project.run("cp -a ../good/. . && rm -r ../good")
+
+
+def restart_and_scale(project: Project) -> None:
+    project.may_restart("web")
+    service = f"{project.app.name}_web"
+    before = {task.id for task in project.lab.state().running(service)}
+    project.follow("Restart or scale a service", {"web=2": "web=3"})
+    after = {task.id for task in project.lab.state().running(service)}
+    assert len(after) == 3 and before.isdisjoint(after)
+    _, scale_back = project.commands("Restart or scale a service")
+    project.run(scale_back)
+
+
+def follow_image(project: Project) -> None:
+    app = project.app
+    project.may_restart(app.web)
+    setting = manual.setting("Following an image's tag", GIT_GUIDE)["services"]["web"]["x-pyswarm"]
+    setting["auto_update"]["every"] = "10s"
+    with app.editing() as file:
+        file["services"][app.web]["x-pyswarm"] |= setting
+    project.deploy()
+    version = _move_tag(project, app.web)
+    _wait_for_revision(project, lambda revision: revision.trigger == "image")
+    _check_version(project, version)
+
+
+def connect_repository(project: Project) -> None:
+    if project.app.name == "shop":  # the sandbox builds its image anew
+        project.may_restart(*project.app.own_services)
+    url = project.lab.laptop.create_repository(project.directory)
+    names = {"https://git.example.com/shop.git": url, "--path deploy": "--poll 10s"}
+    project.follow("Following a repository", names, GIT_GUIDE)
+
+
+def commit_new_version(project: Project) -> None:
+    project.may_restart(*project.app.own_services)
+    version = project.app.prepare_release()
+    _push_and_wait(project, f"Release version {version}")
+    _check_version(project, version)
+
+
+def commit_readme(project: Project) -> None:
+    """The database's tag has moved meanwhile, but nobody has asked for that image."""
+    _move_tag(project, "db")
+    project.app.write("README.md", "Push to deploy.\n")
+    _push_and_wait(project, "Add a README")
+
+
+def disconnect_repository(project: Project) -> None:
+    project.run(f"pyswarm stack git disconnect {project.app.name}")
+
+
+def update_database(project: Project) -> None:
+    project.may_restart("db")
+    if project.app.name == "shop":  # after deploys from git, its image is built outside the sandbox again
+        project.may_restart(*project.app.own_services)
+    version = _move_tag(project, "db")
+    project.deploy()
+    assert project.run("pyswarm exec db cat /app/VERSION").strip() == version
+
+
+def _move_tag(project: Project, service: str) -> str:
+    """Publish a new version under the tag that the service uses, and return its number."""
+    version = project.app.next_version()
+    name, tag = project.app.compose_file()["services"][service]["image"].split(":")
+    registry.push_release(name, tag, {"app/VERSION": f"{version}\n"})
+    return version
+
+
+def _push_and_wait(project: Project, message: str) -> None:
+    commit = project.lab.laptop.push(project.directory, message)
+    _wait_for_revision(project, lambda revision: commit in (revision.commit, revision.live_commit))
+
+
+def _wait_for_revision(project: Project, is_awaited: Callable[[StackRevision], bool]) -> None:
+    def has_succeeded() -> bool:
+        revision = project.lab.state().newest_revision(project.app.name)
+        return is_awaited(revision) and revision.state == "succeeded"
+
+    until(has_succeeded, f"{project.app.name} deploys by itself", DEADLINE)
+
+
+def _check_version(project: Project, version: str) -> None:
+    assert project.about()["version"] == version
+    if project.app.name == "shop":
+        assert f"migration-{version}" in project.stored_records()

@@ -1,0 +1,63 @@
+"""Formats the results of a run."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from tests.routines.playing import Result
+
+_HEADER = (
+    "ROUTINE",
+    "TOOK",
+    "APP",
+    "FAILED PAGES",
+    "FAILED WRITES",
+    "LONGEST OUTAGE",
+    "LOST WRITES",
+    "NEEDLESS RESTARTS",
+    "WARNINGS",
+)
+
+
+def table(results: Sequence[Result]) -> str:
+    rows = [_HEADER, *(row for result in results for row in _rows(result))]
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+
+
+def _rows(result: Result) -> Iterator[tuple[str, ...]]:
+    routine = (result.routine.name, f"{result.seconds:.0f} s")
+    for app, cost in result.costs.items():
+        if cost.traffic:
+            failed = [f"{len(traffic.errors)} of {len(traffic.visits)}" for traffic in cost.traffic]
+            visitors = [*failed, f"{cost.outage:.1f} s", str(len(cost.lost_writes))]
+        elif cost.warnings or any(routine):
+            visitors = ["-"] * 4
+        else:
+            continue
+        yield (*routine, app, *visitors, str(cost.needless_restarts.total()), str(len(cost.warnings)))
+        routine = ("", "")
+
+
+def details(result: Result) -> Iterator[str]:
+    """Yield the warnings that the routine printed, and its faults."""
+    name, known = result.routine.name, result.routine.known_fault
+    for app, cost in result.costs.items():
+        for warning in cost.warnings:
+            yield f"{name}, {app}: {warning}"
+    if known and not result.problems:
+        yield f"EXPECTED FAILURE {name}: {known.reason}"
+        for app, cost in result.costs.items():
+            yield from (f"  {app}: {fault.text}" for fault in cost.faults())
+    for problem in result.problems:
+        yield f"FAILED {name}: {problem}"
+
+
+def summary(results: Sequence[Result], not_run: int) -> str:
+    good = [result for result in results if not result.problems]
+    expected = sum(1 for result in good if result.routine.known_fault)
+    minutes = sum(result.seconds for result in results) / 60
+    return (
+        f"Routines: {len(good) - expected} passed, {expected} failed as expected, "
+        f"{len(results) - len(good)} failed, {not_run} not run, in {minutes:.1f} minutes"
+    )

@@ -1,0 +1,71 @@
+"""The rules by which `make routines` judges a routine, and its ties to the manual."""
+
+import re
+
+import pytest
+
+from tests.e2e.example_stacks import ROOT
+from tests.routines import manual
+from tests.routines.catalog import ROUTINES, select
+from tests.routines.costs import Allowance, Cost, KnownFault, Traffic, problems, warnings_in
+from tests.routines.visitors import Visit, longest_outage
+
+FAILED_PAGE = [Traffic("pages", (), [Visit(0, 1, "503")])]
+FAILED_WRITE = [Traffic("writes", ("db",), [Visit(0, 1, "500")])]
+DATABASE_MAY_RESTART = Allowance(restarts={"db": 1})
+
+
+@pytest.mark.parametrize(
+    ("cost", "kinds"),
+    [
+        (Cost(DATABASE_MAY_RESTART, FAILED_WRITE, restarts={"db": 1}), []),
+        (Cost(DATABASE_MAY_RESTART, FAILED_PAGE, restarts={"db": 1}), ["requests"]),
+        (Cost(DATABASE_MAY_RESTART, FAILED_WRITE), ["requests"]),
+        (Cost(DATABASE_MAY_RESTART, restarts={"db": 2}), ["restarts"]),
+        (Cost(Allowance(), FAILED_WRITE, restarts={"db": 1}), ["requests", "restarts"]),
+        (Cost(Allowance(any_request_fails=True), FAILED_PAGE, {"record": 5}), ["writes"]),
+        (Cost(Allowance(writes_lost_since=4), lost_writes={"record": 5}), []),
+        (Cost(Allowance(writes_lost_since=6), lost_writes={"record": 5}), ["writes"]),
+        (Cost(Allowance(warnings=["disk"]), warnings=["warning: disk"]), []),
+        (Cost(Allowance(warnings=["disk"]), warnings=["warning: disk"] * 2), ["warning"]),
+    ],
+)
+def test_a_cost_beyond_the_allowance_is_a_fault(cost, kinds):
+    assert [fault.kind for fault in cost.faults()] == kinds
+
+
+def test_a_known_fault_must_occur_and_excuses_no_other():
+    known = KnownFault("it restarts", ["restarts"])
+    assert problems({"shop": Cost(Allowance(), restarts={"db": 1})}, known) == []
+    (passes,) = problems({"shop": Cost(Allowance())}, known)
+    assert "remove its known fault" in passes
+    (loses,) = problems({"shop": Cost(Allowance(), lost_writes={"record": 5}, restarts={"db": 1})}, known)
+    assert "writes are lost" in loses
+
+
+def test_an_outage_lasts_from_the_first_unanswered_request_to_the_next_answer():
+    assert longest_outage([Visit(0, 1, None), Visit(2, 3, "503"), Visit(4, 7, None), Visit(8, 9, None)]) == 5
+    assert longest_outage([Visit(0, 8, None), Visit(9, 10, None)]) == 8
+
+
+def test_warnings_and_notes_are_found_with_their_further_lines():
+    output = "Updating web\nwarning: the disk\n  is full\nnote: one more\nshop is deployed\n"
+    assert warnings_in(output) == ["warning: the disk is full", "note: one more"]
+
+
+def test_a_routine_runs_alone_with_those_that_it_needs():
+    names = [routine.name for routine in select(["restore"])]
+    assert names == ["set-up", "deploy", "use", "domain", "backup", "restore"]
+
+
+def test_names_are_replaced_once_and_as_whole_words():
+    names = {"shop": "web", "web": "php"}
+    assert manual.with_names("cp shop_web:/shops .", names) == "cp web_php:/shops ."
+
+
+def test_the_manual_states_the_cost_of_each_routine():
+    table = (ROOT / "docs/reference/routines.md").read_text()
+    last_cells = re.findall(r"\| ([^|]+) \|$", table, re.MULTILINE)
+    assert sorted(re.findall(r"`(.+?)`", " ".join(last_cells))) == sorted(
+        routine.name for routine in ROUTINES
+    )
