@@ -13,6 +13,7 @@ from pyswarm.backups.volume_rules import (
     backup_settings,
     exclusion,
 )
+from pyswarm.changed_files import holds_unchanged_file
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Conflict
 from pyswarm.objects import Volume
@@ -55,6 +56,8 @@ async def left_out_warnings(client: Client) -> list[str]:
     users = users_by_volume([service.spec for service in await client.services()])
 
     def kind_of(volume: Volume) -> Exclusion | None:
+        if holds_unchanged_file(volume):  # the state's backup has the project's files
+            return None
         volume = as_used_by(volume, users.get(volume.spec.name, ()))
         return exclusion(volume) if backup_settings(volume, cluster) is None else None
 

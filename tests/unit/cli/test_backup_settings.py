@@ -1,5 +1,6 @@
 """The destination of the cluster's automatic backups."""
 
+from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.objects import Cluster, Secret, Service, Volume
 from pyswarm.specs import (
     BackupSpec,
@@ -29,7 +30,7 @@ def test_a_destination_is_checked_and_holds_its_secret(tmp_path):
         swarm("secret", "rm", "restic")
 
 
-def test_backup_now_names_the_volume_of_a_global_service(tmp_path, monkeypatch):
+def test_backup_now_names_the_volume_of_a_global_service_but_no_unchanged_file(tmp_path, monkeypatch):
     monkeypatch.setattr(
         "pyswarm.operations.backups.on_request.pending_images", lambda *_: ()
     )  # no image worker runs here
@@ -39,6 +40,7 @@ def test_backup_now_names_the_volume_of_a_global_service(tmp_path, monkeypatch):
         Cluster(id="cluster", spec=settings),
         Service(id="s", spec=ServiceSpec(name="agent", mode=ServiceMode(kind="global"), task=task)),
         Volume(id="v", spec=VolumeSpec(name="logs")),
+        Volume(id="f", spec=VolumeSpec(name="redis.conf", per_node=True, labels={UNTIL_CHANGED_LABEL: ""})),
     ]
     with CliManager(tmp_path, objects=objects) as swarm:
-        assert "each node has its own data: logs" in swarm("backup", "--now").stderr
+        assert "each node has its own data: logs\n" in swarm("backup", "--now").stderr
