@@ -12,12 +12,13 @@ import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict
+from importlib.metadata import PackageNotFoundError
 from pathlib import Path
 from typing import Any
 
 from node_agent.threads import entered, in_thread
 from pyswarm.clock import SystemClock
-from pyswarm.errors import Conflict, Invalid
+from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.host import durable
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.self_update import installing, packing, standalone
@@ -44,7 +45,11 @@ class Upgrades:
         upgrade = asdict(self._progress())
         with suppress(OSError):
             upgrade["since"] = (self._directory / "progress.json").stat().st_mtime
-        return {**asdict(packing.installed()), "upgrade": upgrade}
+        try:
+            installed = packing.installed()
+        except PackageNotFoundError:  # pip removes the old version before it installs the new one
+            raise Unavailable("this node is installing another version of pyswarm: try again") from None
+        return {**asdict(installed), "upgrade": upgrade}
 
     def _progress(self) -> installing.Progress:
         """Return the installer's progress. An installer that was killed, for example by a reboot, counts as failed."""

@@ -16,7 +16,7 @@ from node_agent.volumes.copies import mark_generation, stored_data
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import ConfirmUpgrade
 from pyswarm.clock import SystemClock
-from pyswarm.errors import Conflict, Locked
+from pyswarm.errors import Conflict, Locked, Unavailable
 from pyswarm.objects import Generation, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, Task
 from pyswarm.operations.events import ignore
 from pyswarm.operations.upgrades.packages import Packages
@@ -101,6 +101,13 @@ def test_a_node_takes_no_package_while_it_installs(tmp_path: Path, monkeypatch: 
     monkeypatch.setattr(installing, "holder", lambda lock: 1)
     with pytest.raises(Conflict, match="already being upgraded"):
         asyncio.run(Upgrades(SimpleNamespace(state=tmp_path)).receive_package("a.whl", "", upload()))
+
+
+def test_a_node_is_unavailable_between_the_old_package_and_the_new(tmp_path, monkeypatch) -> None:
+    upgrades = Upgrades(SimpleNamespace(state=tmp_path))
+    with monkeypatch.context() as patch, pytest.raises(Unavailable, match="installing another version"):
+        patch.setattr("sys.path", [])
+        upgrades.describe()
 
 
 def test_a_late_confirmation_is_no_success() -> None:
