@@ -66,8 +66,15 @@ class SystemdMachine:
             return
         with contextlib.suppress(ProcessLookupError):
             os.kill(self._init() or self._unshare.pid, signal.SIGKILL)
-        self._unshare.wait(DEADLINE)
+        until(self._thaw_and_check_exit, "the machine's processes are gone")
         self._unshare = None
+
+    def _thaw_and_check_exit(self) -> bool:
+        """With cgroup v1, a container that is frozen for a snapshot does not die."""
+        for state in Path("/sys/fs/cgroup/freezer", self._group).rglob("freezer.state"):
+            with contextlib.suppress(OSError):
+                state.write_text("THAWED")
+        return self._unshare.poll() is not None
 
     def shut_down(self) -> None:
         """Shut the machine down cleanly, and wait until it is off."""

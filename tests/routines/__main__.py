@@ -39,12 +39,8 @@ def main(names: tuple[str, ...], apps: tuple[str, ...], servers: int, managers: 
                 print(f"FAILED: {problem}", flush=True)
             if result.error:
                 break
+        report.show(results, not_run=len(routines) - len(results))
 
-    print(f"\n{report.table(results)}\n")
-    for result in results:
-        for line in report.details(result):
-            print(line)
-    print(report.summary(results, not_run=len(routines) - len(results)))
     if any(result.problems for result in results):
         sys.exit(f"The servers' logs are in {LOGS}")
 

@@ -44,7 +44,13 @@ ROUTINES = (
     Routine("power-cut", servers.cut_all_power),
     Routine("backup", data.back_up),
     Routine("restore", in_projects(data.restore), needs=["backup"]),
-    Routine("upgrade", servers.upgrade_pyswarm),
+    Routine(
+        "upgrade",
+        servers.upgrade_pyswarm,
+        known_fault=KnownFault(
+            "containers cannot look up names while their agent restarts", ["step", "requests"]
+        ),
+    ),
     Routine("volume-move", servers.move_volume),
     Routine(
         "reboot",
@@ -69,8 +75,9 @@ ROUTINES = (
             "a file that is bound without `:ro` needs its own setting", ["step", "warning"]
         ),
     ),
-    Routine("dead-server", data.lose_server, needs=["volume-move", "failover-setting"]),
     Routine("bigger-server", servers.move_to_bigger_server),
+    Routine("move-with-replica", servers.move_volume, needs=["failover-setting"]),
+    Routine("dead-server", data.lose_server, needs=["move-with-replica"]),
     Routine("remove", in_projects(daily_work.remove)),
     Routine("uninstall", servers.uninstall, needs=["remove"]),
 )

@@ -68,11 +68,20 @@ def turn_on_failover(project: Project) -> None:
     if project.attempt(project.deploy_command).code:
         project.failed_steps.append("the deploy that turns on failover is refused")
         _bind_settings_read_only(project)
+    _wait_for_replicas(project)
 
+
+def _wait_for_replicas(project: Project) -> None:
+    app = project.app
     names = {f"{app.name}_{name}" for name in app.compose_file()["volumes"]}
 
     def has_replicas() -> bool:
-        return names <= {volume.spec.name for volume in project.lab.state().volumes if volume.copies}
+        state = project.lab.state()
+        nodes = {node.id for node in state.nodes}
+        replicated = (
+            volume for volume in state.volumes if any(copy.node_id in nodes for copy in volume.copies)
+        )
+        return names <= {volume.spec.name for volume in replicated}
 
     until(has_replicas, f"{app.name}'s volumes have replicas", DEADLINE)
 
@@ -90,6 +99,7 @@ def _bind_settings_read_only(project: Project) -> None:
 def lose_server(team: Team) -> None:
     """A server dies. It comes back only after all apps work without it."""
     lab = team.lab
+    in_projects(_wait_for_replicas)(team)
     server = server_with_data(lab)
     node = lab.state().node(server)
     team.may_restart_services_on(server)

@@ -1,4 +1,4 @@
-"""Formats the results of a run."""
+"""Prints the results of a run."""
 
 from __future__ import annotations
 
@@ -19,7 +19,15 @@ _HEADER = (
 )
 
 
-def table(results: Sequence[Result]) -> str:
+def show(results: Sequence[Result], not_run: int) -> None:
+    print(f"\n{_table(results)}\n")
+    for result in results:
+        for line in _details(result):
+            print(line)
+    print(_summary(results, not_run), flush=True)
+
+
+def _table(results: Sequence[Result]) -> str:
     rows = [_HEADER, *(row for result in results for row in _rows(result))]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
@@ -39,7 +47,7 @@ def _rows(result: Result) -> Iterator[tuple[str, ...]]:
         routine = ("", "")
 
 
-def details(result: Result) -> Iterator[str]:
+def _details(result: Result) -> Iterator[str]:
     """Yield the warnings that the routine printed, and its faults."""
     name, known = result.routine.name, result.routine.known_fault
     for app, cost in result.costs.items():
@@ -53,7 +61,7 @@ def details(result: Result) -> Iterator[str]:
         yield f"FAILED {name}: {problem}"
 
 
-def summary(results: Sequence[Result], not_run: int) -> str:
+def _summary(results: Sequence[Result], not_run: int) -> str:
     good = [result for result in results if not result.problems]
     expected = sum(1 for result in good if result.routine.known_fault)
     minutes = sum(result.seconds for result in results) / 60

@@ -9,6 +9,7 @@ from pyswarm import __version__
 from tests.e2e.cluster import until
 from tests.routines import registry
 from tests.routines.lab import DEADLINE, Lab
+from tests.routines.lookups import looking_up
 from tests.routines.shells import Team
 
 
@@ -132,7 +133,12 @@ def upgrade_pyswarm(team: Team) -> None:
         "Upgrading the whole cluster", page="docs/guides/upgrades.md"
     )
     team.run(client)
-    team.run(cluster)
+    app = lab.apps[0]
+    with looking_up(lab, "db", from_service=f"{app.name}_{app.web}") as lookups:
+        team.run(cluster)
+    assert lookups.answered
+    if lost := lookups.sent - lookups.answered:
+        team.failed_steps.append(f"{lost} of {lookups.sent} name lookups got no answer")
     assert {node.description.engine_version for node in lab.state().nodes} == {version}
     for server in lab.servers:
         assert lab.machine(server).run("find", "/opt/pyswarm/", "-name", "new_dependency.py")
@@ -146,6 +152,7 @@ def move_to_bigger_server(team: Team) -> None:
     team.may_restart_services_on(old)
     team.may_warn(f"{old} is unavailable")
     promote, drain, leave, remove = team.commands("Move to a bigger server", {"server1": old, "server2": new})
+    team.run("pyswarm volume prune --all --force")  # unused volumes, such as kept ones, would stay behind
     team.run(promote)
     team.run(drain)
     lab.servers.remove(old)
