@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from tests.routines.playing import Result
+from tests.routines.playing import SERVERS, Result
 
 _HEADER = (
     "ROUTINE",
@@ -39,7 +39,7 @@ def _rows(result: Result) -> Iterator[tuple[str, ...]]:
         if cost.traffic:
             failed = [f"{len(traffic.errors)} of {len(traffic.visits)}" for traffic in cost.traffic]
             visitors = [*failed, f"{cost.outage:.1f} s", str(len(cost.lost_writes))]
-        elif cost.warnings or any(routine):
+        elif cost.warnings or app != SERVERS:
             visitors = ["-"] * 4
         else:
             continue

@@ -10,7 +10,7 @@ from tests.e2e.cluster import until
 from tests.routines import registry
 from tests.routines.lab import DEADLINE, Lab
 from tests.routines.lookups import looking_up
-from tests.routines.shells import Team
+from tests.routines.shells import OTHER_MANAGER, Team
 
 
 def set_up(team: Team) -> None:
@@ -102,6 +102,7 @@ def reboot_without_drain(team: Team) -> None:
 
 
 def _reboot(team: Team, server: str, command: str) -> None:
+    team.may_warn(OTHER_MANAGER)
     assert team.attempt(command).code in (0, 255)  # 255 if the server closes the connection first
     team.lab.machine(server).wait_until_off()
     team.lab.power_on(server)
@@ -133,6 +134,7 @@ def upgrade_pyswarm(team: Team) -> None:
         "Upgrading the whole cluster", page="docs/guides/upgrades.md"
     )
     team.run(client)
+    team.may_warn(*(f"{manager} {OTHER_MANAGER}" for manager in lab.managers))
     app = lab.apps[0]
     with looking_up(lab, "db", from_service=f"{app.name}_{app.web}") as lookups:
         team.run(cluster)
@@ -150,7 +152,7 @@ def move_to_bigger_server(team: Team) -> None:
     old, new = lab.managers[0], f"server{len(lab.site.servers)}"
     _add(team, new)
     team.may_restart_services_on(old)
-    team.may_warn(f"{old} is unavailable")
+    team.may_warn(OTHER_MANAGER)
     promote, drain, leave, remove = team.commands("Move to a bigger server", {"server1": old, "server2": new})
     team.run("pyswarm volume prune --all --force")  # unused volumes, such as kept ones, would stay behind
     team.run(promote)

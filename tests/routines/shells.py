@@ -14,6 +14,8 @@ from tests.routines.lab import DEADLINE, Lab
 from tests.routines.laptop import Output, Terminal
 from tests.routines.visitors import FAILURES
 
+OTHER_MANAGER = "is unavailable; used"
+
 
 class Shell:
     """A shell in the laptop's home directory, for the length of one routine. It notes the warnings that it shows."""
@@ -27,6 +29,8 @@ class Shell:
         self.failed_steps: list[str] = []
         self.sections: set[str] = set()
         """The headings of the manual that were used."""
+        if lab.manager_count > 1:  # the client turns to another manager if its own has just restarted
+            self.may_warn(OTHER_MANAGER, "which built the running images")
 
     def commands(self, heading: str, names: Mapping[str, str] = {}, page: str = manual.HOW_DO_I) -> list[str]:
         """Return the commands of a section of the manual, with `names` in place of the example's."""
