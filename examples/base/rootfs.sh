@@ -25,6 +25,10 @@ path-exclude=/usr/share/doc/*
 path-exclude=/usr/share/man/*
 path-exclude=/usr/share/locale/*
 CONFIG
+# A package mirror may use a private CA. Installing ca-certificates in an image then trusts those of this machine.
+if [ -d /usr/local/share/ca-certificates ]; then
+    cp -rL /usr/local/share/ca-certificates "$work/rootfs/usr/local/share/"
+fi
 rm -rf "$work"/rootfs/var/cache/apt/archives/*.deb "$work"/rootfs/usr/share/doc "$work"/rootfs/usr/share/man \
     "$work"/rootfs/usr/share/locale
 tar -C "$work/rootfs" --numeric-owner -cf "$target/rootfs.tar.new" .
