@@ -83,7 +83,8 @@ def test_an_images_volume_survives_an_upgrade_and_a_restore(swarm, tmp_path):
 
     crash(swarm.running("shop_db")[0])
     check(swarm.wait_running("shop_db", 1)[0])
-    assert "keep_anonymous_volumes: false" in deploy(2)
+    assert "keep_anonymous_volumes: false" not in deploy(2), "its cause is not new"
+    assert "keep_anonymous_volumes" in swarm.run_cli("why", "shop").stdout
     assert ids.isdisjoint(task.id for task in tasks())
     crash(swarm.running("shop_each")[0])
     for task in writers():
