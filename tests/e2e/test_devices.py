@@ -12,7 +12,7 @@ import pytest
 
 from tests.e2e.cluster import Cluster, busybox_context, until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.extended]
 
 DESCRIPTION = {
     "cdiVersion": "0.6.0",
