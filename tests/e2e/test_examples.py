@@ -63,7 +63,8 @@ def test_example(stage: Cluster, name: str, monkeypatch: pytest.MonkeyPatch) -> 
         stage.cli("stack", "rm", name)
     assert names(stage) == before
     made = set(stage.cli("volume", "ls", "-q").split()) - volumes
-    assert all(volume.startswith(f"{name}_") for volume in made)
+    of_stack = f"label=com.docker.stack.namespace={name}"
+    assert made == set(stage.cli("volume", "ls", "-q", "--filter", of_stack).split())
     if made:
         stage.cli("volume", "rm", *sorted(made))
     until(lambda: left(stage, machine) == {}, f"nothing of {name} is left on the machine")
