@@ -15,15 +15,7 @@ from manager import query
 from manager.control.manager_info import ManagerInfo
 from manager.raft.liveness import ProbeResult, probe
 from manager.store import NOT_LEADING, Deposed
-from pyswarm.api import (
-    GetRequest,
-    InfoResponse,
-    ListRequest,
-    NodeCommand,
-    RotateRequest,
-    UnlockKeyRequest,
-    methods,
-)
+from pyswarm.api import GetRequest, InfoResponse, ListRequest, NodeCommand
 from pyswarm.api.methods import AnyMethod, Duplex, RequestT, ResponseT, ServerStream, Unary
 from pyswarm.concurrency import Background, run_concurrently, until_cut, until_first, within
 from pyswarm.errors import Outage, Unavailable
@@ -45,37 +37,6 @@ FORWARD_TIMEOUT = 300.0
 FORWARDED_SERVICES = frozenset({"CA", "Raft"})
 """The gRPC services whose calls from nodes are forwarded to the leader, with the caller's identity, instead of being
 redirected."""
-READS = frozenset(
-    {
-        methods.INFO,
-        methods.LIST,
-        methods.GET,
-        methods.REVISIONS,
-        methods.GET_REVISION,
-        methods.GET_RELEASE_LOG,
-        methods.STATS,
-        methods.PATHS,
-        methods.FAILURES,
-        methods.PAST_USAGE,
-        methods.USERS,
-        methods.VISIT,
-        methods.BEGIN_SSO,
-        methods.BUILDS,
-        methods.GIT_SOURCES,
-        methods.VARIABLES,
-        methods.CHECK_VARIABLES,
-        methods.CHECK_RESTORE,
-        methods.PREVIEWS,
-        methods.CHANNELS,
-        methods.DOMAINS,
-        methods.DNS,
-        methods.GET_ROOT_CA,
-        methods.UPLOAD_BUNDLE,
-    }
-)
-"""Read-only or idempotent methods, which are retried on the next leader if the current one is lost."""
-READ_ONLY_REQUESTS = (RotateRequest(), UnlockKeyRequest())
-"""Read-only requests to methods that can also write."""
 
 
 class _LeaderChanged(Outage):
@@ -203,13 +164,13 @@ class LeaderProxy:
                 return self._with_own_info(await self._forward(method, self._resolve_self(request), peer))
             except Unavailable as error:
                 leader_changed = isinstance(error, _LeaderChanged | Deposed)
-                if leader_changed and _is_read_only(method, request) and not peer.forwarded:
+                if leader_changed and method.may_repeat(request) and not peer.forwarded:
                     await self._wait_unregistered(handler)
                 elif leader_changed or handler is not None:
                     raise self._with_etcd_failure(error) from None
                 elif await asyncio.to_thread(probe, address or "") is ProbeResult.ANSWERED:
                     raise
-                elif not _is_read_only(method, request) or not await within(ELECTION_WAIT, moved.wait()):
+                elif not method.may_repeat(request) or not await within(ELECTION_WAIT, moved.wait()):
                     raise Outage(
                         f"the last leader, manager {address}, is unreachable ({error}): {self._explain_no_leader()}"
                     ) from None
@@ -305,10 +266,6 @@ class LeaderProxy:
             state_dir=info.state_dir,
             run_dir=info.run_dir,
         )
-
-
-def _is_read_only(method: AnyMethod, request: object) -> bool:
-    return method in READS or request in READ_ONLY_REQUESTS
 
 
 def forwardable(method: AnyMethod) -> bool:

@@ -1,10 +1,9 @@
-"""Role-based access control (RBAC): the roles, the role that each control API method needs, and what a change may
-touch. Does no I/O.
+"""Role-based access control (RBAC): a caller's roles, and what a change may touch. Does no I/O.
 
 These callers are unrestricted administrators: users of the local socket, clients whose certificate names no user, and
 other managers. A registered user is checked in three ways, always on the leader:
 
-- `REQUIRED_ROLES` gives the role for each method, and `manager.auth.command_permissions` for each node command.
+- `pyswarm.api.methods` gives the role for each method, and `manager.auth.command_permissions` for each node command.
 - Reads are filtered by `sees`: a role for one stack shows only that stack's objects.
 - Writes are checked inside their transaction, by looking at the objects that they changed. The user must be an operator
   of each object's stack, both before and after the change, and a service may use only objects that its stack owns or
@@ -14,7 +13,7 @@ from __future__ import annotations
 
 import hashlib
 import hmac
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
 from manager.auth import counts, previews, privileges, quotas, reserved_hosts, reserved_secrets
@@ -23,7 +22,7 @@ from manager.changes.desired import DEFAULT_NETWORK
 from manager.changes.domains import new_host_proxy_ports
 from manager.orchestrator.volume_replication import meant_for_backups
 from manager.state import Changed, View, named_volumes
-from pyswarm.api import DeployRequest, methods
+from pyswarm.api import DeployRequest
 from pyswarm.docker.labels import LENT_TO
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import (
@@ -51,82 +50,6 @@ from pyswarm.transport.rpc import Peer
 from pyswarm.validation.domains import hosts_overlap
 from pyswarm.validation.lan_networks import lan_of
 from pyswarm.workloads import RUN, workload_of
-
-REQUIRED_ROLES: Mapping[methods.AnyMethod, PersonRole] = {
-    methods.INFO: "viewer",
-    methods.LIST: "viewer",
-    methods.GET: "viewer",
-    methods.EVENTS: "viewer",
-    methods.LOGS: "viewer",
-    methods.STATS: "viewer",
-    methods.FAILURES: "viewer",
-    methods.PAST_USAGE: "viewer",
-    methods.FIGURES: "viewer",
-    methods.REVISIONS: "viewer",
-    methods.GET_REVISION: "viewer",  # its files need the operator role
-    methods.GET_RELEASE_LOG: "operator",
-    methods.COMMAND: "viewer",  # plus the role that the verb needs
-    methods.ISSUE_CLIENT: "viewer",  # only for the caller
-    methods.SET_PASSWORD: "viewer",  # only the caller's own password
-    methods.SIGN_OUT: "viewer",
-    methods.RENEW_SESSION: "viewer",
-    methods.PATHS: "viewer",
-    methods.DOMAINS: "viewer",
-    methods.DOMAIN_CA: "viewer",
-    methods.RENEW_CERTIFICATE: "operator",
-    methods.DNS: "viewer",
-    methods.SET_UP_DNS: "admin",
-    methods.TAKE_OVER_DNS_NAME: "admin",
-    methods.CREATE: "operator",
-    methods.UPDATE: "operator",
-    methods.REMOVE: "operator",
-    methods.DEPLOY: "operator",
-    methods.UPLOAD_BUNDLE: "operator",
-    methods.REMOVE_STACK: "operator",
-    methods.ROLLBACK_STACK: "operator",
-    methods.CANCEL_RELEASE: "operator",
-    methods.ABANDON_DEPLOY: "operator",
-    methods.BUILDS: "viewer",
-    methods.VARIABLES: "viewer",  # their values need the operator role
-    methods.GENERATE_VARIABLES: "operator",
-    methods.CHANGE_VARIABLES: "operator",
-    methods.CHECK_VARIABLES: "operator",
-    methods.CHECK_RESTORE: "operator",
-    methods.STACK_KEY: "operator",
-    methods.PREVIEWS: "viewer",
-    methods.OPEN_PREVIEW: "operator",
-    methods.ALLOW_IN_PREVIEWS: "admin",
-    methods.SET_UP_BACKUPS: "admin",
-    methods.BACK_UP_IMAGES: "admin",
-    methods.SEND_STATE: "admin",
-    methods.GIT_SOURCES: "viewer",
-    methods.CONNECT_GIT: "operator",
-    methods.PLAN_GIT: "operator",
-    methods.CHANGE_GIT: "operator",
-    methods.GIT_WEBHOOK_KEY: "operator",
-    methods.GIT_WEBHOOK: "admin",  # the web UI's process passes on what a git server has signed
-    methods.EXEC: "operator",
-    methods.CHANNELS: "admin",
-    methods.ADD_CHANNEL: "admin",
-    methods.REMOVE_CHANNEL: "admin",
-    methods.TEST_CHANNEL: "admin",
-    methods.JOIN_TOKENS: "admin",
-    methods.ROTATE_CA: "admin",
-    methods.UNLOCK_KEY: "admin",
-    methods.USERS: "admin",
-    methods.SAVE_USER: "admin",
-    methods.REMOVE_USER: "admin",
-    methods.SIGN_IN: "admin",
-    methods.SET_UP_SSO: "admin",
-    methods.BEGIN_SSO: "admin",
-    methods.FINISH_SSO: "admin",
-    methods.VISIT: "viewer",
-}
-"""The role that a user needs, for at least one stack, to call each method of the Control service. No user
-can call a method that is missing here."""
-GUEST_METHODS = (methods.VISIT, methods.SIGN_OUT)
-"""The methods that a user without any role may call too. An idle session may as well, because it still opens
-private domains."""
 
 
 @dataclass(frozen=True, slots=True)

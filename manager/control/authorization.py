@@ -14,7 +14,7 @@ from typing import Any
 
 from manager import query
 from manager.auth import command_permissions, counts
-from manager.auth.rbac import GUEST_METHODS, REQUIRED_ROLES, Access, access_of
+from manager.auth.rbac import Access, access_of
 from manager.auth.visibility import filter_response
 from manager.controller import Controller, requested_by
 from manager.state import Changed, View
@@ -85,11 +85,11 @@ class Authorizer:
 
     async def _admit(self, method: AnyMethod, request: object, peer: Peer) -> Access:
         access = await self._controller.read(
-            lambda view: access_of(view, peer, self._clock.now(), allow_idle=method in GUEST_METHODS)
+            lambda view: access_of(view, peer, self._clock.now(), allow_idle=method.user_role == "guest")
         )
         try:
-            if method not in GUEST_METHODS:
-                access.need(REQUIRED_ROLES[method], "do this")
+            if method.user_role != "guest":
+                access.need(method.user_role, "do this")
         except PermissionDenied as error:
             log.warning("refused the API request %s: %s", method.name, error)
             raise

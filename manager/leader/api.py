@@ -1,8 +1,7 @@
 """Binds each gRPC method that the leader serves to its handler.
 
 To add a method, declare it in `pyswarm.api.methods` and bind it here; the leader does not start while one is unbound.
-A Control method also needs a rule in `manager.auth.rbac.REQUIRED_ROLES`, and every method a row in
-`tests/unit/access/table.py`."""
+Every method also needs a row in `tests/unit/access/table.py`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""The gRPC methods, as one constant each, with their messages and the roles that may call them.
+"""The gRPC methods, as one constant each, with their messages, the roles that may call them, whether they may be
+repeated, and the work that they leave running.
 
 Callers and handlers name a method by its constant, so that the type checker knows its request and its response:
 `await stub.unary(methods.GET, GetRequest(...))` is an `ObjectBox`."""
@@ -6,9 +7,10 @@ Callers and handlers name a method by its constant, so that the type checker kno
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Generic, Literal, TypeVar
 
+from pyswarm.api import lasting_work as work
 from pyswarm.api.backups import SetUpBackupsRequest, SetUpBackupsResponse
 from pyswarm.api.builds import BuildsResponse
 from pyswarm.api.bundles import (
@@ -126,6 +128,7 @@ from pyswarm.api.variables import (
 )
 from pyswarm.objects import (
     Assignments,
+    PersonRole,
     Preview,
     User,
 )
@@ -138,8 +141,14 @@ Role = Literal["anyone", "worker", "manager", "admin", "user"]
 
 `anyone`: any caller, even without a certificate, as on the port through which new nodes join. `worker`: any node of the
 cluster, acting only for itself. `manager`: a manager node. `admin`: a member of the Unix group that owns the local
-socket, or a remote client with a context's certificate. `user`: a registered user, whose permissions
-`manager.auth.rbac` defines."""
+socket, or a remote client with a context's certificate. `user`: a registered user, who also needs the method's
+`user_role`."""
+
+UserRole = PersonRole | Literal["guest"]
+"""`guest` admits a user without any role. It admits an idle session too, because that still opens private domains."""
+
+Leaves = Callable[[RequestT, ResponseT | None], work.LastingWork | None]
+"""A function of `pyswarm.api.lasting_work`."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -151,6 +160,19 @@ class Method(Generic[RequestT, ResponseT]):
     client_stream: bool = False
     server_stream: bool = False
     roles: frozenset[Role] = frozenset()
+    user_role: UserRole = "admin"
+    """The role that a registered user needs, for at least one stack, to call this method of the Control service. The
+    handler checks the objects that the call touches."""
+    repeatable: bool = False
+    """Whether the method is read-only or idempotent."""
+    read_request: RequestT | None = None
+    """The one request that only reads, if the method's other requests write."""
+    leaves: Leaves[RequestT, ResponseT] = work.nothing
+    """Describes the work that goes on in the cluster if the caller is interrupted."""
+
+    def may_repeat(self, request: RequestT) -> bool:
+        """Return whether the request may be sent to the next leader, although the lost one may have served it."""
+        return self.repeatable or request == self.read_request
 
     @property
     def full_name(self) -> str:
@@ -171,8 +193,23 @@ class Unary(Method[RequestT, ResponseT]):
         request: type[RequestT],
         response: type[ResponseT],
         roles: frozenset[Role],
+        *,
+        user_role: UserRole = "admin",
+        repeatable: bool = False,
+        read_request: RequestT | None = None,
+        leaves: Leaves[RequestT, ResponseT] = work.nothing,
     ) -> None:
-        super().__init__(service, name, request, response, roles=roles)
+        super().__init__(
+            service,
+            name,
+            request,
+            response,
+            roles=roles,
+            user_role=user_role,
+            repeatable=repeatable,
+            read_request=read_request,
+            leaves=leaves,
+        )
 
 
 class ServerStream(Method[RequestT, ResponseT]):
@@ -185,8 +222,12 @@ class ServerStream(Method[RequestT, ResponseT]):
         request: type[RequestT],
         response: type[ResponseT],
         roles: frozenset[Role],
+        *,
+        user_role: UserRole = "admin",
     ) -> None:
-        super().__init__(service, name, request, response, server_stream=True, roles=roles)
+        super().__init__(
+            service, name, request, response, server_stream=True, roles=roles, user_role=user_role
+        )
 
 
 class Duplex(Method[RequestT, ResponseT]):
@@ -199,9 +240,18 @@ class Duplex(Method[RequestT, ResponseT]):
         request: type[RequestT],
         response: type[ResponseT],
         roles: frozenset[Role],
+        *,
+        user_role: UserRole = "admin",
     ) -> None:
         super().__init__(
-            service, name, request, response, client_stream=True, server_stream=True, roles=roles
+            service,
+            name,
+            request,
+            response,
+            client_stream=True,
+            server_stream=True,
+            roles=roles,
+            user_role=user_role,
         )
 
 
@@ -211,74 +261,127 @@ _NODE: frozenset[Role] = frozenset({"worker", "manager"})
 _MANAGER: frozenset[Role] = frozenset({"manager"})
 _ANYONE: frozenset[Role] = frozenset({"anyone", "worker", "manager", "admin", "user"})
 
-INFO = Unary("Control", "Info", Empty, InfoResponse, _CONTROL)
-LIST = Unary("Control", "List", ListRequest, ListResponse, _CONTROL)
-GET = Unary("Control", "Get", GetRequest, ObjectBox, _CONTROL)
-CREATE = Unary("Control", "Create", CreateRequest, ObjectBox, _CONTROL)
-UPDATE = Unary("Control", "Update", UpdateRequest, ObjectBox, _CONTROL)
-REMOVE = Unary("Control", "Remove", RemoveRequest, Empty, _CONTROL)
-JOIN_TOKENS = Unary("Control", "JoinTokens", RotateRequest, JoinTokensResponse, _CONTROL)
-ROTATE_CA = Unary("Control", "RotateCA", RotateCARequest, Empty, _CONTROL)
-UNLOCK_KEY = Unary("Control", "UnlockKey", UnlockKeyRequest, UnlockKeyResponse, _CONTROL)
-ISSUE_CLIENT = Unary("Control", "IssueClient", IssueClientRequest, IssueClientResponse, _CONTROL)
-DEPLOY = Unary("Control", "Deploy", DeployRequest, DeployResponse, _CONTROL)
-UPLOAD_BUNDLE = Unary("Control", "UploadBundle", UploadBundleRequest, UploadBundleResponse, _CONTROL)
-REMOVE_STACK = Unary("Control", "RemoveStack", RemoveStackRequest, DeployResponse, _CONTROL)
-CANCEL_RELEASE = Unary("Control", "CancelRelease", CancelReleaseRequest, DeployResponse, _CONTROL)
-ABANDON_DEPLOY = Unary("Control", "AbandonDeploy", AbandonDeployRequest, Empty, _CONTROL)
-ROLLBACK_STACK = Unary("Control", "RollbackStack", RollbackStackRequest, DeployResponse, _CONTROL)
-REVISIONS = Unary("Control", "Revisions", RevisionsRequest, RevisionsResponse, _CONTROL)
-GET_RELEASE_LOG = Unary("Control", "GetReleaseLog", ReleaseLogRequest, ReleaseLog, _CONTROL)
-GET_REVISION = Unary("Control", "GetRevision", GetRevisionRequest, GetRevisionResponse, _CONTROL)
-BUILDS = Unary("Control", "Builds", Empty, BuildsResponse, _CONTROL)
-GIT_SOURCES = Unary("Control", "GitSources", Empty, GitSourcesResponse, _CONTROL)
-CONNECT_GIT = Unary("Control", "ConnectGit", ConnectGitRequest, Empty, _CONTROL)
-PLAN_GIT = Unary("Control", "PlanGit", PlanGitRequest, PlanReport, _CONTROL)
-CHANGE_GIT = Unary("Control", "ChangeGit", ChangeGitRequest, Empty, _CONTROL)
-GIT_WEBHOOK_KEY = Unary("Control", "GitWebhookKey", GitWebhookKeyRequest, GitWebhookKeyResponse, _CONTROL)
-GIT_WEBHOOK = Unary("Control", "GitWebhook", GitWebhookRequest, Empty, _CONTROL)
-VARIABLES = Unary("Control", "Variables", VariablesRequest, VariableValues, _CONTROL)
-GENERATE_VARIABLES = Unary("Control", "GenerateVariables", GenerateVariablesRequest, VariableValues, _CONTROL)
-CHANGE_VARIABLES = Unary("Control", "ChangeVariables", ChangeVariablesRequest, Empty, _CONTROL)
-CHECK_VARIABLES = Unary("Control", "CheckVariables", ChangeVariablesRequest, DataWarnings, _CONTROL)
-CHECK_RESTORE = Unary("Control", "CheckRestore", CheckRestoreRequest, DataWarnings, _CONTROL)
-PREVIEWS = Unary("Control", "Previews", Empty, PreviewsResponse, _CONTROL)
-OPEN_PREVIEW = Unary("Control", "OpenPreview", PreviewRequest, Preview, _CONTROL)
-ALLOW_IN_PREVIEWS = Unary("Control", "AllowInPreviews", AllowInPreviewsRequest, Empty, _CONTROL)
-STACK_KEY = Unary("Control", "StackKey", StackKeyRequest, StackKeyResponse, _CONTROL)
-SET_UP_BACKUPS = Unary("Control", "SetUpBackups", SetUpBackupsRequest, SetUpBackupsResponse, _CONTROL)
-BACK_UP_IMAGES = Unary("Control", "BackUpImages", Empty, Empty, _CONTROL)
-SEND_STATE = Unary("Control", "SendState", Empty, Empty, _CONTROL)
-CHANNELS = Unary("Control", "Channels", Empty, ChannelsResponse, _CONTROL)
-ADD_CHANNEL = Unary("Control", "AddChannel", AddChannelRequest, Empty, _CONTROL)
-REMOVE_CHANNEL = Unary("Control", "RemoveChannel", ChannelRequest, Empty, _CONTROL)
-TEST_CHANNEL = Unary("Control", "TestChannel", ChannelRequest, Empty, _CONTROL)
-EVENTS = ServerStream("Control", "Events", EventsRequest, EventMessage, _CONTROL)
-LOGS = ServerStream("Control", "Logs", LogsRequest, LogMessage, _CONTROL)
-EXEC = Duplex("Control", "Exec", ExecInputMessage, ExecOutputMessage, _CONTROL)
-COMMAND = Duplex("Control", "Command", NodeCommand, NodeReply, _CONTROL)
-FAILURES = Unary("Control", "Failures", FailuresRequest, FailuresResponse, _CONTROL)
-PAST_USAGE = Unary("Control", "PastUsage", PastUsageRequest, PastUsageResponse, _CONTROL)
-FIGURES = ServerStream("Control", "Figures", FiguresRequest, FiguresResponse, _CONTROL)
-STATS = Unary("Control", "Stats", StatsRequest, StatsResponse, _CONTROL)
-PATHS = Unary("Control", "Paths", PathsRequest, PathsResponse, _CONTROL)
-DOMAINS = Unary("Control", "Domains", Empty, DomainsResponse, _CONTROL)
-DOMAIN_CA = Unary("Control", "DomainCA", Empty, DomainCAResponse, _CONTROL)
-RENEW_CERTIFICATE = Unary("Control", "RenewCertificate", RenewCertificateRequest, Empty, _CONTROL)
-DNS = Unary("Control", "Dns", Empty, DnsResponse, _CONTROL)
-SET_UP_DNS = Unary("Control", "SetUpDns", SetUpDnsRequest, DnsResponse, _CONTROL)
-TAKE_OVER_DNS_NAME = Unary("Control", "TakeOverDnsName", TakeOverDnsNameRequest, Empty, _CONTROL)
-USERS = Unary("Control", "Users", Empty, UsersResponse, _CONTROL)
-SAVE_USER = Unary("Control", "SaveUser", SaveUserRequest, User, _CONTROL)
-REMOVE_USER = Unary("Control", "RemoveUser", RemoveUserRequest, Empty, _CONTROL)
-SET_PASSWORD = Unary("Control", "SetPassword", SetPasswordRequest, Empty, _CONTROL)
-SIGN_IN = Unary("Control", "SignIn", SignInRequest, SignInResponse, _CONTROL)
-SIGN_OUT = Unary("Control", "SignOut", Empty, Empty, _CONTROL)
-RENEW_SESSION = Unary("Control", "RenewSession", Empty, Empty, _CONTROL)
-SET_UP_SSO = Unary("Control", "SetUpSso", SetUpSsoRequest, UsersResponse, _CONTROL)
-BEGIN_SSO = Unary("Control", "BeginSso", SsoRequest, RedirectResponse, _CONTROL)
-FINISH_SSO = Unary("Control", "FinishSso", SsoRequest, SignInResponse, _CONTROL)
-VISIT = Unary("Control", "Visit", VisitRequest, RedirectResponse, _CONTROL)
+
+def _repeatable(
+    name: str, request: type[RequestT], response: type[ResponseT], role: UserRole
+) -> Unary[RequestT, ResponseT]:
+    """Declare a Control method that is read-only or idempotent, and that leaves no work running."""
+    return Unary("Control", name, request, response, _CONTROL, user_role=role, repeatable=True)
+
+
+def _once(
+    name: str,
+    request: type[RequestT],
+    response: type[ResponseT],
+    role: UserRole,
+    *,
+    leaves: Leaves[RequestT, ResponseT],
+    read_request: RequestT | None = None,
+) -> Unary[RequestT, ResponseT]:
+    """Declare a Control method that a manager does not repeat: if the leader is lost, the caller gets an error."""
+    return Unary(
+        "Control", name, request, response, _CONTROL, user_role=role, read_request=read_request, leaves=leaves
+    )
+
+
+INFO = _repeatable("Info", Empty, InfoResponse, "viewer")
+LIST = _repeatable("List", ListRequest, ListResponse, "viewer")
+GET = _repeatable("Get", GetRequest, ObjectBox, "viewer")
+CREATE = _once("Create", CreateRequest, ObjectBox, "operator", leaves=work.change)
+UPDATE = _once("Update", UpdateRequest, ObjectBox, "operator", leaves=work.update)
+REMOVE = _once("Remove", RemoveRequest, Empty, "operator", leaves=work.removal)
+JOIN_TOKENS = _once(
+    "JoinTokens",
+    RotateRequest,
+    JoinTokensResponse,
+    "admin",
+    leaves=work.nothing,
+    read_request=RotateRequest(),
+)
+ROTATE_CA = _once("RotateCA", RotateCARequest, Empty, "admin", leaves=work.ca_rotation)
+UNLOCK_KEY = _once(
+    "UnlockKey",
+    UnlockKeyRequest,
+    UnlockKeyResponse,
+    "admin",
+    leaves=work.nothing,
+    read_request=UnlockKeyRequest(),
+)
+ISSUE_CLIENT = _once("IssueClient", IssueClientRequest, IssueClientResponse, "viewer", leaves=work.nothing)
+"""Only an administrator gets a certificate for another user."""
+DEPLOY = _once("Deploy", DeployRequest, DeployResponse, "operator", leaves=work.deploy)
+UPLOAD_BUNDLE = _repeatable("UploadBundle", UploadBundleRequest, UploadBundleResponse, "operator")
+REMOVE_STACK = _once("RemoveStack", RemoveStackRequest, DeployResponse, "operator", leaves=work.removal)
+CANCEL_RELEASE = _once(
+    "CancelRelease", CancelReleaseRequest, DeployResponse, "operator", leaves=work.cancellation
+)
+ABANDON_DEPLOY = _once("AbandonDeploy", AbandonDeployRequest, Empty, "operator", leaves=work.nothing)
+ROLLBACK_STACK = _once(
+    "RollbackStack", RollbackStackRequest, DeployResponse, "operator", leaves=work.rollback
+)
+REVISIONS = _repeatable("Revisions", RevisionsRequest, RevisionsResponse, "viewer")
+GET_RELEASE_LOG = _repeatable("GetReleaseLog", ReleaseLogRequest, ReleaseLog, "operator")
+GET_REVISION = _repeatable("GetRevision", GetRevisionRequest, GetRevisionResponse, "viewer")
+"""The revision's files need the operator role."""
+BUILDS = _repeatable("Builds", Empty, BuildsResponse, "viewer")
+GIT_SOURCES = _repeatable("GitSources", Empty, GitSourcesResponse, "viewer")
+CONNECT_GIT = _once("ConnectGit", ConnectGitRequest, Empty, "operator", leaves=work.git_change)
+PLAN_GIT = _once("PlanGit", PlanGitRequest, PlanReport, "operator", leaves=work.nothing)
+CHANGE_GIT = _once("ChangeGit", ChangeGitRequest, Empty, "operator", leaves=work.git_change)
+GIT_WEBHOOK_KEY = _once(
+    "GitWebhookKey", GitWebhookKeyRequest, GitWebhookKeyResponse, "operator", leaves=work.nothing
+)
+GIT_WEBHOOK = _once("GitWebhook", GitWebhookRequest, Empty, "admin", leaves=work.nothing)
+"""The web UI's process passes on what a git server has signed."""
+VARIABLES = _repeatable("Variables", VariablesRequest, VariableValues, "viewer")
+"""The values need the operator role."""
+GENERATE_VARIABLES = _once(
+    "GenerateVariables", GenerateVariablesRequest, VariableValues, "operator", leaves=work.nothing
+)
+CHANGE_VARIABLES = _once("ChangeVariables", ChangeVariablesRequest, Empty, "operator", leaves=work.nothing)
+CHECK_VARIABLES = _repeatable("CheckVariables", ChangeVariablesRequest, DataWarnings, "operator")
+CHECK_RESTORE = _repeatable("CheckRestore", CheckRestoreRequest, DataWarnings, "operator")
+PREVIEWS = _repeatable("Previews", Empty, PreviewsResponse, "viewer")
+OPEN_PREVIEW = _once("OpenPreview", PreviewRequest, Preview, "operator", leaves=work.nothing)
+ALLOW_IN_PREVIEWS = _once("AllowInPreviews", AllowInPreviewsRequest, Empty, "admin", leaves=work.nothing)
+STACK_KEY = _once("StackKey", StackKeyRequest, StackKeyResponse, "operator", leaves=work.nothing)
+SET_UP_BACKUPS = _once("SetUpBackups", SetUpBackupsRequest, SetUpBackupsResponse, "admin", leaves=work.backup)
+BACK_UP_IMAGES = _once("BackUpImages", Empty, Empty, "admin", leaves=work.backup)
+SEND_STATE = _once("SendState", Empty, Empty, "admin", leaves=work.backup)
+CHANNELS = _repeatable("Channels", Empty, ChannelsResponse, "admin")
+ADD_CHANNEL = _once("AddChannel", AddChannelRequest, Empty, "admin", leaves=work.nothing)
+REMOVE_CHANNEL = _once("RemoveChannel", ChannelRequest, Empty, "admin", leaves=work.nothing)
+TEST_CHANNEL = _once("TestChannel", ChannelRequest, Empty, "admin", leaves=work.nothing)
+EVENTS = ServerStream("Control", "Events", EventsRequest, EventMessage, _CONTROL, user_role="viewer")
+LOGS = ServerStream("Control", "Logs", LogsRequest, LogMessage, _CONTROL, user_role="viewer")
+EXEC = Duplex("Control", "Exec", ExecInputMessage, ExecOutputMessage, _CONTROL, user_role="operator")
+COMMAND = Duplex("Control", "Command", NodeCommand, NodeReply, _CONTROL, user_role="viewer")
+"""Each verb needs a role too: see `manager.auth.command_permissions`."""
+FAILURES = _repeatable("Failures", FailuresRequest, FailuresResponse, "viewer")
+PAST_USAGE = _repeatable("PastUsage", PastUsageRequest, PastUsageResponse, "viewer")
+FIGURES = ServerStream("Control", "Figures", FiguresRequest, FiguresResponse, _CONTROL, user_role="viewer")
+STATS = _repeatable("Stats", StatsRequest, StatsResponse, "viewer")
+PATHS = _repeatable("Paths", PathsRequest, PathsResponse, "viewer")
+DOMAINS = _repeatable("Domains", Empty, DomainsResponse, "viewer")
+DOMAIN_CA = _once("DomainCA", Empty, DomainCAResponse, "viewer", leaves=work.nothing)
+RENEW_CERTIFICATE = _once(
+    "RenewCertificate", RenewCertificateRequest, Empty, "operator", leaves=work.certificate_renewal
+)
+DNS = _repeatable("Dns", Empty, DnsResponse, "viewer")
+SET_UP_DNS = _once("SetUpDns", SetUpDnsRequest, DnsResponse, "admin", leaves=work.dns_change)
+TAKE_OVER_DNS_NAME = _once("TakeOverDnsName", TakeOverDnsNameRequest, Empty, "admin", leaves=work.dns_change)
+USERS = _repeatable("Users", Empty, UsersResponse, "admin")
+SAVE_USER = _once("SaveUser", SaveUserRequest, User, "admin", leaves=work.nothing)
+REMOVE_USER = _once("RemoveUser", RemoveUserRequest, Empty, "admin", leaves=work.nothing)
+SET_PASSWORD = _once("SetPassword", SetPasswordRequest, Empty, "viewer", leaves=work.nothing)
+"""Only an administrator sets another user's password."""
+SIGN_IN = _once("SignIn", SignInRequest, SignInResponse, "admin", leaves=work.nothing)
+SIGN_OUT = _once("SignOut", Empty, Empty, "guest", leaves=work.nothing)
+RENEW_SESSION = _once("RenewSession", Empty, Empty, "viewer", leaves=work.nothing)
+SET_UP_SSO = _once("SetUpSso", SetUpSsoRequest, UsersResponse, "admin", leaves=work.nothing)
+BEGIN_SSO = _repeatable("BeginSso", SsoRequest, RedirectResponse, "admin")
+FINISH_SSO = _once("FinishSso", SsoRequest, SignInResponse, "admin", leaves=work.nothing)
+VISIT = _repeatable("Visit", VisitRequest, RedirectResponse, "guest")
 
 SESSION = ServerStream("Dispatcher", "Session", SessionRequest, SessionMessage, _NODE)
 HEARTBEAT = Unary("Dispatcher", "Heartbeat", HeartbeatRequest, HeartbeatResponse, _NODE)
@@ -293,7 +396,7 @@ FETCH_BUNDLE = Unary("Dispatcher", "FetchBundle", FetchBundleRequest, FetchBundl
 FETCH_IMAGE = ServerStream("Dispatcher", "FetchImage", FetchImageRequest, ImagePiece, _NODE)
 DOCKER_SOCKET = Duplex("Dispatcher", "DockerSocket", SocketPiece, SocketPiece, _NODE)
 
-GET_ROOT_CA = Unary("CA", "GetRootCA", Empty, RootCAResponse, _ANYONE)
+GET_ROOT_CA = Unary("CA", "GetRootCA", Empty, RootCAResponse, _ANYONE, repeatable=True)
 ISSUE = Unary("CA", "Issue", IssueRequest, IssueResponse, _ANYONE)
 RENEW = Unary("CA", "Renew", RenewRequest, IssueResponse, _NODE)
 

@@ -7,10 +7,7 @@ from dataclasses import replace
 import pytest
 
 from cli.compose import run
-from cli.interrupts import LASTING_WORK
-from manager.leader_proxy import READS
 from pyswarm.api import methods
-from pyswarm.api.node_commands import Upgrade
 from pyswarm.objects import NodeState, NodeStatus, Task, TaskState, TaskStatus, Volume
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
@@ -106,16 +103,6 @@ def test_ctrl_c_says_once_which_work_continues(swarm, monkeypatch, command, afte
     finally:
         signal.signal(signal.SIGINT, handler)
     assert said.count("Interrupted.") == bool(note) and (note or "") in said
-
-
-def test_every_changing_method_has_a_note_or_is_finished_when_it_answers():
-    finished = """JoinTokens UnlockKey IssueClient AbandonDeploy PlanGit GitWebhookKey GitWebhook GenerateVariables
-        ChangeVariables OpenPreview AllowInPreviews StackKey AddChannel RemoveChannel TestChannel DomainCA SaveUser
-        RemoveUser SetPassword SignIn SignOut RenewSession SetUpSso FinishSso"""
-    changing = {
-        method.name for method in set(methods.of_service("Control")) - READS if not method.server_stream
-    }
-    assert changing - set(finished.split()) == LASTING_WORK.keys() - {Upgrade.__name__}
 
 
 def test_a_migration_waits_until_the_cancelled_one_has_stopped(swarm, monkeypatch, tmp_path):

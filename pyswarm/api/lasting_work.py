@@ -1,0 +1,105 @@
+"""Describes the work that a request starts in the cluster, and that goes on if its caller is interrupted.
+
+Each function is the `leaves` of some methods in `pyswarm.api.methods`. It takes the request and the response, which is
+None until it has arrived."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from pyswarm.api.control import DeployRequest, ObjectBox, UpdateRequest
+from pyswarm.api.git import ChangeGitRequest, ConnectGitRequest
+from pyswarm.api.releases import CancelReleaseRequest, RollbackStackRequest
+from pyswarm.objects import Service, VolumeMove
+
+
+class LastingWork(NamedTuple):
+    name: str
+    """A noun, such as "restore of shop_db"."""
+    advice: str
+    """How to follow, finish or undo the work."""
+
+
+def nothing(request: object, response: object) -> None:
+    """The method's work is complete when it answers."""
+
+
+def change(request: object, response: object) -> LastingWork:
+    return LastingWork("change", "see `pyswarm status`")
+
+
+def removal(request: object, response: object) -> LastingWork:
+    return LastingWork("removal", "see `pyswarm status`, and repeat the command to remove the rest")
+
+
+def backup(request: object, response: object) -> LastingWork:
+    return LastingWork("backup", "see `pyswarm backup --status`")
+
+
+def ca_rotation(request: object, response: object) -> LastingWork:
+    return LastingWork("rotation", "see `pyswarm info`")
+
+
+def certificate_renewal(request: object, response: object) -> LastingWork:
+    return LastingWork("renewal", "see `pyswarm domain ls`")
+
+
+def dns_change(request: object, response: object) -> LastingWork:
+    return LastingWork("change", "see `pyswarm domain dns`")
+
+
+def deploy(request: DeployRequest, response: object) -> LastingWork | None:
+    return None if request.dry_run else LastingWork("deploy", f"see `pyswarm status {request.stack}`")
+
+
+def rollback(request: RollbackStackRequest, response: object) -> LastingWork | None:
+    return None if request.dry_run else LastingWork("rollback", _see_history(request.stack))
+
+
+def cancellation(request: CancelReleaseRequest, response: object) -> LastingWork:
+    return LastingWork("cancellation", _see_history(request.stack))
+
+
+def git_change(request: ConnectGitRequest | ChangeGitRequest, response: object) -> LastingWork:
+    return LastingWork("change", _see_history(request.stack))
+
+
+def update(request: UpdateRequest, response: ObjectBox | None) -> LastingWork:
+    """A request may give only an id, so the object's name and what happens to it come from the response."""
+    if request.back_up:
+        return backup(request, response)
+    if response is None:
+        return change(request, response)
+    if response.volume and response.volume.move:
+        return _volume_move(response.volume.spec.name, response.volume.move)
+    if response.service:
+        return _service_update(response.service, is_rollback=request.rollback)
+    if response.node and response.node.spec.availability == "drain":
+        name = response.node.hostname_or_id
+        return LastingWork(
+            f"drain of {name}", f"end it with `pyswarm node update --availability active {name}`"
+        )
+    return change(request, response)
+
+
+def _volume_move(name: str, move: VolumeMove) -> LastingWork:
+    follow = f"see `pyswarm why {name}`"
+    content_is_kept = "The previous content is kept, and `pyswarm volume ls` then lists it"
+    if move.snapshot:
+        return LastingWork(f"restore of {name}", f"{follow}. {content_is_kept}")
+    if move.source:
+        return LastingWork(f"copy to {name}", f"{follow}. {content_is_kept}")
+    return LastingWork(f"move of {name}", f"{follow}. Afterwards, `pyswarm volume move` can move it back")
+
+
+def _service_update(service: Service, *, is_rollback: bool) -> LastingWork:
+    name = service.spec.name
+    advice = f"see `pyswarm service ps {name}`"
+    replaces_tasks = service.previous_spec is not None and service.previous_spec.task != service.spec.task
+    if replaces_tasks and not is_rollback:
+        advice += f", or undo it with `pyswarm service rollback {name}`"
+    return LastingWork(f"update of {name}", advice)
+
+
+def _see_history(stack: str) -> str:
+    return f"see `pyswarm stack history {stack}`"
