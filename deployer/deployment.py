@@ -1,9 +1,9 @@
-"""The sequence of a deploy: prepare, check, generate, build, submit, wait."""
+"""The sequence of every stack deploy: prepare, make ready (check, open the preview, generate, build), submit, wait."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import InitVar, dataclass, field, replace
 from functools import partial
@@ -101,9 +101,7 @@ async def deploy(
                 deployment = await outlast_outages(
                     client, prepare, lambda text: on_event(Notice(text)), connected=False
                 )
-                steps = deployment.check, deployment.open_preview, deployment.generate, deployment.build
-                for step in steps:
-                    await outlast_outages(client, step, deployment.warn)
+                await deployment.make_ready(outlasts_outages=True)
         with if_interrupted(
             on_event, f"The deploy may have begun: see `pyswarm stack history {stack.name}`."
         ):
@@ -219,6 +217,31 @@ class Deployment:
         return replace(
             planned, plan=plan, warnings=tuple(warnings), refused=await self._refusal() or planned.refused
         )
+
+    async def make_ready(
+        self,
+        *,
+        on_checked: Callable[[], Awaitable[None]] | None = None,
+        skips_builds: bool = False,
+        outlasts_outages: bool = False,
+    ) -> None:
+        """Take all the steps between `prepare` and `submit`.
+
+        `on_checked` runs after the check and before the first write, and may raise to cancel. With `outlasts_outages`,
+        a step that an outage interrupts is repeated instead of failing."""
+        steps: list[Callable[[], Awaitable[None]]] = [self.check]
+        if on_checked is not None:
+            steps.append(on_checked)
+        if not self.options.release.git_attempt:  # only the leader opens a branch's preview
+            steps.append(self.open_preview)
+        steps.append(self.generate)  # before the builds, whose arguments may use the values
+        if not skips_builds:
+            steps.append(self.build)
+        for step in steps:
+            if outlasts_outages:
+                await outlast_outages(self.client, step, self.warn)
+            else:
+                await step()
 
     async def check(self) -> None:
         """Raise the error with which the managers would refuse the deploy."""

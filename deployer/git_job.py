@@ -168,9 +168,7 @@ async def _deploy(client: Client, job: GitJob, checkout: Checkout) -> GitJobResu
     stack, attempt = await _load(client, job, checkout), job.source.attempt
     messages = _Messages(job, checkout, stack)
     deployment = await Deployment.prepare(client, stack, _options(job, attempt), messages.collect)
-    await deployment.check()
-    await deployment.generate()  # if this stores a value, the leader starts the commit over
-    await deployment.build()
+    await deployment.make_ready()  # if this stores a generated value, the leader starts the commit over
     deployment.options = _options(job, attempt, messages)
     await deployment.submit()
     return GitJobResult(outcome="deployed", warnings=tuple(messages.warnings))

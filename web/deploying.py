@@ -398,10 +398,13 @@ async def deploy(call: Call) -> web.StreamResponse:
     from compose.deployment import waited_for
 
     found, deployment = await _prepare(call)
-    await deployment.check()
-    call.confirm(list_questions(deployment.risks))
-    if found.entered:
-        await call.client.change_variables(deployment.stack.name, found.entered)
+
+    async def confirm_and_store_variables() -> None:
+        call.confirm(list_questions(deployment.risks))
+        if found.entered:
+            await call.client.change_variables(deployment.stack.name, found.entered)
+
+    await deployment.make_ready(on_checked=confirm_and_store_variables, skips_builds=True)
     done = await deployment.submit()
     revision = done.stack_revision
     return json_response(

@@ -101,7 +101,7 @@ class Cutover:
             self._record = await Preparation(self._client, self._record, self._report).run(inventory)
             deployments = await self._deployments()
             for deployment in deployments:
-                await deployment.check()
+                await deployment.make_ready(skips_builds=True)
             for volume in self._volumes:
                 self._report(f"Copying volume {volume.name} on {volume.node}")
                 await self._copy_in(volume, "1")

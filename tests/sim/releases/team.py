@@ -127,8 +127,7 @@ class Team:
             release = Release(atomic=request.atomic, from_watch=int(request.user[-1]) % 2 == 0)
             options = Options(logins={}, release=release, timeout=request.timeout)
             deployment = await Deployment.prepare(client, loaded, options)
-            await deployment.check()
-            await deployment.build()
+            await deployment.make_ready()
             response = await deployment.submit()
             request.revision = response.stack_revision.number
             await deployment.wait(response)
