@@ -16,6 +16,7 @@ import click
 
 from cli.lazy import option_set
 from pyswarm.errors import NoSuchObject, PyswarmError, Unavailable, Unreachable
+from pyswarm.transport.started_work import StartedWork
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -67,6 +68,9 @@ class App:
     """Whether the command is connected to this machine's agent in place of a manager."""
     hints: dict[str, Callable[[str], str]] = field(default_factory=dict[str, Callable[[str], str]])
     """For each argument that may not be found, a correction of the error's suggestion (see `cli.project`)."""
+    started_work: StartedWork = field(default_factory=StartedWork)
+    omits_interrupt_note: bool = False
+    """See `cli.interrupts`."""
 
     @property
     def socket(self) -> Path:
@@ -260,7 +264,8 @@ class App:
     async def _with_client(self, work: Callable[[Client], Awaitable[T]], *, synchronous: bool = False) -> T:
         async with self.connection(synchronous=synchronous) as client:
             try:
-                return await work(client)
+                # A synchronous client only reads, so it starts no work.
+                return await work(client if synchronous else client.recording(self.started_work))
             except NoSuchObject as error:
                 correct_hint(error)
                 raise

@@ -16,11 +16,9 @@ from typing import NoReturn
 
 import click
 
-from cli.interrupts import StartedWork
 from cli.lazy import Entry, LazyGroup, pass_project_on
 from cli.output.terminal import guarded
 from pyswarm import __version__
-from pyswarm.transport.call_observer import CALL_OBSERVER
 
 _EVERYDAY, _NOUNS = "Everyday Commands", "Management Commands"
 _CLUSTER, _OTHER = "Cluster Commands", "Other Commands"
@@ -145,6 +143,20 @@ class _Root(LazyGroup):
         ctx.meta[_BRIEF] = not args
         return super().parse_args(ctx, args)
 
+    def invoke(self, ctx: click.Context) -> object:
+        """Run the command. If it is interrupted, say which of its work goes on."""
+        try:
+            return super().invoke(ctx)
+        except (click.Abort, KeyboardInterrupt):
+            from cli.app import App
+            from cli.interrupts import interrupt_note
+
+            note = interrupt_note(ctx.ensure_object(App))
+            if note is None:
+                raise
+            click.echo(f"\n{note}", err=True)
+            ctx.exit(130)
+
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         if not ctx.meta.get(_BRIEF):
             self.format_commands(ctx, formatter)
@@ -240,7 +252,6 @@ def run(args: Sequence[str], obj: object = None) -> int:
     """Run one command line and return its exit code."""
     if args[:1] == ["help"]:
         args = [*args[1:], "--help"]
-    observing = CALL_OBSERVER.set(work := StartedWork())
     try:
         result = cli.main(list(args), prog_name="pyswarm", standalone_mode=False, obj=obj)
         return result if isinstance(result, int) else 0
@@ -253,7 +264,7 @@ def run(args: Sequence[str], obj: object = None) -> int:
         error.show()
         return 1
     except (click.Abort, KeyboardInterrupt):
-        click.echo(work.describe(), err=True)
+        click.echo(err=True)
         return 130
     except BrokenPipeError:
         # The output pipe was closed by its reader. Redirect stdout, so that Python does not print an error
@@ -262,8 +273,6 @@ def run(args: Sequence[str], obj: object = None) -> int:
         return 1
     except Exception as error:
         return _report_error(error, debug="-D" in args or "--debug" in args)
-    finally:
-        CALL_OBSERVER.reset(observing)
 
 
 _DISK_ERRORS = {

@@ -62,6 +62,7 @@ from pyswarm.volume_owners import as_reported
 if TYPE_CHECKING:
     from pyswarm.transport.change_notifier import ChangeNotifier
     from pyswarm.transport.rpc import TLS, Peer, Stub
+    from pyswarm.transport.started_work import StartedWork
     from pyswarm.transport.sync_grpc import LocalStub
 
 ObjectT = TypeVar("ObjectT", bound=Object)
@@ -184,6 +185,12 @@ class Client:
         for notifier in self._notifiers.values():
             await notifier.close()
         await self._stub.close()
+
+    def recording(self, started_work: StartedWork) -> Self:
+        """Return a client on the same connection that records which work its calls start in the cluster."""
+        other = copy(self)
+        other._stub = self._stub.recording(started_work)
+        return other
 
     def speaking_for(self, caller: Peer) -> Self:
         """Return a client that makes its calls on behalf of `caller`. The web UI and the Engine API use this to act for

@@ -15,6 +15,7 @@ from cli.backups.journal import START_AGAIN, Journal, existing_node, read_journa
 from cli.backups.recovery import VolumeRecovery
 from cli.backups.restore_events import Loading, LoadingEnded, ManagerReady, OnEvent, Step
 from cli.backups.survivors import Survey
+from cli.interrupts import started_work
 from cli.machine import initializing
 from cli.machine import state_backups as state
 from manager.backups import destination
@@ -192,7 +193,7 @@ class _DataRestore:
 
     async def run(self, survey: Survey) -> Report:
         async with Client.local(self.config.socket) as client:
-            return await self._restore(client, survey)
+            return await self._restore(client.recording(started_work()), survey)
 
     async def _restore(self, client: Client, survey: Survey) -> Report:
         source, stacks = self.request.source, self.request.stacks

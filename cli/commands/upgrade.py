@@ -10,8 +10,10 @@ import click
 
 from cli.app import connected, current_app
 from cli.completers import complete
+from cli.interrupts import started_work
 from cli.lazy import GoCommand
 from cli.output.status_line import StatusLine
+from pyswarm.api.lasting_work import LastingWork
 from pyswarm.client import Client
 from pyswarm.objects import Node
 from pyswarm.operations.events import NodeUpgraded, NodeUpgrading, UpgradeEvent, UpgradePlanned, UpgradeStage
@@ -82,6 +84,9 @@ async def upgrade(
 def _render(status: StatusLine, event: UpgradeEvent, *, check: bool) -> None:
     match event:
         case NodeUpgrading(node, stage):
+            if stage is UpgradeStage.INSTALLING:
+                advice = "repeat the command to confirm the new version, or it rolls back"
+                started_work().note_requested(LastingWork("node's upgrade", advice))
             status.show(f"{node.hostname_or_id}: {_STAGES[stage]}")
         case UpgradePlanned(version, nodes):
             status.clear()

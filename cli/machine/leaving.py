@@ -20,6 +20,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
+from cli.interrupts import started_work
 from cli.machine import disk
 from cli.machine.volume_guard import POLL_INTERVAL, check_volumes
 from cli.output.drain import show_drain
@@ -235,7 +236,7 @@ def _resign(config: NodeConfig, warnings: list[str]) -> NodeConfig:
 async def _demote_self(config: NodeConfig) -> None:
     async with Client.local(config.socket, timeout=2 * NOTIFY_TIMEOUT) as client:
         node = await client.get(Node, "self")
-        await client.update(node, replace(node.spec, role="worker"))
+        await client.recording(started_work()).update(node, replace(node.spec, role="worker"))
 
 
 # ------------------------------------------------------------------------------------------ any node

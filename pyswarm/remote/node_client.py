@@ -18,7 +18,6 @@ from pyswarm.api.node_commands import Answer, AwaitRemoval, ForwardPort, NodeReq
 from pyswarm.errors import Invalid, Outage, PyswarmError
 from pyswarm.objects import Node, NodeState, Task
 from pyswarm.transport import wire
-from pyswarm.transport.call_observer import CALL_OBSERVER
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -73,7 +72,6 @@ async def ask(
     is a node id, or "" for the node of the manager that the client is connected to. `data` is streamed after the
     request, `say` receives progress lines, and `on_layers` the `layers` replies of a build.
     """
-    CALL_OBSERVER.get()(type(verb).__name__, verb, None)
     async with aclosing(_replies(client, _command(node, verb, args, eof=data is None), data)) as replies:
         async for reply in replies:
             if reply.kind == "progress":

@@ -59,9 +59,9 @@ from pyswarm.errors import (
 )
 from pyswarm.message import Message
 from pyswarm.transport import error_metadata, request_budget, wire
-from pyswarm.transport.call_observer import CALL_OBSERVER
 from pyswarm.transport.congestion import BulkSockets
 from pyswarm.transport.error_metadata import CLASS_KEY
+from pyswarm.transport.started_work import StartedWork
 from pyswarm.transport.sync_grpc import without_loop
 
 T = TypeVar("T")
@@ -503,6 +503,7 @@ class Stub:
         self._timeout = timeout
         self._metadata: tuple[tuple[str, str], ...] = ((FORWARDED_KEY, "1"),) if forwards else ()
         self._origin = origin
+        self._started_work: StartedWork | None = None
         self._calls: dict[str, Any] = {}
 
     def speaking_for(self, origin: Peer) -> Stub:
@@ -511,6 +512,12 @@ class Stub:
         """
         other = copy(self)
         other._origin = origin
+        return other
+
+    def recording(self, started_work: StartedWork) -> Stub:
+        """Return a stub on the same connection whose unary calls are recorded in `started_work`."""
+        other = copy(self)
+        other._started_work = started_work
         return other
 
     def _call_metadata(self, origin: Peer | None) -> tuple[tuple[str, str], ...] | None:
@@ -545,14 +552,16 @@ class Stub:
         """Make a unary call. `timeout` is in seconds, `wait` waits for the connection to come up, and `origin` is the
         caller on whose behalf it is forwarded."""
         metadata = self._call_metadata(origin)
-        observe, method = CALL_OBSERVER.get(), resolve(name).name
-        observe(method, request, None)
-        with _translate_errors():
-            response = await self._call(name)(
-                request, timeout=timeout or self._timeout, wait_for_ready=wait, metadata=metadata
-            )
-        observe(method, request, response)
-        return response
+
+        async def call() -> ResponseT:
+            with _translate_errors():
+                return await self._call(name)(
+                    request, timeout=timeout or self._timeout, wait_for_ready=wait, metadata=metadata
+                )
+
+        if self._started_work is None:
+            return await call()
+        return await self._started_work.record(resolve(name), request, call())
 
     async def close(self, grace: float | None = None) -> None:
         """Close the channel. Its calls end immediately, or after `grace` seconds."""

@@ -26,8 +26,8 @@ from pyswarm import __version__
 from pyswarm.client import Client
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster, NodeDescription, Object
-from pyswarm.transport.call_observer import CALL_OBSERVER
 from pyswarm.transport.rpc import Peer
+from pyswarm.transport.started_work import StartedWork
 from tests.memory_store import MemoryServer
 from tests.servicers import call
 from tests.sim.agent import cancel_all
@@ -154,6 +154,10 @@ class _Stub:
 
     cluster: StackCluster
     peer: Peer
+    started_work: StartedWork | None = None
+
+    def recording(self, started_work: StartedWork) -> _Stub:
+        return replace(self, started_work=started_work)
 
     def speaking_for(self, caller: Peer) -> _Stub:
         return replace(self, peer=caller)
@@ -162,11 +166,8 @@ class _Stub:
         """There is no channel to close."""
 
     async def unary(self, method, request, timeout=None):
-        observe = CALL_OBSERVER.get()
-        observe(method.name, request, None)
-        response = await call(self.cluster.api, method, request, self.peer)
-        observe(method.name, request, response)
-        return response
+        answer = call(self.cluster.api, method, request, self.peer)
+        return await (self.started_work.record(method, request, answer) if self.started_work else answer)
 
     def stream(self, method, request, timeout=None):
         return call(self.cluster.api, method, request, self.peer)

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from unittest.mock import AsyncMock, patch
 
+from cli import interrupts
 from cli.backups import recovery
 from cli.compose.run import Foreground
-from cli.interrupts import StartedWork
 from manager import bootstrap, query, replica_volumes, volume_generations
 from manager.changes import desired, scaling
 from manager.control import variables
@@ -242,8 +242,8 @@ DATA_MUTANTS = {
         History(("cluster backups", "generated value"), (Step(fill_staging),)),
     ),
     "a restore goes on after Ctrl-C in silence": Mutant(
-        StartedWork,
-        "describe",
+        interrupts,
+        "interrupt_note",
         _always(None),
         "interrupt:",
         History(("cluster backups",), (Step(restore, 7, interrupt),)),
