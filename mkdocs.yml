@@ -150,6 +150,8 @@ nav:
           - adr/0170-project-files.md
           - adr/0171-bundles.md
           - adr/0180-rich-dnspython-cronsim.md
+          - adr/0181-lazy-message-classes.md
+          - adr/0182-blocking-grpc-client.md
           - adr/0190-history.md
           - adr/0200-sign-in.md
           - adr/0210-previews.md

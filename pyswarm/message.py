@@ -24,7 +24,7 @@ else:
         """A lazy replacement for `dataclasses.dataclass`: a class's constructor and field list are generated on first
         use.
 
-        This shortens startup, because every command imports about two hundred message classes but uses only about ten.
+        This shortens startup, because every command imports hundreds of message classes but uses about ten (ADR 0181).
         The methods that are the same for all classes are inherited from `Message`.
         """
         assert frozen and slots and kw_only, "messages are frozen, slotted and keyword-only"

@@ -3,7 +3,7 @@
 Starting the library or an event loop takes longer than all the work of `pyswarm service ls`. This module implements the
 subset of gRPC over HTTP/2 that one call at a time needs (RFC 9113, RFC 7541, gRPC's PROTOCOL-HTTP2.md), so managers of
 every release understand it. A response outside that subset raises `NotUnderstood`, and the caller retries with the gRPC
-library.
+library. See ADR 0182.
 """
 
 from __future__ import annotations
