@@ -29,7 +29,7 @@ from pyswarm.rules.dns_providers import TESTED
 from pyswarm.specs import DnsSettings
 from pyswarm.status.codes import Code
 from pyswarm.transport import node_proxy
-from tests.dns_apis import Api, Cloudflare, Desec, DigitalOcean, Gandi, Hetzner, Limit, Porkbun, stand_in
+from tests.dns_apis import Api, Cloudflare, Desec, DigitalOcean, Gandi, Hetzner, Porkbun, stand_in
 from tests.dns_route53 import Route53
 from tests.dns_servers import ZONE, DnsServer, Row, knot, powerdns
 from tests.no_route_out import only_loopback
@@ -41,6 +41,12 @@ class GoDaddy(Cloudflare):
     """Only refuses every request."""
 
     host = "api.godaddy.com"
+
+
+class Vultr(Cloudflare):
+    """Only refuses every request."""
+
+    host = "api.vultr.com"
 
 
 CONTRACT = {
@@ -56,6 +62,7 @@ SERVERS = {
     "unsigned-ddns": knot,
     "unsigned-powerdns": powerdns,
     "godaddy": partial(stand_in, GoDaddy),
+    "vultr": partial(stand_in, Vultr),
 }
 OWNER = '"heritage=pyswarm,pyswarm/owner=series"'
 SHOP, OLD = f"shop.{ZONE}", "198.51.100.9"
@@ -397,15 +404,16 @@ async def test_porkbuns_limit_per_second_is_waited_for(server: Api) -> None:
     assert addresses(server, SHOP) == {(ONE, server.min_ttl)}
 
 
-@at("desec", "godaddy")
+@at("desec", "route53", "vultr")
 async def test_no_session_sends_a_request_before_retry_after(server: Api, monkeypatch) -> None:
     monkeypatch.setattr(provider, "_opens_at", {})
-    limit = Limit(1, 3600)
-    server.clock, server.limits, server.windows = lambda: 0.0, (limit,), {limit: [0.0]}
-    secret = ""
-    if server.provider == "godaddy":
-        secret = "auth_key=abcdef\nauth_secret=ghijkl"
-    limited = account(server, secret, certificates_only=True)
+
+    def throttle(method, *_):
+        server.requests.append(method)
+        return 429, {"Retry-After": "3600"}, b""
+
+    monkeypatch.setattr(server, "reply", throttle)
+    limited = account(server, certificates_only=True)
     for _ in range(2):
         assert "no requests until" in await refusal(limited)
     assert server.requests == ["GET"]

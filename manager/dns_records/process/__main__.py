@@ -15,7 +15,7 @@ from typing import Any
 from manager.dns_records.process import adapters, catalog, name_servers
 from manager.dns_records.process.adapters import Adapter
 from manager.dns_records.process.errors import Refused, describe
-from manager.dns_records.process.retry_after import Gate
+from manager.dns_records.process.retry_after import gate
 from manager.dns_records.zone import Record
 from pyswarm.clock import SystemClock
 
@@ -72,8 +72,7 @@ def _check_deadline(adapter: Adapter, deadline: float) -> None:
 def main() -> None:
     answers = os.fdopen(os.dup(1), "w")
     os.dup2(2, 1)  # some providers print
-    session, writing, gate = Session(), threading.Lock(), Gate()
-    gate.install()
+    session, writing = Session(), threading.Lock()
 
     def respond(id: int, method: str, **arguments: object) -> None:
         try:
@@ -84,7 +83,7 @@ def main() -> None:
             print(json.dumps({"id": id, "opens_at": gate.opens_at, **answer}), file=answers, flush=True)
 
     for request in map(json.loads, sys.stdin):
-        gate.opens_at = max(gate.opens_at, request.pop("opens_at"))
+        gate.close_until(request.pop("opens_at"))
         if request.pop("threaded", False):
             threading.Thread(target=respond, kwargs=request).start()
         else:

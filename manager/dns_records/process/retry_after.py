@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import threading
 import time
+from collections.abc import Mapping
 from email.utils import parsedate_to_datetime
-from http.client import HTTPConnection, HTTPResponse
-from typing import Any
 
 from manager.dns_records.process.errors import Refused
 from pyswarm.clock import SystemClock
@@ -25,26 +25,28 @@ def parse_pause(header: str) -> float:
 
 
 class Gate:
-    opens_at = 0.0
+    """Adapters call `require_open` before a request, and `note_response` after it. Thread-safe."""
 
-    def install(self) -> None:
-        """Guard `http.client`, because boto3 and lexicon's providers send and repeat requests by themselves."""
-        begin, receive = HTTPConnection.putrequest, HTTPConnection.getresponse
+    def __init__(self) -> None:
+        self.opens_at = 0.0
+        self._lock = threading.Lock()
 
-        def begin_if_open(*arguments: Any, **options: Any) -> None:  # `Any`: passed on
-            self._require_open(within=0)
-            begin(*arguments, **options)
+    def close_until(self, moment: float) -> None:
+        with self._lock:
+            self.opens_at = max(self.opens_at, moment)
 
-        def note_pause(*arguments: Any, **options: Any) -> HTTPResponse:
-            response = receive(*arguments, **options)
-            if response.status >= 400 and (pause := parse_pause(response.getheader("Retry-After", ""))):
-                self.opens_at = max(self.opens_at, _now() + pause)
-                self._require_open(within=MAX_WAIT)  # or a library may sleep until its process is ended
-            return response
-
-        HTTPConnection.putrequest, HTTPConnection.getresponse = begin_if_open, note_pause
-
-    def _require_open(self, *, within: float) -> None:
+    def require_open(self, *, within: float = 0) -> None:
         if _now() + within < self.opens_at:
             until = time.strftime("%F %T UTC", time.gmtime(self.opens_at))
             raise Refused(f"it has asked for no requests until {until}")
+
+    def note_response(self, status: int, headers: Mapping[str, str]) -> None:
+        """Close the gate for as long as a refusal asks. Raises Refused if that is too long to wait for."""
+        pause = parse_pause(headers.get("Retry-After", ""))
+        if status >= 400 and pause:
+            self.close_until(_now() + pause)
+            self.require_open(within=MAX_WAIT)
+
+
+gate = Gate()
+"""A process serves one account, so all of its adapters share this gate."""

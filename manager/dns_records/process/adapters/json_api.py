@@ -11,7 +11,7 @@ from typing import Any
 import requests
 
 from manager.dns_records.process.errors import Refused
-from manager.dns_records.process.retry_after import MAX_WAIT, parse_pause
+from manager.dns_records.process.retry_after import MAX_WAIT, gate, parse_pause
 
 _TIMEOUT = 60
 
@@ -42,10 +42,12 @@ class JsonApi:
     def _send(self, method: str, url: str, body: Any, query: Mapping[str, str | int]) -> requests.Response:
         waited = 0
         while True:
+            gate.require_open()
             with self.session_type() as session:
                 response = session.request(
                     method, url, params=query, json=body, headers={**self.headers}, timeout=_TIMEOUT
                 )
+            gate.note_response(response.status_code, response.headers)
             default = "1" if response.status_code == self.busy_status else "0"
             pause = parse_pause(response.headers.get("Retry-After", default))
             if response.status_code not in (429, self.busy_status) or not 0 < pause <= MAX_WAIT - waited:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Any
 
 from lexicon.exceptions import AuthenticationError
 
 from manager.dns_records.process import catalog
 from manager.dns_records.process.adapters.base import Listed, RecordSetAdapter
+from manager.dns_records.process.retry_after import gate
 from manager.dns_records.zone import ADDRESS_TYPES, Record
 
 
@@ -25,6 +27,9 @@ class Route53(RecordSetAdapter):
     def _find_zone(self, *, private: str) -> None:
         options = {**self.options, "private_zone": private}
         lexicon = catalog.provider(self.provider, options, self.zone, self.ttl)
+        # boto3 repeats requests by itself, and emits these events around each attempt.
+        lexicon.r53_client.meta.events.register("before-send", _before_attempt)
+        lexicon.r53_client.meta.events.register("needs-retry", _after_attempt)
         lexicon.authenticate()
         self._client, self._zone_id = lexicon.r53_client, lexicon.domain_id
 
@@ -59,6 +64,16 @@ class Route53(RecordSetAdapter):
         """Return the name as Route 53 lists it."""
         siblings = self._siblings(record.name, record.type)
         return siblings[0]["name"] if siblings else f"{record.name}.".replace("*", "\\052")
+
+
+def _before_attempt(**_: object) -> None:
+    gate.require_open()
+
+
+def _after_attempt(response: tuple[Any, object] | None, **_: object) -> None:  # `Any`: boto3 has no types
+    if response is not None:
+        http_response, _parsed = response
+        gate.note_response(http_response.status_code, http_response.headers)
 
 
 def _unpack(page: Listed) -> Iterator[Listed]:
