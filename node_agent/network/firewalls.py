@@ -71,14 +71,14 @@ def find_blocking() -> tuple[str, ...]:
     """Return the names of the firewalls that refuse to forward by default, and have no rule for the containers."""
     blocking: list[str] = []
     with contextlib.suppress(PyswarmError), contextlib.closing(nft.Nft()) as rules:
-        for table, chains in re.findall(r"(?ms)^table (i\w+ \S+) (.*?)^}", rules.run("list chains")):
-            for chain in re.findall(r"chain (\S+) {[^}]*hook forward", chains):
-                if table != _FIREWALLD and " pyswarm_" not in table:  # firewalld's exception may be in a zone
-                    listed = _read_chains(rules, table, chain)
-                    names = {name for path, _ in trace_refusal(listed, chain) for name, _ in path}
-                    text = " ".join(rule for name in names for rule in listed[name].values())
-                    if names and f"-{TRANSIT}" not in text:
-                        blocking.append(f"nftables chain {table} {chain}")
+        for table, chain in rules.list_forward_chains():
+            if table == _FIREWALLD or " pyswarm_" in table:  # firewalld's exception may be in a zone
+                continue
+            listed = _read_chains(rules, table, chain)
+            names = {name for path, _ in trace_refusal(listed, chain) for name, _ in path}
+            text = " ".join(rule for name in names for rule in listed[name].values())
+            if names and f"-{TRANSIT}" not in text:
+                blocking.append(f"nftables chain {table} {chain}")
     for family in ("ip", "ip6"):
         with contextlib.suppress(OSError, subprocess.SubprocessError):
             if "filter" in Path(f"/proc/net/{family}_tables_names").read_text():  # or listing would create it

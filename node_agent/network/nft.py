@@ -7,6 +7,7 @@ one thread at a time."""
 from __future__ import annotations
 
 import ctypes
+import json
 import re
 import threading
 from collections.abc import Collection, Mapping, Sequence
@@ -383,15 +384,16 @@ class Nft:
         self._context: int | None = context
         self._library.nft_ctx_buffer_output(context)
         self._library.nft_ctx_buffer_error(context)
-        self._library.nft_ctx_output_set_flags(context, _STATELESS)
 
     def run(self, text: str) -> str:
         """Run the commands in `text` and return their output. On NftError, nothing was changed."""
-        if not text:
-            return ""
+        return self._run(text, _STATELESS) if text else ""
+
+    def _run(self, text: str, output_flags: int) -> str:
         with self._lock:
             if self._context is None:
                 raise NftError("this node's nftables connection is closed")
+            self._library.nft_ctx_output_set_flags(self._context, output_flags)
             failed = self._library.nft_run_cmd_from_buffer(self._context, text.encode())
             output = self._library.nft_ctx_get_output_buffer(self._context) or b""
             errors = self._library.nft_ctx_get_error_buffer(self._context) or b""
@@ -415,15 +417,24 @@ class Nft:
         except NftError:
             return ""
 
+    def list_forward_chains(self) -> list[tuple[str, str]]:
+        """Return the table, such as `ip filter`, and the name of each base chain that sees routed packets."""
+        entries = json.loads(self._run("list chains", _JSON))["nftables"]
+        chains = [entry["chain"] for entry in entries if "chain" in entry]
+        return [
+            (f"{chain['family']} {chain['table']}", chain["name"])
+            for chain in chains
+            if chain.get("hook") == "forward" and chain["family"] in ("ip", "ip6", "inet")
+        ]
+
     def list_rules(self, subject: str) -> Chains:
-        """Return the rules of a table or chain, such as `table ip filter`; none if it does not exist."""
-        self._library.nft_ctx_output_set_flags(self._context, _STATELESS | _HANDLE)
+        """Return the rules of a table or chain, such as `table ip filter`; none if it does not exist.
+
+        This reads nft's text, because its JSON omits the arguments of iptables' matches."""
         try:
-            listing = self.run(f"list {subject}")
+            listing = self._run(f"list {subject}", _STATELESS | _HANDLE)
         except NftError:
             return {}
-        finally:
-            self._library.nft_ctx_output_set_flags(self._context, _STATELESS)
         chains: Chains = {}
         for name, body in re.findall(r"(?ms)^\tchain (\S+) (.*?)^\t}", listing):
             chains[name] = {int(key): rule for rule, key in re.findall(r"\t\t(.*) # handle (\d+)", body)}
@@ -444,7 +455,8 @@ class Nft:
 
 _STATELESS = 1 << 2
 _HANDLE = 1 << 3
-"""The output flags NFT_CTX_OUTPUT_STATELESS and NFT_CTX_OUTPUT_HANDLE of nftables/libnftables.h."""
+_JSON = 1 << 4
+"""The output flags NFT_CTX_OUTPUT_* of nftables/libnftables.h."""
 
 
 def _load() -> ctypes.CDLL:
