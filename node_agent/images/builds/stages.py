@@ -140,7 +140,10 @@ class StageBuilder:
             return image_id
 
     async def _mark_generations(self, rest: Translation, base: str) -> Translation:
-        """Keep buildah's own cache from undoing `--no-cache`: of two results of one text, it takes the older."""
+        """Keep buildah's own cache from undoing `--no-cache`: of two results of one text, it takes the older.
+
+        This is a workaround. buildah can only forget a result by deleting its image, on which others may be built.
+        So the step mounts an optional secret that does not exist, which changes its text and nothing else."""
         steps = list(rest.stages[-1])
         for number, step in enumerate(steps):
             if step.text.startswith("RUN ") and (
