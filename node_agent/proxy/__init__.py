@@ -9,6 +9,7 @@ The managers send a `ProxyTable` of routes, tasks and certificates. The module `
 - `relay` and `attempts` supply the parts of the configuration that deliver a `POST` at most once. Start with the
   diagram in `relay`.
 - `balancer` supplies the rules and maps that choose a request's task.
+- `trailers` keeps forged trailers from services with `sign_in`, with a workaround for HAProxy before 3.2.
 - `commands` renders a change of layout as runtime API commands.
 - `traffic` adds up HAProxy's counters.
 """

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from node_agent.proxy import attempts, balancer, clients, gate, lua, relay, rules, spellings
+from node_agent.proxy import attempts, balancer, clients, gate, lua, relay, rules, spellings, trailers
 from node_agent.proxy.layout import Layout
 from node_agent.proxy.log_socket import MAX_LINE
 from node_agent.proxy.syntax import JAIL, quoted, section
@@ -45,6 +45,7 @@ def files(layout: Layout, process: Process) -> dict[str, str]:
     return {
         CONFIG: "\n".join(_sections(layout, process)),
         **lua.FILES,
+        **trailers.FILES,
         **clients.files(layout.settings),
         CERTIFICATES: "".join(f"{name} {' '.join(each.names)}\n" for name, each in certificates),
         **dict(file for backend in layout.backends for file in backend.options.files),
@@ -57,7 +58,7 @@ def files(layout: Layout, process: Process) -> dict[str, str]:
 
 
 def _sections(layout: Layout, process: Process) -> Iterator[str]:
-    yield section("global", *lua.load())
+    yield section("global", *lua.load(), *trailers.load())
     yield section("global", *(balancer.start(backend.name) for backend in layout.backends))
     yield _global(process)
     yield from _frontends(process, layout)

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from urllib.parse import quote
 
-from node_agent.proxy.relay import IS_GRPC
+from node_agent.proxy import trailers
 from node_agent.proxy.syntax import quoted, section, substitute
 from pyswarm.objects import ProxyService, Visitor
 from pyswarm.rules import sign_in
@@ -23,9 +23,6 @@ COOKIE, STATE_COOKIE = "__Host-pyswarm-app", "__Host-pyswarm-state"
 """The prefix keeps other hosts and plain HTTP from setting them. The second ties a ticket to its browser."""
 RENEW_AFTER = 300
 """The age in seconds from which a response replaces the cookie."""
-LENGTH_REQUIRED = (
-    'http-request return status 411 content-type text/plain string "The request needs a Content-Length.\\n"'
-)
 
 _IDENTITY_HEADERS = {
     "user": ("Remote-User", "X-Forwarded-User", "X-WebAuth-User"),
@@ -166,19 +163,7 @@ def _exchange() -> Iterator[str]:
 def forget_claims(route: Route) -> Iterator[str]:
     """Yield the rules for each route of a service that has a private one."""
     yield f"http-request del-header '(?i){_CLAIMED}' -m reg"
-    # Some HTTP/1.1 servers, such as uvicorn, add a request's trailers to its headers.
-    yield from (".if version_atleast(3.2)", "option http-drop-request-trailers", ".else")
-    yield from _refuse_trailers() if route.protocol != "h2c" else ()
-    yield ".endif"
-
-
-def _refuse_trailers() -> Iterator[str]:
-    """Yield the rules for an HAProxy that cannot drop trailers. Only a body of unknown length can pass them on."""
-    yield "acl filtered fe_name uploads"
-    yield "http-request set-var(txn.refuse_trailers) int(1) if filtered"  # see `lua.LINGER`
-    # The relay sends no request through that filter that claims to be gRPC, which such a task cannot serve.
-    yield f"{LENGTH_REQUIRED} if !filtered {{ req.hdr(transfer-encoding) -m found }}"
-    yield f"{LENGTH_REQUIRED} if {{ fc_http_major 2 }} {{ {IS_GRPC} }}"
+    yield from trailers.route_rules(route)
 
 
 def route_rules(route: Route) -> Iterator[str]:

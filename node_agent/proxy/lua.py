@@ -16,7 +16,7 @@ end)
 """
 
 LINGER = """-- Keeps a connection open for a second or two if its request was not read to the end. Otherwise the sender
--- would fail on writing, before it has read the response. It also refuses trailers if the route asks for that.
+-- would fail on writing, before it has read the response.
 local Linger = {id = "linger", flags = filter.FLT_CFG_FL_HTX}
 Linger.__index = Linger
 
@@ -29,15 +29,9 @@ function Linger:start_analyze(txn, channel)
 end
 
 -- Without this callback, HAProxy 3.0 stops forwarding the body.
-function Linger:http_payload(txn, message)
-  if message:eom() and txn:get_var("txn.refuse_trailers") then
-    -- Lua cannot read or remove trailers, but they count as input, as does one byte that marks their end.
-    self.refused = self.refused or message:input() > #(message:body() or "") + 1
-  end
-end
+function Linger:http_payload(txn, message) end
 
 function Linger:http_end(txn, message)
-  if self.refused then return filter.ERROR end
   if not message:is_resp() then self.complete = true end
 end
 

@@ -16,7 +16,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from node_agent.proxy.syntax import address, bind, section
+from node_agent.proxy import trailers
+from node_agent.proxy.syntax import IS_GRPC, address, bind, section
 from pyswarm.validation.domains import MAX_TIMEOUT
 
 _SCHEMES = ("http", "https")
@@ -28,7 +29,6 @@ _SMALL_BODY = 16384
 """The size in bytes up to which a request's body fits into the buffers on its way, even if the task never reads it."""
 _GRPC_STATUS = "{ res.hdr(grpc-status) -m found }"
 
-IS_GRPC = "req.hdr(content-type) -m reg '^application/grpc([+;]|$)'"
 KEEP_GRPC_STATUS = f"http-response set-status 204 if {{ fc_http_major 1 }} {{ status 200 }} {_GRPC_STATUS}"
 """The rule for a backend with gRPC tasks. A status without messages must reach the client as a single frame, so it
 crosses the relay as a response that cannot have a body. The first pass restores the 200."""
@@ -42,6 +42,7 @@ def listeners(suffix: str = "") -> Iterator[str]:
 
 def upload_listeners() -> Iterator[str]:
     yield from listeners("-upload")
+    yield from trailers.upload_filter()
     yield "filter lua.linger"
 
 
@@ -73,12 +74,7 @@ def _first_pass() -> Iterator[str]:
     yield f"{hand_over}_1 if reused !direct || reused streamed"
     for condition in ("upload !relayed", "upload reused", "http2 !direct !sized"):
         yield f"{hand_over}_upload if {condition} !grpc"
-    # Over HTTP/2, even a GET may go on unannounced, with trailers. Older versions find those only in an upload.
-    yield ".if version_before(3.2)"
-    yield "acl goes_on internal.htx.has_eom -m int 0"
-    yield "acl goes_on internal.htx_blk.type(tail) -m str HTX_BLK_EOT"
-    yield f"{hand_over}_upload if http2 goes_on !sized !streamed !grpc"
-    yield ".endif"
+    yield from trailers.relay_rules(f"{hand_over}_upload")
     yield f"http-request del-header {_HTTP2_HEADER} if !relayed"
     yield f"http-request set-header {_HTTP2_HEADER} 1 if handover http2"
     yield "http-request set-log-level silent if handover"

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 
 from node_agent.proxy import gate
 from node_agent.proxy.spellings import has_guard
-from node_agent.proxy.syntax import quoted
+from node_agent.proxy.syntax import LENGTH_REQUIRED, quoted
 from pyswarm.specs import Route
 from pyswarm.validation.domains import parse_rate
 
@@ -153,7 +153,7 @@ def _body_limit(route: Route) -> Iterator[str]:
     # The Lua service would first answer `100 Continue`.
     yield "http-request deny deny_status 413 if too_large expects"
     yield "http-request use-service lua.too_large if too_large"
-    refuse = f"{gate.LENGTH_REQUIRED} if !{{ req.hdr(content-length) -m found }}"
+    refuse = f"{LENGTH_REQUIRED} if !{{ req.hdr(content-length) -m found }}"
     yield f"{refuse} {{ fc_http_major 2 }} !{{ method GET HEAD OPTIONS DELETE CONNECT }}"
     # An HTTP/2 request without a body may end with an empty frame, and is then relayed as chunked. The wait also
     # ends when the buffer is full, so the headers must leave room for the body's first byte.

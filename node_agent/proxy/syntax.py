@@ -1,7 +1,11 @@
-"""Writes the sections and internal sockets of HAProxy's configuration. Does no I/O."""
+"""Writes the sections, internal sockets and shared phrases of HAProxy's configuration. Does no I/O."""
 
 JAIL = "jail"
 """HAProxy's chroot directory."""
+IS_GRPC = "req.hdr(content-type) -m reg '^application/grpc([+;]|$)'"
+LENGTH_REQUIRED = (
+    'http-request return status 411 content-type text/plain string "The request needs a Content-Length.\\n"'
+)
 
 
 def section(head: str, *lines: str) -> str:
