@@ -19,6 +19,7 @@ import click
 from cli.lazy import Entry, LazyGroup, pass_project_on
 from cli.output.terminal import guarded
 from pyswarm import __version__
+from pyswarm.transport.congestion import BULK_SOCKETS
 
 _EVERYDAY, _NOUNS = "Everyday Commands", "Management Commands"
 _CLUSTER, _OTHER = "Cluster Commands", "Other Commands"
@@ -230,6 +231,7 @@ def main(args: Sequence[str] | None = None) -> NoReturn:
     if sys.platform == "win32":
         sys.exit("Error: pyswarm does not run on Windows itself: install it in WSL (`wsl --install`)")
     gc.set_threshold(120_000)  # a deploy's imports create nearly this many objects, and no garbage
+    BULK_SOCKETS.enable()
     code = run(sys.argv[1:] if args is None else list(args))
     if "asyncio" not in sys.modules:
         _exit_immediately(code)

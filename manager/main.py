@@ -63,6 +63,7 @@ from pyswarm.host.nodeconfig import DAMAGED_RECORDS, FORCE_NEW_CLUSTER, SOCKET_G
 from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.objects import Cluster, Object
 from pyswarm.transport import node_proxy
+from pyswarm.transport.congestion import BULK_SOCKETS
 from pyswarm.transport.local_socket import LocalSocket
 from pyswarm.transport.revision import SharedRevision
 from pyswarm.transport.rpc import (
@@ -507,6 +508,7 @@ def machine_subnets() -> tuple[str, ...]:
 def main() -> int:
     state = Path(sys.argv[1])
     telemetry.setup("manager", nodeconfig.log_format(state))
+    BULK_SOCKETS.enable()
     return telemetry.exit_code(lambda: _run(nodeconfig.load(state)))
 
 

@@ -81,6 +81,7 @@ from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import Node, TaskStatusUpdate, alive
 from pyswarm.specs import NodeSpec
 from pyswarm.transport import node_proxy
+from pyswarm.transport.congestion import BULK_SOCKETS
 from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 log = logging.getLogger(__name__)
@@ -449,6 +450,7 @@ async def restart_on_resource_error(part: Part) -> None:
 def main() -> int:
     state = Path(sys.argv[1])
     telemetry.setup("node_agent", nodeconfig.log_format(state), queued=True)
+    BULK_SOCKETS.enable()
     return telemetry.exit_code(lambda: _run(nodeconfig.load(state), sys.argv[2:]))
 
 

@@ -59,7 +59,7 @@ from pyswarm.errors import (
 )
 from pyswarm.message import Message
 from pyswarm.transport import error_metadata, request_budget, wire
-from pyswarm.transport.congestion import BulkSockets
+from pyswarm.transport.congestion import BULK_SOCKETS
 from pyswarm.transport.error_metadata import CLASS_KEY
 from pyswarm.transport.started_work import StartedWork
 from pyswarm.transport.sync_grpc import without_loop
@@ -368,12 +368,9 @@ def _decoding_thread() -> concurrent.futures.Executor:
     return concurrent.futures.ThreadPoolExecutor(1, "decode")
 
 
-_bulk_sockets = BulkSockets()
-
-
 def _encode(message: Message) -> bytes:
     data = wire.to_bytes(message)
-    _bulk_sockets.note_message(len(data))
+    BULK_SOCKETS.note_message(len(data))
     return data
 
 
