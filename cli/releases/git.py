@@ -33,9 +33,10 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.diagnosis.repositories import CommitStatus, commit_status, state_of
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
-from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import GitSettings, GitSource, Reason
 from pyswarm.remote import releases
+from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
 from pyswarm.remote.volume_warnings import anonymous_volume_warnings, reporting_left_data
 from pyswarm.status.notes import select_new
 from pyswarm.validation.git import check_settings
@@ -245,21 +246,16 @@ async def _show_builds(client: Client, name: str) -> None:
 async def _wait_for_revision(client: Client, name: str, quiet: bool) -> GitSource:
     """Wait until the managers have turned the requested git commit into a new revision of the stack, or have failed to.
     Returns the stack's `GitSource`."""
-    shown, failures = "", 0
+    shown = ""
     while True:
-        try:
-            source = await _source(client, name)
-        except Unavailable:
-            if (failures := failures + 1) > releases.RECONNECTS:
-                raise
-        else:
-            if source is None:
-                raise NotFound(f"stack {name} was disconnected from its repository")
-            if source.trouble or not source.requested:
-                return source
-            if source.preparing not in ("", shown) and not quiet:
-                warn(f"Loading and building commit {source.preparing[:7]}")
-            shown, failures = source.preparing, 0
+        source = await RetryWindow(MAX_OUTAGE).retry(lambda: _source(client, name))
+        if source is None:
+            raise NotFound(f"stack {name} was disconnected from its repository")
+        if source.trouble or not source.requested:
+            return source
+        if source.preparing not in ("", shown) and not quiet:
+            warn(f"Loading and building commit {source.preparing[:7]}")
+        shown = source.preparing
         await asyncio.sleep(releases.POLL)
 
 

@@ -7,10 +7,10 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from pyswarm.diagnosis.failed_releases import failure_text, output_origin
-from pyswarm.errors import NotFound, Unavailable
+from pyswarm.errors import NotFound
 from pyswarm.objects import StackRevision
 from pyswarm.printable import plain_lines
-from pyswarm.remote.resuming import MAX_OUTAGE
+from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
 from pyswarm.rules.revisions import in_progress
 
 if TYPE_CHECKING:
@@ -18,28 +18,19 @@ if TYPE_CHECKING:
 
 POLL = 0.2
 """Seconds between two polls of a revision's state."""
-RECONNECTS = round(MAX_OUTAGE / POLL)
-"""The number of consecutive polls that may fail, as they do during an outage or an election."""
 
 
 async def until(
     client: Client, stack: str, number: int, reached: Callable[[StackRevision], bool]
 ) -> StackRevision:
     """Return the revision once it meets the condition. Raises NotFound if it is removed first."""
-    failures = 0
     while True:
-        try:
-            found = next((each for each in await client.revisions(stack) if each.number == number), None)
-        except Unavailable:
-            failures += 1
-            if failures > RECONNECTS:
-                raise
-        else:
-            if found is None:
-                raise NotFound(f"revision {number} of stack {stack} was removed")
-            if reached(found):
-                return found
-            failures = 0
+        revisions = await RetryWindow(MAX_OUTAGE).retry(lambda: client.revisions(stack))
+        revision = next((revision for revision in revisions if revision.number == number), None)
+        if revision is None:
+            raise NotFound(f"revision {number} of stack {stack} was removed")
+        if reached(revision):
+            return revision
         await asyncio.sleep(POLL)
 
 

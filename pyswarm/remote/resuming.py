@@ -1,4 +1,4 @@
-"""Resumes streams from the managers after a lost connection or a leader change."""
+"""Repeats calls and resumes streams after a lost connection or a leader change."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ CLOCK_SKEW = 60.0
 
 
 class RetryWindow:
-    """Paces the attempts to reopen a stream, and gives up after `seconds` without success."""
+    """Paces the attempts to reach the managers during an outage, and gives up after `seconds` without success."""
 
     def __init__(self, seconds: float = RETRY_FOR) -> None:
         self._seconds = seconds
@@ -43,14 +43,20 @@ class RetryWindow:
         """Record that the stream works again."""
         self._since = None
 
+    async def retry(self, attempt: Callable[[], Awaitable[T]]) -> T:
+        """Repeat `attempt` while it raises Unavailable, and return its result. Raises its error if the time is up."""
+        while True:
+            try:
+                return await attempt()
+            except Unavailable:
+                if self._record_failure() > self._seconds:
+                    raise
+            await asyncio.sleep(PAUSE)
+
     async def wait(self, error: Unavailable) -> None:
         """Wait until the next attempt, or raise Unavailable with `error` as its cause if the time is up."""
-        now = asyncio.get_running_loop().time()
-        self._since = now if self._since is None else self._since
-        if now - self._since > self._seconds:
-            raise Unavailable(
-                f"the stream was interrupted, and no leader has resumed it in {self._seconds:g} seconds: {error}"
-            ) from error
+        if self._record_failure() > self._seconds:
+            raise self._not_resumed(error) from error
         await asyncio.sleep(PAUSE)
 
     async def wait_for_leader(self, client: Client, error: Unavailable) -> None:
@@ -58,15 +64,24 @@ class RetryWindow:
         now = asyncio.get_running_loop().time
         if self._answered is not None and now() - self._answered >= STEADY:
             self.reset()
-        while True:
-            await self.wait(error)
-            try:
-                await client.info()
-            except Unavailable as latest:
-                error = latest
-            else:
-                self._answered = now()
-                return
+        await self.wait(error)
+        try:
+            await self.retry(client.info)
+        except Unavailable as latest:
+            raise self._not_resumed(latest) from latest
+        self._answered = now()
+
+    def _record_failure(self) -> float:
+        """Record a failed attempt, and return the seconds since the outage's first one."""
+        now = asyncio.get_running_loop().time()
+        if self._since is None:
+            self._since = now
+        return now - self._since
+
+    def _not_resumed(self, cause: Unavailable) -> Unavailable:
+        return Unavailable(
+            f"the stream was interrupted, and no leader has resumed it in {self._seconds:g} seconds: {cause}"
+        )
 
 
 async def outlast_outages(

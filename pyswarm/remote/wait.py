@@ -13,10 +13,10 @@ from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.diagnosis.convergence.causes import LOG_LINES, Cause, cause_of, obstacles, reported_as
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline, outlook
 from pyswarm.diagnosis.convergence.progress import Lagging, Progress, Verb, assess, monitor
-from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.errors import Disconnected, PyswarmError
 from pyswarm.objects import Node, Reason, Service, Task, TaskState, alive
 from pyswarm.printable import plain_lines
-from pyswarm.remote.resuming import MAX_OUTAGE
+from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
 from pyswarm.rules.up_to_date import Known
 from pyswarm.status.wording import advice, plain_text
 
@@ -69,25 +69,22 @@ class _Watched:
     async def follow(self, client: Client) -> None:
         """Keep this copy of the cluster's objects up to date from the event stream. Reconnects if the manager is
         briefly unavailable, for example during a restart, and raises any other error."""
-        failures = 0
-        while True:
-            try:
-                present: set[str] = set()
-                async for event in client.events([("type", kind) for kind in _KINDS], snapshot=True):
-                    failures = 0
-                    if event.action == "synced":
-                        self._keep_only(present)
-                        self.synced = True
-                    elif found := event.object.service or event.object.task or event.object.node:
-                        present.add(found.id)
-                        self._apply(found, gone=event.action == "remove")
-                    self.changed.set()
-                failures += 1
-            except Unavailable:
-                failures += 1
-                if failures > MAX_OUTAGE:  # about one attempt a second
-                    raise
-            await asyncio.sleep(min(0.1 * failures, 1.0))
+        retries = RetryWindow(MAX_OUTAGE)
+
+        async def read_events() -> None:
+            present: set[str] = set()
+            async for event in client.events([("type", kind) for kind in _KINDS], snapshot=True):
+                retries.reset()
+                if event.action == "synced":
+                    self._keep_only(present)
+                    self.synced = True
+                elif found := event.object.service or event.object.task or event.object.node:
+                    present.add(found.id)
+                    self._apply(found, gone=event.action == "remove")
+                self.changed.set()
+            raise Disconnected  # this stream has no regular end
+
+        await retries.retry(read_events)
 
     def _keep_only(self, present: Collection[str]) -> None:
         """Forget the cached services, nodes and tasks whose ids are not in `present`. They were removed while the event

@@ -1,19 +1,23 @@
 """Commands whose connection is lost."""
 
+import asyncio
 from dataclasses import replace
 
 import grpc
 import pytest
 
+from cli.releases import git
 from deployer.deployment import deploy
 from deployer.loading import load
 from manager.store import Deposed
 from pyswarm import errors
 from pyswarm.client import Client
+from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Disconnected, Unreachable
 from pyswarm.objects import Volume, VolumeMove
-from pyswarm.remote import resuming
+from pyswarm.remote import releases, resuming
 from pyswarm.remote.volumes import arrived
+from pyswarm.remote.wait import Wait, converged
 from pyswarm.specs import VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_move_failure
@@ -124,3 +128,36 @@ async def test_only_an_outage_behind_the_manager_is_retried_and_not_forever(
         with pytest.raises(errors.Unavailable):
             await resuming.outlast_outages(client, fail, warnings.append)
     assert len(warnings) == attempts - 1
+
+
+class SilentManager:
+    """Lets each call time out, as behind a cut link."""
+
+    TIMEOUT = 30
+
+    async def time_out(self, *_):
+        await asyncio.sleep(self.TIMEOUT)
+        raise Unreachable("no answer")
+
+    revisions = git_sources = time_out
+
+    async def events(self, filters, snapshot):
+        yield await self.time_out()
+
+
+@pytest.mark.virtual_time
+@pytest.mark.parametrize(
+    "wait_with",
+    [
+        lambda client: releases.outcome(client, "shop", 1),
+        lambda client: git._wait_for_revision(client, "shop", quiet=True),
+        lambda client: converged(client, Wait(services=["web"]), SystemClock(), view=None),
+    ],
+    ids=["revision", "git", "services"],
+)
+async def test_every_wait_measures_an_outage_in_seconds(wait_with):
+    now = asyncio.get_running_loop().time
+    started = now()
+    with pytest.raises(Unreachable, match="no answer"):
+        await wait_with(SilentManager())
+    assert resuming.MAX_OUTAGE < now() - started < resuming.MAX_OUTAGE + 2 * SilentManager.TIMEOUT
