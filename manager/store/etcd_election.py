@@ -19,7 +19,7 @@ from manager.store import (
     UntilGone,
 )
 from manager.store.etcd_client import LEASE_GRANT, LEASE_REVOKE, LEASE_TTL, RANGE, TXN, EtcdClient
-from manager.store.etcd_lease import DISTANT_TTL
+from manager.store.etcd_lease import SHORT_INTERVAL, renewal_interval
 from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import (
     Keys,
@@ -38,9 +38,12 @@ _OBJECTS_PER_LEASE_SECOND, _MAX_SIZE_LEASE = 1000, 10.0
 _SIZE_CHECK = 60.0
 """The most seconds between checks of whether the lease must be longer."""
 _DISTANT_ROUND_TRIP = 0.01
-"""Beyond this round trip to a member, the lease has `DISTANT_TTL`."""
+"""Beyond this round trip to a member, the lease lasts at least `_DISTANT_TTL`."""
+_DISTANT_TTL = 15.0
+"""Seconds that outlast several retransmissions through a full queue. A successor of release 0.7.0 counts missed
+renewals only at exactly this TTL, and otherwise waits until the lease expires."""
 _MISSED_RENEWALS = 5
-"""A silent, distant leader is evicted once it has missed this many renewals, which are a second apart."""
+"""A silent, distant leader is evicted once it has missed this many renewals."""
 _EVICT_TIMEOUT = 0.4
 """The timeout in seconds for one attempt to revoke another candidate's lease."""
 _RETRY = 0.2
@@ -95,13 +98,15 @@ class Election:
         found = await self._client.call(RANGE, request, repeatable=True)
         return min(_MAX_SIZE_LEASE, 1.0 + found.count / _OBJECTS_PER_LEASE_SECOND)
 
-    async def _lease_for_distance(self) -> float:
+    async def _has_distant_member(self) -> bool:
+        """Return whether a member of etcd is far away. This asks the kernel, because the duration of a request would
+        also count a busy process as distance."""
         hosts = {hostport.split(endpoint)[0] for endpoint in self._client.endpoints} - {"127.0.0.1"}
         fastest: dict[str, float] = {}  # delayed acknowledgements inflate a host's other round trips
         for connection in await asyncio.to_thread(list_connections, hosts):
             if connection.since_sent < 3.0:  # an idle connection's measurement is out of date
                 fastest[connection.host] = min(connection.round_trip, fastest.get(connection.host, math.inf))
-        return DISTANT_TTL if max(fastest.values(), default=0.0) > _DISTANT_ROUND_TRIP else 0.0
+        return any(round_trip > _DISTANT_ROUND_TRIP for round_trip in fastest.values())
 
     async def _keep_lease_sized(self, fence: Fence, lease: _Lease, min_ttl: float) -> None:
         """Keep adjusting the TTL of the leader's etcd lease, until cancelled.
@@ -112,7 +117,9 @@ class Election:
         while True:
             min_ttl = await lease.next_request(min_ttl, min(_SIZE_CHECK, 2 * lease.ttl))
             try:
-                wanted = max(min_ttl, await self._lease_for_size(), await self._lease_for_distance())
+                wanted = max(min_ttl, await self._lease_for_size())
+                if await self._has_distant_member():
+                    wanted = max(wanted, _DISTANT_TTL)
                 if abs(wanted - lease.ttl) >= 1.0:
                     other = await self._grant(wanted)
                     lease.others.append(other)  # renew both leases until the key's holder is known
@@ -236,15 +243,17 @@ class Election:
 
     async def _keeps_renewing(self, key: bytes) -> bool:
         """Return whether a distant leader still renews its lease. This takes too long to check for a nearby one."""
-        if not await self._lease_for_distance():
+        if not await self._has_distant_member():
             return False
         for _ in range(2 * _MISSED_RENEWALS):  # twice, because a Raft election restarts the countdown
             with contextlib.suppress(Unavailable):
                 request = pb.LeaseTimeToLiveRequest(ID=await self._find_lease(key))
                 lease = await self._client.call(LEASE_TTL, request, repeatable=True)
-                if lease.grantedTTL == DISTANT_TTL and lease.grantedTTL - lease.TTL > _MISSED_RENEWALS:
+                since_renewal = lease.grantedTTL - lease.TTL
+                is_held = lease.TTL >= 0  # otherwise the key has just moved to another lease, or is gone
+                if is_held and since_renewal > _MISSED_RENEWALS * renewal_interval(lease.grantedTTL):
                     return False
-            await asyncio.sleep(1.0)
+            await asyncio.sleep(SHORT_INTERVAL)
         return True
 
     async def _evict(self, key: bytes) -> None:

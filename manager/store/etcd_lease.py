@@ -26,9 +26,8 @@ HUNG_AFTER = 15.0
 LOOP_CHECK_PERIOD = 3.0
 """Seconds between checks that the event loop is alive."""
 
-DISTANT_TTL = 15.0
-"""The TTL among distant members, which outlasts several retransmissions through a full queue. Such a lease is renewed
-every second, as a sign of life for a successor that cannot reach the leader."""
+SHORT_INTERVAL, LONG_TTL = 1.0, 30.0
+"""A lease of less than `LONG_TTL` seconds is renewed at least every `SHORT_INTERVAL` seconds."""
 CLOSE_STREAM_INTERVAL, MAX_INTERVAL = 5.0, 10.0
 """Two thresholds for the interval, in seconds, between renewals of an etcd lease.
 
@@ -39,6 +38,15 @@ also checks between renewals whether the manager's event loop has hung."""
 Connect = Callable[[int], grpc.Channel]
 """A function that returns a channel to an etcd endpoint. Its argument counts the attempts, so that each attempt uses
 another endpoint. It is called in the renewal thread."""
+
+
+def renewal_interval(ttl: float) -> float:
+    """Return the seconds between two renewals of a lease. Its holder and the holder's successor both rely on this.
+
+    Renewals are frequent, as a sign of life for a successor that cannot reach the leader. Only a lease as long as a
+    single manager's, for which nobody waits, is renewed rarely to save CPU time."""
+    longest_interval = SHORT_INTERVAL if ttl < LONG_TTL else MAX_INTERVAL
+    return min(ttl / 3, longest_interval)
 
 
 class Renewals:
@@ -92,7 +100,7 @@ class Renewals:
             while self._renewed():
                 if time.monotonic() - self._seen > LOOP_CHECK_PERIOD:
                     self._in_loop(self._alive)
-                pause = 1.0 if self._ttl == DISTANT_TTL else min(self._ttl / 3, MAX_INTERVAL)
+                pause = renewal_interval(self._ttl)
                 if pause >= CLOSE_STREAM_INTERVAL:
                     self._close_stream()
                     pause = in_step(pause)

@@ -172,10 +172,11 @@ async def test_a_dead_leader_is_replaced_before_its_lease_expires(store: EtcdSto
 
 @pytest.mark.parametrize("is_renewed", [True, False])
 async def test_a_silent_distant_leader_stays_while_it_renews_its_moved_lease(store, monkeypatch, is_renewed):
-    monkeypatch.setattr(Election, "_lease_for_distance", AsyncMock(return_value=NEVER))
-    monkeypatch.setattr("manager.store.etcd_election.DISTANT_TTL", NEVER)
+    monkeypatch.setattr(Election, "_has_distant_member", AsyncMock(return_value=True))
     monkeypatch.setattr("manager.store.etcd_election._MISSED_RENEWALS", 2)
-    monkeypatch.setattr("manager.store.etcd_lease.DISTANT_TTL", NEVER if is_renewed else 0)
+    monkeypatch.setattr("manager.store.etcd_lease.LONG_TTL", 3 * NEVER)  # so these leases count as short
+    if not is_renewed:
+        monkeypatch.setattr("manager.store.etcd_lease.renewal_interval", lambda ttl: NEVER)
     verdicts = []
 
     async def until_gone(candidate):
