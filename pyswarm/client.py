@@ -62,6 +62,7 @@ from pyswarm.volume_owners import as_reported
 if TYPE_CHECKING:
     from pyswarm.transport.change_notifier import ChangeNotifier
     from pyswarm.transport.rpc import TLS, Peer, Stub
+    from pyswarm.transport.shared_reads import SharedReads
     from pyswarm.transport.started_work import StartedWork
     from pyswarm.transport.sync_grpc import LocalStub
 
@@ -141,7 +142,9 @@ class Client:
         """Create a client for the manager at the gRPC address `target`. If `stub` is given, calls are made through it,
         and no new channel is opened."""
         # `LocalStub` supports only unary calls; a caller that passes one must not open streams.
-        self._stub = cast("Stub", stub) if stub is not None else _connect(target, tls, timeout)
+        self._stub: Stub | SharedReads = (
+            cast("Stub", stub) if stub is not None else _connect(target, tls, timeout)
+        )
         self.target = target
         self._notifiers: dict[tuple[tuple[str, str], ...], ChangeNotifier] = {}
 
@@ -211,7 +214,7 @@ class Client:
         from pyswarm.transport.shared_reads import SharedReads
 
         other, shared = copy(self), SharedReads(self._stub)
-        other._stub = cast("Stub", shared)
+        other._stub = shared
         try:
             yield other
         finally:

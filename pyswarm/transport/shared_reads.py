@@ -3,41 +3,48 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator
 from typing import TYPE_CHECKING, Any
 
 from pyswarm.api import DeployRequest, DeployResponse, methods
+from pyswarm.api.methods import Duplex, RequestT, ResponseT, ServerStream, Unary
 from pyswarm.errors import Unavailable
 
 if TYPE_CHECKING:
-    from pyswarm.transport.rpc import Stub
+    from pyswarm.transport.rpc import Peer, Stub
+    from pyswarm.transport.started_work import StartedWork
 
 _READS = (methods.INFO, methods.LIST, methods.GET, methods.REVISIONS, methods.GET_REVISION, methods.VARIABLES)
 
 
 class SharedReads:
-    """Wraps a stub. Messages are `Any`, because callers see this class as a `Stub`."""
+    """Passes a client's calls to a stub, and answers a repeated read with the first one's response."""
 
     def __init__(self, stub: Stub | SharedReads) -> None:
         self._stub, self._is_sharing = stub, True
-        self.answers: dict[object, asyncio.Future[Any]] = {}
+        self.answers: dict[object, asyncio.Future[Any]] = {}  # Any: each method has its own response
 
     def stop_sharing(self) -> None:
         self._is_sharing = False
         if isinstance(self._stub, SharedReads):
             self._stub.stop_sharing()
 
-    async def unary(self, method: methods.Unary[Any, Any], request: Any, **options: Any) -> Any:
+    async def unary(
+        self, method: Unary[RequestT, ResponseT], request: RequestT, *, timeout: float | None = None
+    ) -> ResponseT:
         if self._is_sharing and method in _READS:
             if (key := (method, request)) not in self.answers:
-                self.answers[key] = asyncio.ensure_future(self._send(method, request, **options))
+                self.answers[key] = asyncio.ensure_future(self._send(method, request, timeout=timeout))
             return await asyncio.shield(self.answers[key])
         if not (isinstance(request, DeployRequest) and request.dry_run):
             self.stop_sharing()  # any other call may write
-        return await self._send(method, request, **options)
+        return await self._send(method, request, timeout=timeout)
 
-    async def _send(self, method: methods.Unary[Any, Any], request: Any, **options: Any) -> Any:
+    async def _send(
+        self, method: Unary[RequestT, ResponseT], request: RequestT, *, timeout: float | None = None
+    ) -> ResponseT:
         try:
-            answer = await self._stub.unary(method, request, **options)
+            answer = await self._stub.unary(method, request, timeout=timeout)
         except Unavailable:
             self.stop_sharing()  # the caller may wait, and try again
             raise
@@ -45,6 +52,26 @@ class SharedReads:
             self.stop_sharing()  # the user is asked about these, and may take long to answer
         return answer
 
-    def __getattr__(self, name: str) -> Any:
-        self.stop_sharing()  # a stream may write, or take long
-        return getattr(self._stub, name)
+    def stream(
+        self, method: ServerStream[RequestT, ResponseT], request: RequestT
+    ) -> AsyncGenerator[ResponseT]:
+        self.stop_sharing()  # a stream may take long
+        return self._stub.stream(method, request)
+
+    def duplex(
+        self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT]
+    ) -> AsyncGenerator[ResponseT]:
+        self.stop_sharing()  # it may write
+        return self._stub.duplex(method, requests)
+
+    def speaking_for(self, origin: Peer) -> Stub:
+        self.stop_sharing()  # the new stub's writes would go unnoticed
+        return self._stub.speaking_for(origin)
+
+    def recording(self, started_work: StartedWork) -> Stub:
+        self.stop_sharing()  # as for `speaking_for`
+        return self._stub.recording(started_work)
+
+    async def close(self) -> None:
+        self.stop_sharing()
+        await self._stub.close()
