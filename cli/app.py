@@ -236,13 +236,10 @@ class App:
         """Connect to the manager and run the coroutine function `work` with the client, in a new event loop."""
         import asyncio
 
-        def report(loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
-            # gRPC fails to deliver the end of a call that an earlier loop cancelled. Nothing waits for it.
-            if str(context.get("exception")) != "Event loop is closed":
-                loop.default_exception_handler(context)
+        from cli.late_calls import ignore_late_calls
 
         async def main() -> T:
-            asyncio.get_running_loop().set_exception_handler(report)
+            asyncio.get_running_loop().set_exception_handler(ignore_late_calls)
             return await self._with_client(work)
 
         return asyncio.run(main())

@@ -42,7 +42,6 @@ from pyswarm.api.methods import (
     of_service,
     resolve,
 )
-from pyswarm.concurrency import within
 from pyswarm.errors import (
     Conflict,
     Disconnected,
@@ -61,8 +60,8 @@ from pyswarm.message import Message
 from pyswarm.transport import error_metadata, request_budget, wire
 from pyswarm.transport.congestion import BULK_SOCKETS
 from pyswarm.transport.error_metadata import CLASS_KEY
+from pyswarm.transport.server_status import NOT_SENT, ServerStatus
 from pyswarm.transport.started_work import StartedWork
-from pyswarm.transport.sync_grpc import without_loop
 
 T = TypeVar("T")
 log = logging.getLogger(__name__)
@@ -453,7 +452,7 @@ def to_error(error: grpc.aio.AioRpcError) -> PyswarmError:
     if not name and text.startswith(NOT_CONNECTED):
         cause = _CONNECT_FAILURE.search(text)
         return Unreachable(f"failed to connect to the manager: {cause[0] if cause else 'no answer'}")
-    if not name and text.startswith((_NOT_SENT, "Stream removed", "Received RST_STREAM")):
+    if not name and text.startswith((NOT_SENT, "Stream removed", "Received RST_STREAM")):
         return Disconnected()  # gRPC gives these various status codes
     if not name and (sizes := _REQUEST_TOO_LARGE.search(text)):
         return Invalid(
@@ -587,15 +586,15 @@ class Stub:
         when the call ends."""
         sending = _Requests(requests)
         call = self._call(name)(sending, metadata=self._call_metadata(origin))
-        end = _End(call)
+        status = ServerStatus(call)
         try:
             with _translate_errors():
                 try:
                     async for message in call:
                         yield message
                 except grpc.aio.AioRpcError as error:
-                    if (true := await end.real_error(error)) is not None:
-                        raise true from None
+                    if (real_error := await status.real_error(error)) is not None:
+                        raise real_error from None
         finally:
             call.cancel()
             sending.end()
@@ -622,44 +621,6 @@ class _Requests:
         seconds to clean up."""
         if self._consumer is not None and not self._consumer.done():
             asyncio.get_running_loop().call_later(CLEANUP_GRACE, self._consumer.cancel)
-
-
-class _End:
-    """Records the status with which the server ended a streaming call.
-
-    This works around https://github.com/grpc/grpc/issues/36066. If the server ends a call while the client is sending,
-    gRPC's asyncio client raises a send error. The server's actual status arrives later, or not at all.
-    """
-
-    def __init__(self, call: Any) -> None:
-        self._status: grpc.aio.AioRpcError | None = None
-        self._ended = asyncio.Event()
-        call.add_done_callback(self._note)
-
-    def _note(self, call: Any) -> None:
-        """Record the status of a finished gRPC call. A client-side send error is ignored, because it is not the
-        server's status."""
-        code, details = without_loop(call.code()), without_loop(call.details())
-        if details != _NOT_SENT:
-            trailing = without_loop(call.trailing_metadata()) or grpc.aio.Metadata()
-            self._status = grpc.aio.AioRpcError(code, grpc.aio.Metadata(), trailing, details, "")
-            self._ended.set()
-
-    async def real_error(self, error: grpc.aio.AioRpcError) -> grpc.aio.AioRpcError | None:
-        """Return the error to raise for a failed streaming call, or None if the call actually succeeded.
-
-        gRPC may raise a send error because the server has already ended the call. The server's status then decides the
-        result, if it arrives within a second. In all other cases, `error` is returned.
-        """
-        if error.details() != _NOT_SENT:
-            return error
-        await within(1.0, self._ended.wait())
-        if self._status is None:
-            return error
-        return None if self._status.code() is grpc.StatusCode.OK else self._status
-
-
-_NOT_SENT = "Internal error from Core"
 
 
 @dataclass(frozen=True, slots=True)
