@@ -184,3 +184,7 @@ class Feature:
     SINGLE_COMPOSE_STARTS = Refused("0.7.0", "`compose start` replaces all replicas if one exited", Invalid)
     COMPRESSION = _by_version("0.7.0", "contexts, layers and volumes travel uncompressed")
     SUPPLIED_BASES = _by_version("0.7.0", "a preview's build gets none of the node's images as a base")
+
+    IMAGE_COMPRESSION_FIELD = _by_version(
+        "0.8.0", "it is asked to compress an image by an entry among the digests"
+    )

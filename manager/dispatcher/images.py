@@ -14,7 +14,7 @@ import asyncio
 import contextlib
 from collections import Counter
 from collections.abc import AsyncGenerator, Generator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from manager.controller import Controller
 from manager.data_path.addressing import transfer_address
@@ -28,6 +28,7 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import within
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, Task, TaskState
+from pyswarm.transport.compression import with_legacy_offer
 
 MAX_TRANSFERS = 32
 """The most concurrent transfers that this manager arranges. Further transfers wait."""
@@ -97,10 +98,16 @@ class ImageRelay:
         return list(dict.fromkeys([*likely, *known[:MAX_CANDIDATES]]))
 
     async def copy(
-        self, reference: str, node_id: str, have: tuple[str, ...] = (), token: str = ""
+        self,
+        reference: str,
+        node_id: str,
+        have: tuple[str, ...] = (),
+        token: str = "",
+        *,
+        compress: bool = False,
     ) -> AsyncGenerator[ImagePiece]:
         """Fetch an image from another node for a task on `node_id`, and yield it in chunks. The layers in `have`, which
-        the receiving node already has, are left out.
+        the receiving node already has, are left out. With `compress`, the chunks may be compressed.
 
         The source node may instead send the image straight to the receiving node, and presents `token` to be accepted
         there. Nothing is yielded in that case.
@@ -129,6 +136,8 @@ class ImageRelay:
                     request = SendImage(
                         reference=reference, have=have, to=node_id, at=address, token=token, arriving=arriving
                     )
+                if compress:
+                    request = _with_compression(request, view.node(source))
                 distribution.sending[source] += 1
                 try:
                     async with contextlib.aclosing(self._fetch_from(source, request)) as chunks:
@@ -171,6 +180,12 @@ class ImageRelay:
                 elif reply.kind == "error":
                     raise NotFound(reply.text)
             raise Unavailable(f"the connection to node {source} was lost")
+
+
+def _with_compression(request: CopyImage | SendImage, source: Node | None) -> CopyImage | SendImage:
+    if supports(source, Feature.IMAGE_COMPRESSION_FIELD):
+        return replace(request, compress=True)
+    return replace(request, have=with_legacy_offer(request.have))
 
 
 def holders(view: View, reference: str, node_id: str) -> list[str]:

@@ -82,6 +82,7 @@ from pyswarm.objects import (
     TaskState,
 )
 from pyswarm.specs import ClusterSpec
+from pyswarm.transport.compression import split_legacy_offer
 from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)
@@ -617,8 +618,10 @@ class Dispatcher:
     async def fetch_image(self, request: FetchImageRequest, peer: Peer) -> AsyncIterator[ImagePiece]:
         """Yield a copy of an image that one of the node's tasks needs, from a node that has it."""
         self._session(request.session_id, peer)
+        have, legacy_offer = split_legacy_offer(request.have)
+        compress = request.compress or legacy_offer
         async with contextlib.aclosing(
-            self.image_relay.copy(request.reference, peer.node_id, request.have, request.token)
+            self.image_relay.copy(request.reference, peer.node_id, have, request.token, compress=compress)
         ) as chunks:
             async for chunk in chunks:
                 yield chunk

@@ -163,11 +163,12 @@ class FetchImageRequest(Message):
     reference: str
     """The image reference as in the task, with its digest."""
     have: tuple[str, ...] = ()
-    """Digests of uncompressed layers that the node already has; `DIGEST@SIZE` if it has only the first bytes.
-    The entry `+zstd` says that it unpacks compressed pieces. Older senders ignore that."""
+    """Digests of uncompressed layers that the node already has; `DIGEST@SIZE` if it has only the first bytes."""
     token: str = ""
     """If set, the requesting node also accepts the image directly from another node, over a connection on which the
     sending node presents this token."""
+    compress: bool = False
+    """Whether the node can unpack compressed pieces. 0.7.0 says so with an entry in `have` instead."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1597,16 +1597,18 @@ class AnswerInput(_message.Message):
     def __init__(self, exec: _Optional[_Union[ExecInputMessage, _Mapping]] = ..., command: _Optional[_Union[NodeCommand, _Mapping]] = ...) -> None: ...
 
 class FetchImageRequest(_message.Message):
-    __slots__ = ("session_id", "reference", "have", "token")
+    __slots__ = ("session_id", "reference", "have", "token", "compress")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     REFERENCE_FIELD_NUMBER: _ClassVar[int]
     HAVE_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    COMPRESS_FIELD_NUMBER: _ClassVar[int]
     session_id: str
     reference: str
     have: _containers.RepeatedScalarFieldContainer[str]
     token: str
-    def __init__(self, session_id: _Optional[str] = ..., reference: _Optional[str] = ..., have: _Optional[_Iterable[str]] = ..., token: _Optional[str] = ...) -> None: ...
+    compress: bool
+    def __init__(self, session_id: _Optional[str] = ..., reference: _Optional[str] = ..., have: _Optional[_Iterable[str]] = ..., token: _Optional[str] = ..., compress: _Optional[bool] = ...) -> None: ...
 
 class ImagePiece(_message.Message):
     __slots__ = ("file", "data")

@@ -20,7 +20,7 @@ from node_agent.images.transfer.wire_format import CHUNK
 from node_agent.threads import entered
 from node_agent.volumes.peer_transfer import Target
 from pyswarm.api import node_commands as ask
-from pyswarm.transport.compression import ZSTD
+from pyswarm.transport.compression import split_legacy_offer
 
 MIN_DIRECT_SIZE = 8 * 1024 * 1024
 """Minimum size in bytes for sending an image directly to another node. Smaller images go through the manager,
@@ -48,8 +48,9 @@ class TransferCommands:
         }
 
     async def _copy(self, request: ask.CopyImage, exchange: Exchange) -> ask.Nothing:
-        async with aclosing(self._copies.export(request.reference, frozenset(request.have))) as copy:
-            await exchange.send_pieces(copy, compress=ZSTD in request.have)
+        have, legacy_offer = split_legacy_offer(request.have)
+        async with aclosing(self._copies.export(request.reference, frozenset(have))) as copy:
+            await exchange.send_pieces(copy, compress=request.compress or legacy_offer)
         return {}
 
     async def _send(self, request: ask.SendImage, exchange: Exchange) -> ask.Nothing:
@@ -65,7 +66,8 @@ class TransferCommands:
                     async with aclosing(self._copies.export(request.reference, have, DIRECT_CHUNK)) as copy:
                         await self._direct.send(connection, copy)
                 return {}
-        return await self._copy(ask.CopyImage(reference=request.reference, have=request.have), exchange)
+        relayed = ask.CopyImage(reference=request.reference, have=request.have, compress=request.compress)
+        return await self._copy(relayed, exchange)
 
     async def _prefetch(self, request: ask.PrefetchLayers, exchange: Exchange) -> ask.Nothing:
         await self._pulls.prefetch(request.image)

@@ -224,6 +224,8 @@ class CopyImage(NodeRequest[Nothing]):
     reference: str
     have: tuple[str, ...] = ()
     """Digests of uncompressed layers to leave out."""
+    compress: bool = False
+    """Whether the receiver can unpack compressed chunks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -242,6 +244,8 @@ class SendImage(NodeRequest[Nothing]):
     token: str = ""
     arriving: bool = False
     """Whether the sending node has only just received the image itself, and may still be unpacking it."""
+    compress: bool = False
+    """As in `CopyImage`. A direct connection negotiates its own compression."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

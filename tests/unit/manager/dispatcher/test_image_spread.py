@@ -105,6 +105,29 @@ async def test_an_interrupted_transfer_can_be_resumed(current: bool, verb: str) 
         assert (await agents.asked.get())[1] == verb
 
 
+@pytest.mark.parametrize(
+    ("version", "compress", "asked"),
+    [
+        ("0.8.0", True, (["sha256:1"], True)),
+        ("0.7.0", True, (["sha256:1", "+zstd"], None)),
+        ("0.8.0", False, (["sha256:1"], None)),
+    ],
+)
+async def test_a_source_is_asked_to_compress_in_the_form_of_its_release(version, compress, asked) -> None:
+    builder = _node("builder")
+    builder = replace(builder, description=replace(builder.description, engine_version=version))
+    tasks = tasks_of(WEB, 1, state=TaskState.PREPARING, node_id="w")
+    async with leading(objects=[WEB, builder, _node("w"), *tasks]) as leader:
+        agents, relay = Agents(leader), ImageRelay(leader.controller, leader.broker)
+        agents.gate.set()
+        async with run_concurrently(agents.serve("builder")):
+            await asyncio.sleep(0)  # lets it start listening
+            async for _ in relay.copy(NEW, "w", ("sha256:1",), compress=compress):
+                pass
+        _, _, arguments = await agents.asked.get()
+    assert (arguments["have"], arguments.get("compress")) == asked
+
+
 async def test_the_nodes_of_a_service_prefetch_its_new_image() -> None:
     old = replace(WEB, spec=with_container(WEB.spec, image=OLD))
     tasks = [
