@@ -302,15 +302,13 @@ def _with_policy(specs: Iterable[ServiceSpec], policy: str) -> set[Key]:
 
 
 def marked_as_built(spec: ServiceSpec, built: Collection[str]) -> ServiceSpec:
-    """Return the spec with `built_image` set, if its image is among those that this deploy has `built`.
-
-    The bare name records that no registry has the image. A name with a registry or namespace, such as `acme/web`, may
-    have been pushed. It is recorded as `NAME@`, which leaves the pull policy alone, unless the service never pulls.
-    """
+    """Return the spec with its image marked as a build, if it is among those that this deploy has `built`."""
     image = spec.task.container.image.partition("@")[0]
-    is_local = "/" not in image or spec.task.container.pull_policy == "never"
-    task = replace(spec.task, built_image=image if is_local else f"{image}@")
-    return replace(spec, task=task) if image in built else spec
+    if image not in built:
+        return spec
+    # A name with a registry or namespace, such as `acme/web`, may have been pushed.
+    may_be_in_registry = "/" in image and spec.task.container.pull_policy != "never"
+    return replace(spec, task=spec.task.marked_as_built(may_be_in_registry=may_be_in_registry))
 
 
 def _with_pin(spec: ServiceSpec, image: str) -> ServiceSpec:

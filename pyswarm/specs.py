@@ -407,9 +407,14 @@ class TaskSpec(Message):
     registry_auth: str = ""
     """Base64 JSON as in X-Registry-Auth; forwarded to agents, never shown."""
     built_image: str = ""
-    """Marks an image that was built in the cluster during a deploy, and therefore cannot be pulled from a registry. The
-    value is the image's name without its digest, or "" for any other image. Set by the managers. `NAME@` marks a build
-    that may also be in a registry."""
+    """Marks an image that a deploy built; "" for any other. The managers set it with `marked_as_built`."""
+
+    def marked_as_built(self, *, may_be_in_registry: bool) -> TaskSpec:
+        """Return the spec with its image marked as a deploy's build."""
+        name = self.container.image.partition("@")[0]
+        # Stored specs and 0.7.0 peers have only this field for both facts. Any value makes the image a build, which
+        # the access rules for previews rely on. Only the exact name also keeps nodes from pulling it.
+        return replace(self, built_image=f"{name}@" if may_be_in_registry else name)
 
     @property
     def pull_policy(self) -> str:
