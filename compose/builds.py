@@ -132,7 +132,7 @@ class Builds:
                     at,
                 )
             elif content.missing:
-                self._report.error(content.missing, path, at)
+                self._report.error(content.missing, path, at, variables=content.variables)
             secrets[mount.target or mount.source] = content.data
         contexts, bases = self._contexts(name, build)
         return Build(

@@ -778,7 +778,7 @@ class _Converter:
             path, at = self._project.place(f"{kind}s", key)
             if content.missing:
                 if key in used:
-                    self._report.error(content.missing, path, at)
+                    self._report.error(content.missing, path, at, variables=content.variables)
                 else:
                     self._report.warn(
                         f"skipped because no service uses it: {content.missing}",

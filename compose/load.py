@@ -19,7 +19,7 @@ from pathlib import Path
 from compose import dotenv, model
 from compose.budget import Budget, OverBudget, byte_size
 from compose.check import check
-from compose.errors import NOWHERE, ComposeErrors, Position, Report, Source, refusal
+from compose.errors import NOWHERE, ComposeErrors, MissingVariable, Position, Report, Source, refusal
 from compose.generate import Recipe, hidden_in_errors, read_recipes, without_values
 from compose.interpolate import Variable, interpolate, variables
 from compose.merge import drop_repeats, merge_definition, merge_files, merge_service, settle
@@ -832,7 +832,8 @@ class _Loader:
             self._refuse_ciphertext([variable.text()])
             value = self._environment.get(variable.text())
             if value is None:
-                return Content(missing=f"variable {variable.text()} is not set")
+                unset = MissingVariable(variable.text(), required=True)
+                return Content(missing=f"variable {unset.name} is not set", variables=(unset,))
             self._budget.spend(variable.pos, size=byte_size(value))
             return Content(value.encode(errors="surrogateescape"))
         if file is not None:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Literal
 
 import yaml
 
-from compose.errors import Position, Problem
+from compose.errors import MissingVariable, Position, Problem
 from compose.generate import Recipe
 from compose.interpolate import Variable
 from compose.tree import Node, below, mapping, place, plain, sequence
@@ -27,6 +27,8 @@ class Content:
     data: bytes = b""
     missing: str = ""
     """The error to report if the data is needed, or "" if it was loaded."""
+    variables: tuple[MissingVariable, ...] = ()
+    """The variable that should have held the missing data, if any."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -73,7 +73,10 @@ def _move_routes(spec: ServiceSpec, domain: str) -> ServiceSpec:
 
 
 async def explain_errors(client: Client, inputs: StackInputs, errors: ComposeErrors) -> ComposeErrors:
-    hints = await _hints(client, inputs, re.findall(r"\w+", str(errors)))
+    # An unset variable is only a warning, but its empty value may have caused one of the errors.
+    problems = (*errors.problems, *errors.warnings)
+    missing = {variable.name for problem in problems for variable in problem.variables}
+    hints = await _hints(client, inputs, missing)
     return ComposeErrors((*errors.problems, *map(Problem, hints)), errors.warnings)
 
 

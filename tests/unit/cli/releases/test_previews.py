@@ -196,6 +196,21 @@ def test_productions_encrypted_secret_is_not_a_previews_password(manager, projec
     deploy_preview(manager, "a")
 
 
+@pytest.mark.parametrize(
+    "settings", [{"environment": ["A=${MAIL:?like HOST}"]}, {"image": "$MAIL"}, {"secrets": ["mail"]}]
+)
+def test_an_error_advises_only_the_variables_that_the_preview_lacks(manager, project, settings):
+    write(
+        project,
+        {"web": service(**settings)},
+        name="shop",
+        secrets={"mail": {"environment": "MAIL"}},
+        **PREVIEWS,
+    )
+    manager("stack", "env", "set", "shop", "MAIL=real", "HOST=unused")
+    assert "stack env set --previews shop MAIL=VALUE`" in deploy_preview(manager, "a", code=1).stderr
+
+
 def test_the_previews_variables_replace_productions_encrypted_dotenv(manager, project):
     text = sops_files.encrypted_to(manager("stack", "key", "shop").stdout.strip(), "app.env")
     (project / ".env").write_text(text)
