@@ -3,19 +3,18 @@
 import { go } from "./router.js";
 
 // `kind`: the type of the object that the action applies to. `when`: whether the action is possible for that object.
-// `command`: the start of the pyswarm command that does the same.
 export const FIXES = {
-  roll_back: { label: "Roll back", command: "service rollback", needs: "operator", kind: "service", run: async (service) => (await import("./actions.js")).rollBack(service) },
-  roll_back_stack: { label: "Roll back", command: "stack rollback", needs: "operator", run: (_, stack) => go(`/history/${encodeURIComponent(stack)}?rollback`) },
+  roll_back: { label: "Roll back", needs: "operator", kind: "service", run: async (service) => (await import("./actions.js")).rollBack(service) },
+  roll_back_stack: { label: "Roll back", needs: "operator", run: (_, stack) => go(`/history/${encodeURIComponent(stack)}?rollback`) },
   change_image: { label: "Change image", needs: "operator", kind: "service", run: async (service) => (await import("./actions.js")).updateImage(service) },
   open_service: { label: "Show dependency", kind: "service", run: (service) => go(`/services/${encodeURIComponent(service.spec.name)}`) },
   open_nodes: { label: "Show nodes", run: () => go("/nodes") },
   open_images: { label: "Show images", run: (_, node) => go(node ? `/images?node=${node}` : "/images") },
-  add_node: { label: "Add a node", command: "join-token", needs: "admin", run: async () => (await import("./nodes.js")).join() },
-  activate_node: { label: "Activate node", command: "node update --availability active", needs: "admin", kind: "node", run: async (node) => (await import("./nodes.js")).activate(node) },
-  remove_node: { label: "Remove node", command: "node rm", needs: "admin", kind: "node", run: async (node) => (await import("./nodes.js")).removeNode(node) },
-  fail_over: { label: "Start on another node", command: "volume update --node", needs: "operator", kind: "volume", run: async (volume) => (await import("./volumes.js")).failOver(volume) },
-  restore_volume: { label: "Restore backup", command: "volume restore --node", needs: "operator", kind: "volume", when: (volume) => volume.backups?.at, run: async (volume) => (await import("./volumes.js")).restore(volume) },
-  move_volume: { label: "Move volume", command: "volume move", needs: "operator", kind: "volume", run: async (volume) => (await import("./volumes.js")).move(volume) },
-  back_up_volume: { label: "Back up now", command: "volume backup", needs: "operator", kind: "volume", run: async (volume) => (await import("./volumes.js")).backUp(volume) },
+  add_node: { label: "Add a node", needs: "admin", run: async () => (await import("./nodes.js")).join() },
+  activate_node: { label: "Activate node", needs: "admin", kind: "node", run: async (node) => (await import("./nodes.js")).activate(node) },
+  remove_node: { label: "Remove node", needs: "admin", kind: "node", run: async (node) => (await import("./nodes.js")).removeNode(node) },
+  fail_over: { label: "Start on another node", needs: "operator", kind: "volume", run: async (volume) => (await import("./volumes.js")).failOver(volume) },
+  restore_volume: { label: "Restore backup", needs: "operator", kind: "volume", when: (volume) => volume.backups?.at, run: async (volume) => (await import("./volumes.js")).restore(volume) },
+  move_volume: { label: "Move volume", needs: "operator", kind: "volume", run: async (volume) => (await import("./volumes.js")).move(volume) },
+  back_up_volume: { label: "Back up now", needs: "operator", kind: "volume", run: async (volume) => (await import("./volumes.js")).backUp(volume) },
 };

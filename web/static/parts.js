@@ -234,20 +234,10 @@ export function fixButtons(fixes = []) {
   });
 }
 
-/** Returns the advice with the name of each offered button in place of the command that does the same. */
-function referToButtons(advice, fixes = []) {
-  const offered = fixes.filter((fix) => fixButtons([fix])[0]).map(([action]) => knownFixes[action]);
-  return advice.replace(/([Rr]un | with )?`pyswarm ([^`]+)`/g, (code, lead, typed) => {
-    const fix = offered.find(({ command }) => command && typed.startsWith(`${command} `));
-    if (!fix) return code;
-    return lead === " with " ? "" : `${{ "Run ": "Use ", "run ": "use " }[lead] ?? ""}“${fix.label}”`;
-  });
-}
-
 /** A problem: its `description`, the failed task's last log lines and advice, then the buttons that fix it and `extraButton`. */
 export function withRemedies(description, { advice, fixes, logTask: task }, extraButton = null) {
   return [
-    h("div", { class: "grow", key: "text" }, description, task && lastLines(task), advice.map((text) => h("p", { class: "advice" }, withCode(referToButtons(text, fixes))))),
+    h("div", { class: "grow", key: "text" }, description, task && lastLines(task), advice.map((text) => h("p", { class: "advice" }, withCode(text)))),
     h("div", { class: "row fixes", key: "fixes" }, fixButtons(fixes), task && h("a", { class: "button", key: "logs", href: `/logs?of=${task}` }, icon("logs"), "Full log"), extraButton),
   ];
 }
