@@ -361,12 +361,24 @@ async def _hint(
         return lambda _: f" (did you mean {members[name]}?)"
     if "_" not in name and (similar := did_you_mean(name, members.values() if full else members)):
         return lambda _: similar
-    prefixes = (
-        [f" {stack}_" for stack in await client.stacks() if stack != project] if "_" not in name else []
-    )
     contents = _contents(project, members, meanings)
+    if "_" not in name and await _resembles_other_stack(client, project, name, meanings):
+        return lambda _: contents
     default = contents if members and "task" in meanings else ""
-    return lambda hint: contents if any(prefix in hint for prefix in prefixes) else hint or default
+    return lambda hint: hint or default
+
+
+async def _resembles_other_stack(
+    client: Client, project: str, name: str, meanings: Sequence[Meaning]
+) -> bool:
+    """Return whether the suggestion for `name` would be a service or volume of another stack."""
+    from pyswarm.docker.names import similar_names
+    from pyswarm.stack_names import stack_of
+
+    volumes = await client.volumes() if "volume" in meanings else ()
+    services = await client.services() if "service" in meanings else ()
+    stack_by_name = {member.spec.name: stack_of(member) for member in (*volumes, *services)}
+    return any(stack_by_name[similar] not in ("", project) for similar in similar_names(name, stack_by_name))
 
 
 def _contents(project: str, members: Mapping[str, str], meanings: Sequence[Meaning]) -> str:

@@ -77,6 +77,10 @@ class NoSuchFile(NotFound):
     """The container exists, but the path inside it does not."""
 
 
+class ManifestUnknown(NotFound):
+    """The registry has answered that it has no image with this tag or digest."""
+
+
 class Conflict(PyswarmError):
     """The object exists already, is in use, or was changed since it was read. The caller should read it again before
     retrying."""
@@ -106,6 +110,14 @@ class Locked(Conflict):
 
 class Unavailable(PyswarmError):
     """A component is unreachable or has no leader right now. The same request may succeed later."""
+
+
+class Redirect(Unavailable):
+    """This manager does not lead. The calling node should turn to the one at `leader_address` (host:port)."""
+
+    def __init__(self, text: str, leader_address: str = "") -> None:
+        super().__init__(text)
+        self.leader_address = leader_address
 
 
 class Outage(Unavailable):
@@ -191,7 +203,17 @@ _CLASSES = (Invalid, NotFound, Conflict, Locked, Unavailable, PermissionDenied, 
 """The error classes that every release of pyswarm knows. Older releases treat any other class name as a plain
 `PyswarmError`."""
 _NODE_REFUSALS = (Cloned, Contested, NotAdmitted, Taken)
-_KINDS = (NoSuchObject, NoSuchFile, AlreadyExists, InUse, NoSpace, Outage, *_NODE_REFUSALS)
+_KINDS = (
+    NoSuchObject,
+    NoSuchFile,
+    ManifestUnknown,
+    AlreadyExists,
+    InUse,
+    NoSpace,
+    Outage,
+    Redirect,
+    *_NODE_REFUSALS,
+)
 """The error subclasses that were added after those in `_CLASSES`. When such an error is sent to another process, its
 class name goes into a separate field, which older releases ignore."""
 _BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CLASSES, *_KINDS)} | {
@@ -219,6 +241,8 @@ def arguments_of(error: BaseException) -> tuple[str, ...]:
     """Return the fields that another process needs to recreate the error. Most errors need only their text."""
     if isinstance(error, Locked):
         return (error.cluster_id,)
+    if isinstance(error, Redirect):
+        return (error.leader_address,)
     return (error.kind, error.name, error.hint) if isinstance(error, NoSuchObject) else ()
 
 
@@ -227,6 +251,8 @@ def named(name: str, text: str, kind: str = "", arguments: Sequence[str] = ()) -
     cls = _BY_NAME.get(kind) or _BY_NAME.get(name, PyswarmError)
     if cls is Locked:
         return Locked(text, *arguments[:1])
+    if cls is Redirect:
+        return Redirect(text, *arguments[:1])
     if cls is NoSuchObject:
         return NoSuchObject(*arguments) if len(arguments) == 3 else NotFound(text)
     return cls(text)

@@ -22,7 +22,7 @@ from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
-from pyswarm.objects import Node, Service, Task, TaskState, Volume
+from pyswarm.objects import Node, Reason, Service, Task, TaskState, Volume
 from pyswarm.remote.failures import by_cause, describe, describe_group, past_failure, past_failures
 from pyswarm.remote.volumes import copies_of
 from pyswarm.risks.encryption import plain_text_warnings
@@ -171,18 +171,18 @@ async def _show_failures(client: Client, name: str, cluster: Snapshot, shown: Se
         scope = "Failures" if len(tasks) < MAX_FAILURES else f"The latest {len(tasks)} failures"
         click.echo(f"{scope} of {service} in the last 30 days:")
         groups = by_cause(tasks)
-        said = " ".join(text for answer in shown if answer.about == service for text in answer.said)
+        explained = [cause for answer in shown if answer.about == service for cause in answer.explained]
         for group in groups[:SHOWN_FAILURES]:
-            _show_group(group, cluster, said)
+            _show_group(group, cluster, explained)
         if skipped := sum(map(len, groups[SHOWN_FAILURES:-1])):
             click.echo(f"  At least {skipped} more: pyswarm events --since 720h -f service={service}")
         if len(groups) > SHOWN_FAILURES:
-            _show_group(groups[-1], cluster, said)
+            _show_group(groups[-1], cluster, explained)
 
 
-def _show_group(tasks: Sequence[Task], cluster: Snapshot, said: str) -> None:
+def _show_group(tasks: Sequence[Task], cluster: Snapshot, explained: Sequence[Reason]) -> None:
     """Show failures with one cause, and how to get the logs of the latest and the first."""
-    click.echo(paragraph(describe_group(tasks, cluster.host, said), "  ", "    "))
+    click.echo(paragraph(describe_group(tasks, cluster.host, explained), "  ", "    "))
     ids = [task.id for task in tasks if task.status.state == TaskState.FAILED]
     if len(ids) > 1:
         click.echo(f"    > pyswarm logs {ids[0]}   # the latest\n    > pyswarm logs {ids[-1]}   # the first")

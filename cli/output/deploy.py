@@ -20,6 +20,7 @@ from deployer import events
 from pyswarm.concurrency import run_concurrently
 from pyswarm.diagnosis.dns import records_line
 from pyswarm.remote.wait import closing_lines, notes
+from pyswarm.status.reasons import failed_image
 from pyswarm.validation.stacks import action_line
 
 if TYPE_CHECKING:
@@ -134,12 +135,9 @@ class _Display:
             status.clear()
 
     def _drop_explained_warnings(self, services: Sequence[Progress]) -> None:
-        details = [cause.detail for service in services for cause in service.causes]
-        self._unresolved = {
-            image: text
-            for image, text in self._unresolved.items()
-            if not any(f"image {image}" in detail for detail in details)
-        }
+        for service in services:
+            for cause in service.causes:
+                self._unresolved.pop(failed_image(cause.reason), None)
 
     def _show_accepted(self, stack: str, actions: Sequence[DeployAction]) -> None:
         self._changed = changes_anything(actions)

@@ -25,21 +25,30 @@ if TYPE_CHECKING:
 WAIT = 60.0
 """Seconds for which a command waits for certificates and proxies. The cluster keeps trying afterwards."""
 _POLL = 0.1
+_ABOUT_HOST = (Code.DNS_FOREIGN_RECORDS, Code.DNS_UNKNOWN_SETTINGS, Code.DNS_BLOCKED, Code.DNS_NAME_IN_USE)
+"""The DNS problems whose text has the host as its subject."""
 
 
 def explain(*domains: Domain) -> None:
     """Print why the domains are not ready, and what to do. Those with the same DNS problem share one explanation."""
-    now, addresses = current_app().now(), dict[tuple[str, str, str], list[str]]()
+    now = current_app().now()
+    groups: dict[tuple[str, str, str], list[Domain]] = {}
     for domain in domains:
-        group = "" if dns.domain_problem(domain) else domain.url + domain.service
-        key = group, described.problem(domain), described.remedy(domain, now)
-        addresses.setdefault(key, []).append(domain.address)
-    for (group, problem, remedy), affected in addresses.items():
-        subject = ", ".join(affected)
-        names_itself = not group and problem.startswith(f"{subject} ")
+        scope = "" if dns.domain_problem(domain) else domain.url + domain.service
+        key = scope, described.problem(domain), described.remedy(domain, now)
+        groups.setdefault(key, []).append(domain)
+    for (_, problem, remedy), affected in groups.items():
+        subject = ", ".join(domain.address for domain in affected)
+        names_itself = len(affected) == 1 and _is_named_by_problem(affected[0])
         warn(paragraph(problem if names_itself else f"{subject}: {problem}", rest="  "))
         if remedy:
             warn(paragraph(remedy, "  > ", "    "))
+
+
+def _is_named_by_problem(domain: Domain) -> bool:
+    """Return whether the domain's DNS problem is about its whole address, which then needs no second mention."""
+    problem = dns.domain_problem(domain)
+    return problem is not None and problem.code in _ABOUT_HOST and problem.argument("host") == domain.address
 
 
 def _is_pending(domain: Domain) -> bool:

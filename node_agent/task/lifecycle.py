@@ -330,7 +330,13 @@ def pull_error(error: PyswarmError, image: str) -> Reason:
     """
     final = "@" not in image and external.image_refused(str(error))
     outage = "true" if external.registry_unavailable(str(error)) else ""
-    return reason(external.pull_error(str(error)), detail=error, final="true" if final else "", outage=outage)
+    return reason(
+        external.pull_error(str(error)),
+        detail=error,
+        image=image,
+        final="true" if final else "",
+        outage=outage,
+    )
 
 
 def _check_output(health: Health) -> str:

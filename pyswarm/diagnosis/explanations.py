@@ -30,6 +30,7 @@ from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.diagnosis.schedule_summary import summarize_schedule
 from pyswarm.docker import human
 from pyswarm.docker.labels import KEPT_OF
+from pyswarm.grouping import group_by
 from pyswarm.objects import (
     GitSource,
     Node,
@@ -68,7 +69,7 @@ from pyswarm.rules.tasks import (
 from pyswarm.rules.up_to_date import Known
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import task_error, task_waiting, update_state
+from pyswarm.status.reasons import is_among, task_error, task_waiting, update_state
 from pyswarm.status.wording import advice, plain_text
 from pyswarm.volume_owners import display_name
 
@@ -95,6 +96,8 @@ class Answer:
     health: Health = _HEALTHY
     restarting: bool = False
     """Whether a service that is `well` runs only since its latest of several crashes."""
+    explained: tuple[Reason, ...] = ()
+    """The reasons that a service's diagnosis states, and that further output need not repeat."""
 
     @property
     def summary(self) -> str:
@@ -208,12 +211,24 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: S
     if state.healthy:
         nodes = cluster.known.nodes.values()
         skipped = (*notes_on_sockets(nodes, [found]), *notes_on_platforms(nodes, [found.spec]))
-        details = (*notes, *map(_sentence, skipped), *_recent_failures(failed, cluster), *failovers)
-        headline = _healthy(found, progress, cluster)
-        return Answer(about=name, well=True, said=(headline, *details), of_data=failovers, health=state)
-    shortfall = tuple(_shortfall(found, progress, state, cluster))
-    attempts = tuple(_attempts(failed, tasks, cluster, " ".join(shortfall)))
-    update = _update(found, progress, " ".join((*shortfall, *attempts)))
+        recent = [task for task in failed if cluster.now - task.status.timestamp < RECENT]
+        details = (*notes, *map(_sentence, skipped), *_recent_failures(recent, cluster), *failovers)
+        return Answer(
+            about=name,
+            well=True,
+            said=(_healthy(found, progress, cluster), *details),
+            of_data=failovers,
+            health=state,
+            explained=(*notices, *map(end_reason, recent[:1])),
+        )
+    causes = dict(_shortfall_causes(found, progress, state))
+    shortfall = (_shortfall(found, progress, state, cluster), *causes)
+    explained = [cause for cause in causes.values() if cause is not None]
+    attempts = tuple(_attempts(failed, tasks, cluster, explained))
+    explained += map(end_reason, failed[:1])
+    update = tuple(_update(found, progress, explained))
+    if update and found.update_status and (update_reason := update_state(found.update_status)):
+        explained.append(update_reason)
     last = failed[0] if failed else None
     remedies = tuple(filter(None, _suggest_remedies(found, tasks, last, progress, state, cluster)))
     return Answer(
@@ -224,6 +239,7 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: S
         log_of=last.id if last is not None and last.status.container_id else "",
         of_data=failovers,
         health=state,
+        explained=(*explained, *notices),
     )
 
 
@@ -316,62 +332,72 @@ def _healthy(found: Service, progress: Progress, cluster: Snapshot) -> str:
     return f"Healthy: {progress.running} of {progress.desired} {progress.verb}{since}."
 
 
-def _recent_failures(failed: Sequence[Task], cluster: Snapshot) -> Iterable[str]:
-    if recent := [task for task in failed if cluster.now - task.status.timestamp < RECENT]:
+def _recent_failures(recent: Sequence[Task], cluster: Snapshot) -> Iterable[str]:
+    if recent:
         yield f"{_count(len(recent), 'task')} failed in the last hour, most recently {_failure(recent[0], cluster)}"
 
 
-def _failure(task: Task, cluster: Snapshot, said: str = "") -> str:
-    """Return when and where a task failed, and why, unless `said` already has the cause."""
-    when, why = cluster.ago(task.status.timestamp), plain_text(end_reason(task)).rstrip(".")
-    return f"{when} on {cluster.host(task.node_id)}{'' if why.lower() in said.lower() else f': {why}'}."
+def _failure(task: Task, cluster: Snapshot, explained: Sequence[Reason] = ()) -> str:
+    """Return when and where a task failed, and why, unless the cause is already `explained`."""
+    occasion = f"{cluster.ago(task.status.timestamp)} on {cluster.host(task.node_id)}"
+    cause = end_reason(task)
+    return f"{occasion}." if is_among(cause, explained) else f"{occasion}: {plain_text(cause).rstrip('.')}."
 
 
-def _shortfall(found: Service, progress: Progress, state: Health, cluster: Snapshot) -> Iterable[str]:
-    """Yield sentences that say how many of the service's tasks are missing and for how long, followed by one sentence
-    per reason, however many tasks share it."""
+def _shortfall(found: Service, progress: Progress, state: Health, cluster: Snapshot) -> str:
+    """Say how many of the service's tasks are missing, and for how long."""
     duration = f", for {_duration(cluster.now - state.since)}" if state.since else ""
     if found.spec.cron is not None:
-        yield f"The scheduled job is {'failing' if state.level == 'unhealthy' else 'waiting'}{duration}."
-        yield from map(_sentence, state.reasons)
-        return
+        return f"The scheduled job is {'failing' if state.level == 'unhealthy' else 'waiting'}{duration}."
     done = f"{progress.running} of {progress.desired}"
     if progress.outdated and progress.verb == Verb.RUNNING:
-        yield f"{done} updated{duration}; {progress.outdated} still running an earlier version."
-    else:
-        yield f"{done} {progress.verb}{duration}."
-    by_reason: dict[str, list[str]] = {}
-    for each in progress.lagging:
-        if each.reason:
-            text = plain_text(each.shown_cause) if each.shown_cause else each.reason
-            by_reason.setdefault(text, []).append(each.name)
+        return f"{done} updated{duration}; {progress.outdated} still running an earlier version."
+    return f"{done} {progress.verb}{duration}."
+
+
+def _shortfall_causes(
+    found: Service, progress: Progress, state: Health
+) -> Iterable[tuple[str, Reason | None]]:
+    """Yield one sentence per reason for the missing tasks, however many share it, together with that reason."""
+    of_health = [(_sentence(reason), reason) for reason in state.reasons]
+    if found.spec.cron is not None:
+        yield from of_health
+        return
+    lagging = [slot for slot in progress.lagging if slot.reason]
     if state.reasons and state.reasons[0].code in (Code.LAST_RUN_FAILED, Code.JOB_WITHOUT_NODE):
-        yield _sentence(state.reasons[0])
+        yield of_health[0]
     elif progress.verdict == "stable":  # a task is left running unhealthy
-        yield from map(_sentence, state.reasons)
-    elif progress.why and not by_reason:
+        yield from of_health
+    elif progress.why and not lagging:
         failure = progress.failure
-        names_replica = failure is not None and failure.code == Code.NOT_RESTARTED
-        yield f"{plain_text(failure)}." if failure and names_replica else _sentence(failure or progress.why)
-    for text, names in by_reason.items():
-        yield f"{human.list_first(names, 3)}: {text}."
+        if failure is not None and failure.code == Code.NOT_RESTARTED:
+            yield f"{plain_text(failure)}.", failure  # a replica's name is not capitalized
+        else:
+            yield _sentence(failure or progress.why), failure
+    by_text = group_by(
+        lagging, lambda slot: plain_text(slot.shown_cause) if slot.shown_cause else slot.reason
+    )
+    for text, slots in by_text.items():
+        yield f"{human.list_first([slot.name for slot in slots], 3)}: {text}.", slots[0].shown_cause
 
 
-def _attempts(failed: Sequence[Task], tasks: Sequence[Task], cluster: Snapshot, said: str) -> Iterable[str]:
+def _attempts(
+    failed: Sequence[Task], tasks: Sequence[Task], cluster: Snapshot, explained: Sequence[Reason]
+) -> Iterable[str]:
     if failed:
         count = max(len(failed), *(task.backoff for task in tasks))  # the history keeps only the latest tasks
         times = "once" if count == 1 else f"{count} times"
-        yield f"It failed {times}, most recently {_failure(failed[0], cluster, said)}"
+        yield f"It failed {times}, most recently {_failure(failed[0], cluster, explained)}"
 
 
-def _update(found: Service, progress: Progress, said: str) -> Iterable[str]:
+def _update(found: Service, progress: Progress, explained: Sequence[Reason]) -> Iterable[str]:
     status = found.update_status
     if status is not None and found.in_canary:
         yield _sentence(status.message)
     reported = bool(progress.why) and not any(each.reason for each in progress.lagging)
     if status is not None and status.state in (*PAUSED_UPDATE, "rollback_started") and not reported:
         state = update_state(status)
-        if state and (root := root_cause(state)) and root != state and plain_text(root) in said:
+        if state and (root := root_cause(state)) and root != state and is_among(root, explained):
             state = replace(state, causes=())
         yield _sentence(state or status.state.replace("_", " "))
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from pyswarm.diagnosis.convergence.causes import recorded_cause, summary
-from pyswarm.objects import Service, StackRevision
+from pyswarm.objects import Reason, Service, StackRevision
 from pyswarm.rules.revisions import current, recorded_stack, rollback_target
 from pyswarm.status.codes import Code
 from pyswarm.status.wording import advice, plain_text
@@ -18,8 +18,14 @@ def failure_text(revision: StackRevision) -> str:
     cause = recorded_cause(revision)
     if cause is None or not cause.service:
         return plain_text(revision.reason)
-    detail = plain_text(cause.reason).removeprefix(cause.headline.removeprefix(f"{cause.service} "))
-    return ": ".join(filter(None, (summary(cause, revision.reason), detail.removeprefix(": "))))
+    return ": ".join(filter(None, (summary(cause, revision.reason), _detail(cause.reason))))
+
+
+def _detail(cause: Reason) -> str:
+    """Return what the headline of a cause leaves out."""
+    if cause.code in (Code.EXITED, Code.OOM_KILLED):
+        return ""
+    return cause.argument("output") if cause.code == Code.UNHEALTHY else plain_text(cause)
 
 
 def advice_for(revision: StackRevision) -> str:

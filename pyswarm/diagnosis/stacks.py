@@ -425,7 +425,7 @@ def _obstacle(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
             return Problem(
                 about=name,
                 level="warning",
-                cause=": ".join(filter(None, (cause.headline.removeprefix(f"{name} "), cause.detail))),
+                cause=": ".join(filter(None, (cause.symptom, cause.detail))),
                 remedy=cause.remedy,
                 log_of=task.id if task.status.container_id else "",
             )

@@ -43,15 +43,19 @@ def random_name(ids: IdSource) -> str:
     return f"{_LEFT[number % 12]}_{_RIGHT[number // 12 % 12]}_{number // 144 % 10000:04d}"
 
 
-def did_you_mean(word: str, names: Iterable[str]) -> str:
-    """Return ` (did you mean shop_web?)` for a name that is misspelled or lacks its stack prefix, or "" if none is
-    similar. If several stacks have the name, it offers up to three of them."""
+def similar_names(word: str, names: Iterable[str]) -> list[str]:
+    """Return the names that are `word` with a stack's prefix, or else the closest match, if there is one."""
     import difflib
 
     known = list(names)
-    found = sorted({name for name in known if name.endswith(f"_{word}")}) or difflib.get_close_matches(
-        word, known, n=1
-    )
+    prefixed = sorted({name for name in known if name.endswith(f"_{word}")})
+    return prefixed or difflib.get_close_matches(word, known, n=1)
+
+
+def did_you_mean(word: str, names: Iterable[str]) -> str:
+    """Return ` (did you mean shop_web?)` for a name that is misspelled or lacks its stack prefix, or "" if none is
+    similar. If several stacks have the name, it offers up to three of them."""
+    found = similar_names(word, names)
     more = f" or {len(found) - 3} more" if len(found) > 3 else ""
     return f" (did you mean {' or '.join(found[:3])}{more}?)" if found else ""
 

@@ -8,13 +8,16 @@ from typing import TYPE_CHECKING
 
 from pyswarm.errors import PyswarmError
 from pyswarm.grouping import group_by
-from pyswarm.objects import Task
+from pyswarm.objects import Reason, Task
 from pyswarm.rules.tasks import ended_at
-from pyswarm.status.reasons import task_error
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import is_among, task_error
 from pyswarm.status.wording import plain_text
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
+
+_EXPLAINS_EXIT_CODE = (Code.EXITED, Code.OOM_KILLED, Code.NODE_OUT_OF_MEMORY)
 
 
 async def past_failures(client: Client, *, service: str = "", task: str = "") -> Sequence[Task]:
@@ -45,13 +48,13 @@ def describe(task: Task, host: str) -> str:
     return f"{_time(task)} on {host}: {_cause(task)}"
 
 
-def describe_group(tasks: Sequence[Task], host: Callable[[str], str], said: str = "") -> str:
+def describe_group(
+    tasks: Sequence[Task], host: Callable[[str], str], explained: Sequence[Reason] = ()
+) -> str:
     """Describe failures with one cause, given newest first. `host` returns the name for a node's id. A cause that
-    `said` already has is not repeated."""
+    is already `explained` is not repeated."""
     latest = tasks[0]
-    cause, error = _cause(latest), _error(latest).rstrip(".")
-    if error and error in said:
-        cause = cause.replace(error, "the cause above")
+    cause = _cause(latest, explained)
     if len(tasks) == 1:
         return f"{_time(latest)} on {host(latest.node_id)}: {cause}"
     hosts = list(dict.fromkeys(host(task.node_id) for task in tasks))
@@ -63,14 +66,13 @@ def _time(task: Task) -> str:
     return f"{datetime.fromtimestamp(ended_at(task), UTC):%Y-%m-%dT%H:%M:%SZ}"
 
 
-def _error(task: Task) -> str:
-    error = task_error(task.status)
-    return plain_text(error) if error else ""
-
-
-def _cause(task: Task) -> str:
+def _cause(task: Task, explained: Sequence[Reason] = ()) -> str:
     status = task.status
-    cause = _error(task) or status.state.name.lower()
-    if status.exit_code and f"({status.exit_code})" not in status.err:
+    error = task_error(status)
+    if error is None:
+        cause = status.state.name.lower()
+    else:
+        cause = "the cause above" if is_among(error, explained) else plain_text(error)
+    if status.exit_code and (error is None or error.code not in _EXPLAINS_EXIT_CODE):
         cause += f" (exit code {status.exit_code})"
     return cause

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from pyswarm.api import LogsRequest
 from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.diagnosis.convergence.causes import LOG_LINES, Cause, cause_of, obstacles, reported_as
+from pyswarm.diagnosis.convergence.causes import LOG_LINES, Cause, abridged, cause_of, obstacles, reported_as
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline, outlook
 from pyswarm.diagnosis.convergence.progress import Lagging, Progress, Verb, assess, monitor
 from pyswarm.errors import Disconnected, PyswarmError
@@ -281,8 +281,9 @@ async def _not_converged(
             text = f"service {each.name}: {each.why}"
         log = await _last_lines(client, each)
         full.append("\n".join((text, *lagging_lines([each]))) + log)
-        if (cause := reported_as(each.name, each.failure, each.causes)) and cause.detail:
-            text = text.replace(cause.reason.text, cause.headline.removeprefix(f"{each.name} "))
+        cause = reported_as(each.name, each.failure, each.causes)
+        if each.failure and cause and cause.detail:
+            text = f"service {each.name}: {each.before_failure}{abridged(each.failure, cause)}{each.after_failure}"
         log = "" if any(cause.log for cause in each.causes) else log
         brief.append("\n".join((text, *lagging_lines([each], brief=True))) + log)
     message = "\n".join((*full, *remedies)) or f"services {headline}: no status was received"

@@ -24,7 +24,7 @@ such as Debian 13's, leave out the registry's error code "unauthorized" and repo
 _MIRROR_ERRORS = re.compile(r"\(mirrors also failed: \[.*?\]\): ", re.DOTALL)
 """What buildah puts before the registry's own error. A mirror may lack or refuse an image that exists."""
 _OUTAGE = re.compile(
-    r"(status:?|status code|from registry|answered) (429|5\d\d)\b|toomanyrequests: |too many requests|dial tcp"
+    r"(status:?|status code|from registry) (429|5\d\d)\b|toomanyrequests: |too many requests|dial tcp"
     r"|i/o timeout|handshake timeout|connection reset"
 )
 _EXEC = re.compile(r'(exec: ".*?": |\bexec /\S*: |executable file )(?P<error>.*)', re.DOTALL)

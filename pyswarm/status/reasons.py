@@ -66,6 +66,11 @@ def same(first: Reason | None, second: Reason | None) -> bool:
     )
 
 
+def is_among(cause: Reason | None, reasons: Iterable[Reason]) -> bool:
+    """Return whether `cause` is the same as one of the `reasons`, or as one of their causes."""
+    return any(same(cause, part) for whole in reasons for part in whole.walk())
+
+
 def started(new: Reason | None, previous: Reason | None, now: float) -> Reason | None:
     """Return `new` with its start time (`since`) set. If `previous` has the same code, its start time is kept.
     Otherwise the start time is `now`."""
@@ -85,6 +90,14 @@ def _text(found: Reason | None) -> str:
 def task_error(status: TaskStatus) -> Reason | None:
     """Return why a task failed, or why it cannot be placed."""
     return released.current(status.reason, status.err, released.task_error)
+
+
+def failed_image(error: Reason) -> str:
+    """Return the name, without a digest, of the image that a task could not get; "" for any other error."""
+    if error.code not in (Code.IMAGE_UNAVAILABLE, Code.REGISTRY_DENIED):
+        return ""
+    image = error.argument("image") or released.failed_image(error.text)
+    return image.partition("@")[0]
 
 
 def with_error(status: TaskStatus, new: Reason | None, now: float) -> TaskStatus:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 
-from pyswarm.errors import NoSuchObject, NotFound, PyswarmError
+from pyswarm.errors import ManifestUnknown, NoSuchObject, NotFound, PyswarmError, Redirect, Unavailable
 from pyswarm.objects import Argument, Reason, UpdateStatus
 from pyswarm.status import external
 from pyswarm.status.codes import Code
@@ -110,6 +110,12 @@ def task_error(text: str) -> Reason:
     )
 
 
+def failed_image(text: str) -> str:
+    """Return the image that a task's error names, or "". Agents before 0.8.0 send no argument `image`."""
+    found = re.search(r"\bimage (\S*\w)", text)
+    return found[1] if found else ""
+
+
 def without_countdown(text: str) -> str:
     return re.sub(r"(?<=restarts in )\d+ s", "", text)
 
@@ -205,11 +211,16 @@ def backup_failure(text: str) -> Reason:
 
 
 def typed_error(error: PyswarmError) -> PyswarmError:
-    """Convert an older peer's "no such ..." error, which arrives as a plain `NotFound`, to `NoSuchObject`. Return any
-    other error unchanged."""
-    pattern = r"no such ([a-z ]+): (.*?)( \(did you mean [^()]+\)|)"
-    found = re.fullmatch(pattern, str(error)) if type(error) is NotFound else None
-    return NoSuchObject(*found.groups()) if found else error
+    """Give an error the class and fields that an older peer does not send. Return any other error unchanged."""
+    text = str(error)
+    if type(error) is NotFound:
+        if found := re.fullmatch(r"no such ([a-z ]+): (.*?)( \(did you mean [^()]+\)|)", text):
+            return NoSuchObject(*found.groups())
+        if text.endswith(": manifest unknown"):
+            return ManifestUnknown(text)
+    if type(error) is Unavailable and (address := leader_address(text)):
+        return Redirect(text, address)
+    return error
 
 
 def leader_address(text: str) -> str:

@@ -421,6 +421,10 @@ _PLAIN_TEXT: Mapping[str, Template] = {
     Code.OOM_KILLED: "ran out of memory",
     Code.NODE_OUT_OF_MEMORY: "its node ran out of memory",
     Code.UNHEALTHY: _with("fails its health check", "output", ": {output}"),
+    Code.EXITED_BEFORE_SERVING: "exited with 0 before it served its domain",
+    Code.HOOK_FAILED: "{detail}",
+    Code.CONTAINER_LOST: "the container is gone (the node was restarted)",
+    Code.NODE_EXHAUSTED: "the node ran out of a resource: {detail}",
     Code.NETWORK_OWNER_STOPPED: "the task whose network it shares has stopped",
     Code.UPDATE_PAUSED: _with("its update is paused", "cause", ": {cause}"),
     Code.UPDATE_ROLLED_BACK: _with("its update was rolled back", "cause", ": {cause}"),
@@ -736,7 +740,7 @@ def plain_text(reason: Reason) -> str:
         words = _render(template, Fields(reworded))
     else:
         words = str(reason) if causes == reason.causes else text(reworded)
-    return _DIGEST.sub("", words).removeprefix("task: ")
+    return _DIGEST.sub("", words)
 
 
 def advice(*reasons: Reason | None, name: str = "") -> str:

@@ -9,17 +9,16 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Iterator
 
-from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.errors import PyswarmError, Redirect
 from pyswarm.status import released
 
 
-def turn_to(address: str) -> Unavailable:
+def turn_to(address: str) -> Redirect:
     """Return the error with which a manager that is not the leader redirects a node to the leader. `address` is the
     host:port of the leader's API.
 
-    Do not reword the error's text: nodes of every release parse the address out of it (see
-    `pyswarm.status.released.leader_address`)."""
-    return Unavailable(f"manager {address} leads: turn to it")
+    Do not reword the error's text: nodes before 0.8.0 parse the address out of it."""
+    return Redirect(f"manager {address} leads: turn to it", address)
 
 
 class LeaderSearch:
@@ -42,5 +41,6 @@ class LeaderSearch:
 
     def refused(self, error: PyswarmError) -> None:
         """Handle a manager's refusal. If it names the leader, that address is tried next."""
-        if address := released.leader_address(str(error)):
-            self._waiting.appendleft(address)
+        error = released.typed_error(error)
+        if isinstance(error, Redirect):
+            self._waiting.appendleft(error.leader_address)

@@ -274,7 +274,7 @@ async def test_list_inspect_remove_prune(lab: Lab, images: Images) -> None:
         await images.store.listing.inspect("nope")
 
     root = await images.for_tasks.mount(await images.for_tasks.ensure("demo:1", "", ""))
-    assert await images.collection.cleaner.remove("demo:2") == ["Untagged: demo:2"]
+    assert await images.collection.cleaner.remove("demo:2") == [{"Untagged": "demo:2"}]
     with pytest.raises(Conflict, match="uses it"):
         await images.collection.cleaner.remove("demo:1")
     removed, _ = await images.collection.cleaner.prune(all_images=True)
@@ -480,7 +480,7 @@ async def test_one_name_means_one_image(lab: Lab, images: Images) -> None:
     assert await newest() == (second, second)
     names = [name for image in await images.store.listing.list() for name in image.names]
     assert sorted(names) == ["app:1", "app:2", "app:latest"]
-    assert await images.collection.cleaner.remove("app") == ["Untagged: app:latest"]
+    assert await images.collection.cleaner.remove("app") == [{"Untagged": "app:latest"}]
 
 
 async def _other(images: Images, tag: str) -> str:

@@ -56,11 +56,9 @@ class StoreCommands:
         await self._users.unmount_unused()
         rows: list[dict[str, str]] = []
         for reference in request.references:
-            for line in await self._cleaner.remove(
+            rows += await self._cleaner.remove(
                 reference, force=request.force, parents=not request.keep_parents
-            ):
-                action, _, subject = line.partition(": ")
-                rows.append({action: subject})
+            )
         return rows
 
     async def _prune(self, request: ask.PruneImages, exchange: Exchange) -> ask.Pruned:

@@ -25,9 +25,11 @@ class Cleaner:
         self._library = library
         self._holders = holders
 
-    async def remove(self, reference: str, *, force: bool = False, parents: bool = True) -> Sequence[str]:
-        """Remove a name (tag) from an image, and delete the image if it has no other name. Returns the lines that
-        `docker rmi` prints.
+    async def remove(
+        self, reference: str, *, force: bool = False, parents: bool = True
+    ) -> list[dict[str, str]]:
+        """Remove a name (tag) from an image, and delete the image if it has no other name. Returns the steps in
+        the form of Docker's API.
 
         If a task on this node uses the image, it cannot be deleted: this raises Conflict or, with `force`, removes only
         the name. With `parents`, unnamed parent images without other children are deleted too.
@@ -39,11 +41,11 @@ class Cleaner:
             names = [name for name in image.names if familiar(name).rpartition(":")[0] == repository]
         if names and len(image.names) > len(names):
             await self._library.buildah.run("rmi", *names)
-            return [f"Untagged: {familiar(name)}" for name in names]
+            return [{"Untagged": familiar(name)} for name in names]
         if image.id in await self._holders.used():
             if force and names:
                 await self._library.names.take_away(names)
-                return [f"Untagged: {familiar(name)}" for name in names]
+                return [{"Untagged": familiar(name)} for name in names]
             raise Conflict(
                 f"cannot remove image {reference}: a task on this node uses it; remove the service first"
             )
@@ -52,8 +54,8 @@ class Cleaner:
         ancestors = () if parents else self._library.store.ancestors(image)
         gone = await self._delete(image, {ancestor.id for ancestor in ancestors})
         return [
-            *(f"Untagged: {familiar(name)}" for name in image.names),
-            *(f"Deleted: sha256:{id}" for id in gone),
+            *({"Untagged": familiar(name)} for name in image.names),
+            *({"Deleted": f"sha256:{id}"} for id in gone),
         ]
 
     async def _delete(self, image: StoredImage, keep: Collection[str]) -> Sequence[str]:

@@ -19,7 +19,7 @@ from typing import Any, cast
 
 from node_agent.images.store.manifests import config_of
 from node_agent.images.store.platforms import known_platforms
-from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
+from pyswarm.errors import Invalid, ManifestUnknown, PermissionDenied, Unavailable
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import (
     HUB_DOMAIN,
@@ -181,7 +181,7 @@ class Registry:
         message = _message(error)
         if error.code == 404:
             name = path.removeprefix("/v2/").replace("/manifests/", ":")
-            return NotFound(f"registry {self._host} has no image {name}: {MANIFEST_UNKNOWN}")
+            return ManifestUnknown(f"registry {self._host} has no image {name}: {MANIFEST_UNKNOWN}")
         if error.code in (401, 403):
             if image := _IMAGE_PATH.match(path):
                 return _missing_or_private(normal_domain(self._host), image[1], message)

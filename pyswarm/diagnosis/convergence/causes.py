@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from pyswarm.objects import Reason, Service, StackRevision, Task, TaskState
 from pyswarm.rules import startup
 from pyswarm.rules.tasks import SELF_ENDED, ended_at
 from pyswarm.status.codes import Code
+from pyswarm.status.reasons import is_among, same, task_error
 from pyswarm.status.reasons import reason as make_reason
-from pyswarm.status.reasons import same, task_error
-from pyswarm.status.wording import advice, plain_text
+from pyswarm.status.wording import advice, plain_text, text
 
 LOG_LINES = 10
 SETTLE = 5.0
@@ -81,11 +81,16 @@ class Cause:
     @property
     def headline(self) -> str:
         """Return a few words that name the service and the kind of failure."""
+        return f"{self.service} {self.symptom}"
+
+    @property
+    def symptom(self) -> str:
+        """Return the kind of failure in a few words, such as `cannot get its image`."""
         if self.reason.code == Code.EXITED:
-            return f"{self.service} exited with code {self.reason.argument('exit_code')}"
+            return f"exited with code {self.reason.argument('exit_code')}"
         if self.reason.argument("starting"):
-            return f"{self.service} is still starting, and has not passed its health check"
-        return f"{self.service} {_HEADLINES.get(self.reason.code, 'failed' if self.task else 'is not ready')}"
+            return "is still starting, and has not passed its health check"
+        return _HEADLINES.get(self.reason.code, "failed" if self.task else "is not ready")
 
     @property
     def detail(self) -> str:
@@ -150,6 +155,16 @@ def reported_as(service: str, failure: Reason | None, reported: Sequence[Cause])
         root = make_reason(Code.UNHEALTHY, starting="limited") if stalled else None
     key = root and Cause(service, root).key
     return next((cause for cause in reported if cause.key == key), None)
+
+
+def abridged(failure: Reason, cause: Cause) -> str:
+    """Return the text of a failure, with only the symptom of a `cause` that has already been shown in full."""
+    if same(failure, cause.reason):
+        return cause.symptom
+    if not is_among(cause.reason, failure.causes):
+        return failure.text
+    causes = tuple(replace(part, text=abridged(part, cause)) for part in failure.causes)
+    return text(replace(failure, causes=causes))
 
 
 def summary(cause: Cause, failure: Reason) -> str:

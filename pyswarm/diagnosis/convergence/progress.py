@@ -20,7 +20,7 @@ from typing import Literal
 from pyswarm.diagnosis.convergence.causes import Cause
 from pyswarm.diagnosis.failed_releases import rollback_command
 from pyswarm.docker import human
-from pyswarm.objects import Reason, Service, Task, TaskState, alive
+from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus, alive
 from pyswarm.rules import jobs, startup
 from pyswarm.rules.pending_reasons import end_reason, pending_reason, restart_delay
 from pyswarm.rules.restarts import STABLE, fails_each_time, followed
@@ -47,7 +47,7 @@ from pyswarm.rules.tasks import (
 from pyswarm.rules.up_to_date import Known, Matcher
 from pyswarm.specs import update_config
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason, task_error, task_waiting, update_state
+from pyswarm.status.reasons import reason, stop_first, task_error, task_waiting, update_state
 from pyswarm.validation.constraints import keeps_tasks, meets_placement, takes_new_tasks
 
 Verdict = Literal["going", "stable", "failed"]
@@ -140,6 +140,9 @@ class Progress:
     """The number of desired slots that are not awaited, and not `lagging` (see `excused_slots`)."""
     awaits_data: bool = False
     """Whether a task waits for a move, copy or restore of its volume."""
+    before_failure: str = ""
+    after_failure: str = ""
+    """The words of `why` before and after the text of `failure`, for a caller that shortens that text."""
 
     @property
     def works(self) -> bool:
@@ -185,7 +188,7 @@ def assess(
     if awaits_nothing and (interrupted := jobs.interrupted_tasks(service, tasks)):
         failure = jobs.interruption(interrupted[0], known.node(interrupted[0].node_id))
         failure = jobs.current_failure(failure, known)
-        return replace(progress, verdict="failed", why=failure.text, failure=failure)
+        return _failed(progress, failure)
     return progress
 
 
@@ -341,19 +344,31 @@ def _phase(service: Service) -> str:
     return found.text if found is not None else ""
 
 
+def _failed(base: Progress, failure: Reason | None, before: str = "", after: str = "") -> Progress:
+    why = f"{before}{failure.text if failure else ''}{after}"
+    return replace(
+        base, verdict="failed", why=why, failure=failure, before_failure=before, after_failure=after
+    )
+
+
+def _failed_update(base: Progress, service: Service, status: UpdateStatus) -> Progress:
+    """Return the verdict on an update that is paused or was rolled back."""
+    rolled_back = status.state == "rollback_completed"
+    outcome = "rolled back" if rolled_back else status.state.replace("_", " ")
+    before = f"service {outcome}: " if status.message else f"service {outcome}"
+    if rolled_back and status.rollback_reason:
+        return _failed(base, status.rollback_reason, f"{before}{status.message} (", ")")
+    after = note.text if (note := stop_first(status)) else ""
+    if status.state == "paused" and service.previous_spec is not None:
+        after += f". `{rollback_command(service)}` restores the previous version"
+    return _failed(base, update_state(status), before, after)
+
+
 def _with_verdict(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Progress:
-    status = snapshot.service.update_status
-    if status is not None and status.state in PAUSED_UPDATE:
-        why = f"service {status.state.replace('_', ' ')}: {status.message}".rstrip(": ")
-        if status.state == "paused" and snapshot.service.previous_spec is not None:
-            why += f". `{rollback_command(snapshot.service)}` restores the previous version"
-        return replace(base, verdict="failed", why=why, failure=update_state(status))
-    if status is not None and status.state == "rollback_completed" and not rolling_back:
-        why = f"service rolled back: {status.message}".rstrip(": ")
-        why += f" ({status.rollback_reason})" if status.rollback_reason else ""
-        return replace(
-            base, verdict="failed", why=why, failure=status.rollback_reason or update_state(status)
-        )
+    if (status := snapshot.service.update_status) is not None:
+        undone = status.state == "rollback_completed" and not rolling_back
+        if undone or status.state in PAUSED_UPDATE:
+            return _failed_update(base, snapshot.service, status)
     dead = next(
         (slot[0] for slot in snapshot.slots if snapshot.done(slot) is None and snapshot.given_up(slot)), None
     )
@@ -362,12 +377,12 @@ def _with_verdict(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Pr
         if dead.held:
             cause = reason(Code.HELD, user=dead.held_by, container=dead.name)
         failure = reason(Code.NOT_RESTARTED, cause, task=_name(dead))
-        return replace(base, verdict="failed", why=failure.text, failure=failure, failing_task=dead.id)
+        return _failed(replace(base, failing_task=dead.id), failure)
     for task in snapshot.tasks:
         if (failure := startup.missing_check(task)) and snapshot.up_to_date(task):
-            return replace(base, verdict="failed", why=failure.text, failure=failure)
+            return _failed(base, failure)
     if not updating(snapshot.service) and (failure := _refused_image(snapshot, base)):
-        return replace(base, verdict="failed", why=failure.text, failure=failure)
+        return _failed(base, failure)
     if updating(snapshot.service) or base.running + base.excused < base.desired or base.lagging:
         return base
     return replace(base, verdict="stable")

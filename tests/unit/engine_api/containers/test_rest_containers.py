@@ -16,7 +16,7 @@ import pytest
 from engine_api.http.frames import framed
 from node_agent.images.store.registry import access_refused
 from pyswarm.api import ExecOutputMessage, LogMessage
-from pyswarm.errors import NotFound, PermissionDenied, Unavailable
+from pyswarm.errors import ManifestUnknown, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Task, TaskState, TaskStatus
 from pyswarm.transport.rpc import Peer
 from tests.unit.cli_manager import ScriptedStreams
@@ -182,6 +182,7 @@ async def test_an_early_pull_failure_is_an_http_error_and_a_later_one_a_stream_l
 @pytest.mark.parametrize(
     ("error", "words"),
     [
+        (ManifestUnknown("any wording"), "manifest for web:1 not found: "),
         (NotFound("registry r has no image web:1: manifest unknown"), "manifest for web:1 not found: "),
         (
             PermissionDenied("registry r refused access"),

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pyswarm.errors import Unavailable
+from pyswarm.api import NodeReply
+from pyswarm.errors import Unavailable, reworded
 from pyswarm.transport.leader_search import LeaderSearch, turn_to
 
 
@@ -28,4 +29,11 @@ def test_a_redirect_is_followed_next_and_no_manager_is_tried_twice(pointers, ask
 def test_redirect_messages_of_the_first_release_are_understood():
     search = LeaderSearch([])
     search.refused(Unavailable("manager 10.0.0.1:2378 leads: turn to it"))
+    assert list(search) == ["10.0.0.1:2378"]
+
+
+def test_a_redirect_is_followed_in_any_wording():
+    sent = NodeReply.of_error(reworded(turn_to("10.0.0.1:2378"), "ask the leader"))
+    search = LeaderSearch([])
+    search.refused(sent.error())
     assert list(search) == ["10.0.0.1:2378"]
