@@ -631,6 +631,9 @@ class Route(Message):
     """Who may visit: user names, `group:NAME`, or `*` for every user; () needs no sign-in. See `with_sign_in`."""
     open_paths: tuple[str, ...] = ()
     """The prefixes of whole path segments that need no sign-in."""
+    allows_nobody: bool = False
+    """Whether every client address is refused. No spec may set it: the managers do, in the proxies' table, for a
+    preview whose `allow` lists share no address."""
 
     def with_sign_in(self, admitted: Sequence[str]) -> Route:
         """Return the route as a private one, unless `admitted` is empty."""
@@ -641,6 +644,10 @@ class Route(Message):
     def without_guard(self) -> Route:
         """Return the route as users write it, without the `SIGN_IN_GUARD` that `with_sign_in` adds."""
         return replace(self, basic_auth=self.passwords)
+
+    @property
+    def limits_addresses(self) -> bool:
+        return self.allows_nobody or bool(self.allow)
 
     @property
     def passwords(self) -> str:

@@ -28,6 +28,7 @@ from manager.dispatcher.clones import CloneGuard
 from manager.dispatcher.docker_socket import DockerSocket
 from manager.dispatcher.draining import ConnectionDraining
 from manager.dispatcher.images import ImageRelay
+from manager.dispatcher.older_proxies import encode_refusals
 from manager.dispatcher.peer_feed import PeerFeed
 from manager.dispatcher.proxy_table import unsealed
 from manager.dispatcher.records import (
@@ -478,7 +479,7 @@ class Dispatcher:
             assignments = with_single_ports(assignments)
         if assignments.proxy is not None:
             table = ui_domain.for_node(self._controller.state.view, assignments.proxy, node_id)
-            assignments = replace(assignments, proxy=unsealed(table, self._unseal))
+            assignments = replace(assignments, proxy=unsealed(encode_refusals(table), self._unseal))
         if not assignments.secrets:
             return assignments
         secrets = [

@@ -11,8 +11,8 @@ from pyswarm.rules.exposure import (
     Specs,
     add_guards,
     find_openings,
-    intersect_allowed,
     list_guards,
+    narrow_allowed,
     narrow_sign_in,
 )
 from pyswarm.specs import SIGN_IN_GUARD, Route, ServiceSpec
@@ -64,8 +64,8 @@ def _inherit_guards(preview: Preview, specs: Specs, name: str, route: Route) -> 
         if opening.new.address == route.address:
             # The branch's code would see production's passwords, so a missing secret takes their place.
             missing = opening.old.basic_auth and SIGN_IN_GUARD
-            allow = intersect_allowed(route.allow, opening.old.allow)
-            model = replace(opening.old, allow=allow, basic_auth=missing, tls="auto", certificate="", key="")
+            model = narrow_allowed(route, opening.old)
+            model = replace(model, basic_auth=missing, tls="auto", certificate="", key="")
             route = add_guards(route, model.with_sign_in(narrow_sign_in(model.sign_in, route.sign_in)))
     return route
 
@@ -75,12 +75,12 @@ def apply_settings(view: View, settings: PreviewSettings, route: Route) -> Route
     headers = {name: value for name, value in route.response_headers.items() if name.title() != _ROBOTS}
     if settings.sign_in:
         route = replace(route, open_paths=()).with_sign_in(narrow_sign_in(settings.sign_in, route.sign_in))
+    route = narrow_allowed(Route(host=route.host, allow=settings.allow), route)
     return replace(
         route,
         response_headers={**headers, _ROBOTS: "noindex, nofollow"},
         # The name of a missing secret admits nobody.
         basic_auth=secret.spec.name if secret else settings.basic_auth or route.basic_auth,
-        allow=intersect_allowed(settings.allow, route.allow),
     )
 
 

@@ -162,6 +162,7 @@ def task_endpoints(services: Iterable[ProxyService]) -> set[Endpoint]:
         for service in services
         for target in service.targets
         for position in range(len(service.routes))
+        if target.serves(position)
     }
 
 
@@ -192,6 +193,7 @@ def sites_of(
             tuple(
                 Server(t.task_id, reachable[_endpoint(service, position, t)], t.weight)
                 for t in service.targets
+                if t.serves(position)
             ),
         )
         for position, route in enumerate(service.routes)

@@ -44,7 +44,8 @@ def task_ports(services: Iterable[ProxyService]) -> set[TaskPort]:
         used = [(target, target.port) for target in service.standby]
         for position, route in enumerate(service.routes):
             if not route.redirect:
-                used += ((target, target.port_for(position, route)) for target in service.targets)
+                serving = [target for target in service.targets if target.serves(position)]
+                used += ((target, target.port_for(position, route)) for target in serving)
         ports.update(TaskPort(service.service_id, t.task_id, (t.address, port)) for t, port in used)
     return ports
 

@@ -95,9 +95,12 @@ def _literal(text: str) -> str:
 
 def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
     """Yield the HAProxy rules for allowed addresses, redirects, the rate limit, basic authentication and sign-in."""
-    for entry in route.allow:
-        yield f"acl allowed src {ipaddress.ip_network(entry, strict=False)}"
-    if route.allow:
+    if route.allows_nobody:
+        yield "acl allowed always_false"
+    else:
+        for entry in route.allow:
+            yield f"acl allowed src {ipaddress.ip_network(entry, strict=False)}"
+    if route.limits_addresses:
         text = "This page is not open to your address, %[src]. Use an allowed network, or ask its owner.\\n"
         yield f'http-request deny content-type text/plain lf-string "{text}" if !allowed'
     if route.tls != "off" and route.https_redirect and not route.redirect:

@@ -37,7 +37,7 @@ _FOLD = (
 
 
 def has_guard(route: Route) -> bool:
-    return bool(route.sign_in or route.basic_auth or route.allow)
+    return bool(route.sign_in or route.basic_auth or route.limits_addresses)
 
 
 def guard_maps(routes: Mapping[str, Route]) -> dict[str, Mapping[str, str]]:

@@ -25,6 +25,13 @@ class ProxyTarget(Message):
     """If not empty, the container ports to use for this task instead of the routes' own: one for each of the service's
     routes, in the same order. It is set for the old tasks during an update that changes a route's port, because they
     still listen on the old port."""
+    closed_routes: tuple[int, ...] = ()
+    """The positions of the routes whose requests this task must not get, because it is outdated and may have another
+    route's server on their port."""
+
+    def serves(self, position: int) -> bool:
+        """Return whether the task may get the requests of the route at this position among its service's routes."""
+        return position not in self.closed_routes
 
     def port_for(self, position: int, route: Route) -> int:
         """Return the task's port for the route at this position among its service's routes."""

@@ -654,7 +654,7 @@ class Canary(_message.Message):
     def __init__(self, weight: _Optional[float] = ..., duration: _Optional[float] = ..., max_error_rate: _Optional[float] = ...) -> None: ...
 
 class Route(_message.Message):
-    __slots__ = ("host", "path", "port", "protocol", "strip_prefix", "redirect", "tls", "certificate", "key", "https_redirect", "max_body_size", "timeout", "request_headers", "response_headers", "sticky", "basic_auth", "allow", "compress", "rate_limit", "take_from", "sign_in", "open_paths")
+    __slots__ = ("host", "path", "port", "protocol", "strip_prefix", "redirect", "tls", "certificate", "key", "https_redirect", "max_body_size", "timeout", "request_headers", "response_headers", "sticky", "basic_auth", "allow", "compress", "rate_limit", "take_from", "sign_in", "open_paths", "allows_nobody")
     class RequestHeadersEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -691,6 +691,7 @@ class Route(_message.Message):
     TAKE_FROM_FIELD_NUMBER: _ClassVar[int]
     SIGN_IN_FIELD_NUMBER: _ClassVar[int]
     OPEN_PATHS_FIELD_NUMBER: _ClassVar[int]
+    ALLOWS_NOBODY_FIELD_NUMBER: _ClassVar[int]
     host: str
     path: str
     port: int
@@ -713,7 +714,8 @@ class Route(_message.Message):
     take_from: str
     sign_in: _containers.RepeatedScalarFieldContainer[str]
     open_paths: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., strip_prefix: _Optional[bool] = ..., redirect: _Optional[str] = ..., tls: _Optional[str] = ..., certificate: _Optional[str] = ..., key: _Optional[str] = ..., https_redirect: _Optional[bool] = ..., max_body_size: _Optional[int] = ..., timeout: _Optional[float] = ..., request_headers: _Optional[_Mapping[str, str]] = ..., response_headers: _Optional[_Mapping[str, str]] = ..., sticky: _Optional[bool] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ..., compress: _Optional[bool] = ..., rate_limit: _Optional[str] = ..., take_from: _Optional[str] = ..., sign_in: _Optional[_Iterable[str]] = ..., open_paths: _Optional[_Iterable[str]] = ...) -> None: ...
+    allows_nobody: bool
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., strip_prefix: _Optional[bool] = ..., redirect: _Optional[str] = ..., tls: _Optional[str] = ..., certificate: _Optional[str] = ..., key: _Optional[str] = ..., https_redirect: _Optional[bool] = ..., max_body_size: _Optional[int] = ..., timeout: _Optional[float] = ..., request_headers: _Optional[_Mapping[str, str]] = ..., response_headers: _Optional[_Mapping[str, str]] = ..., sticky: _Optional[bool] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ..., compress: _Optional[bool] = ..., rate_limit: _Optional[str] = ..., take_from: _Optional[str] = ..., sign_in: _Optional[_Iterable[str]] = ..., open_paths: _Optional[_Iterable[str]] = ..., allows_nobody: _Optional[bool] = ...) -> None: ...
 
 class ServiceSpec(_message.Message):
     __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "cron", "autoscale", "volumes_per_slot", "volumes_move_after", "rebalance", "stopped", "pre_deploy", "auto_update", "asked", "standalone", "domains", "canary")
@@ -2803,18 +2805,20 @@ class Issuer(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., key: _Optional[bytes] = ..., root: _Optional[str] = ...) -> None: ...
 
 class ProxyTarget(_message.Message):
-    __slots__ = ("task_id", "address", "port", "weight", "route_ports")
+    __slots__ = ("task_id", "address", "port", "weight", "route_ports", "closed_routes")
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     PORT_FIELD_NUMBER: _ClassVar[int]
     WEIGHT_FIELD_NUMBER: _ClassVar[int]
     ROUTE_PORTS_FIELD_NUMBER: _ClassVar[int]
+    CLOSED_ROUTES_FIELD_NUMBER: _ClassVar[int]
     task_id: str
     address: str
     port: int
     weight: int
     route_ports: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, task_id: _Optional[str] = ..., address: _Optional[str] = ..., port: _Optional[int] = ..., weight: _Optional[int] = ..., route_ports: _Optional[_Iterable[int]] = ...) -> None: ...
+    closed_routes: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, task_id: _Optional[str] = ..., address: _Optional[str] = ..., port: _Optional[int] = ..., weight: _Optional[int] = ..., route_ports: _Optional[_Iterable[int]] = ..., closed_routes: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class UiLink(_message.Message):
     __slots__ = ("root", "manager", "proxy")

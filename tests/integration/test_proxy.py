@@ -105,6 +105,22 @@ async def test_a_wildcard_path_matches_letter_by_letter_and_the_longest_match_wi
     assert {path: (await rig.fetch(f"a.test/{path}")).status for path in expected} == expected
 
 
+async def test_a_route_that_allows_nobody_refuses_every_spelling_of_its_path(rig):
+    routes = [plain("a.test"), plain("a.test/admin", allows_nobody=True)]
+    await rig.serve(service("web", routes, await rig.app("web")))
+    assert (await rig.fetch("a.test")).status == 200
+    assert (await rig.fetch("a.test/admin")).status == 403
+    assert (await rig.fetch("a.test/ADMIN")).status in (400, 403)
+
+
+async def test_a_task_gets_no_request_of_a_route_that_is_closed_to_it(rig):
+    old, new = await rig.app("old"), await rig.app("new")
+    web = service("web", [plain("a.test"), plain("b.test")])
+    await rig.serve(replace(web, targets=(new.target(), replace(old.target(), closed_routes=(1,)))))
+    assert {(await rig.seen("a.test"))["task"] for _ in range(8)} == {"old", "new"}
+    assert {(await rig.seen("b.test"))["task"] for _ in range(8)} == {"new"}
+
+
 async def test_a_rollback_does_not_take_an_address_back(rig):
     previous = service("a", [plain("shop.test")], await rig.app("former"), rolled_back=True)
     await rig.serve(previous, service("b", [plain("shop.test")], await rig.app("owner")))

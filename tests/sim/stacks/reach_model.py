@@ -26,7 +26,7 @@ def answer_requests(routes) -> Answers:
         if path.startswith(route.path):
             allowed = not route.allow or any(ip_address(client) in ip_network(net) for net in route.allow)
             is_open = path.startswith(route.open_paths) if route.sign_in else not route.basic_auth
-            answers[route.host + path, client] = allowed and is_open
+            answers[route.host + path, client] = allowed and is_open and not route.allows_nobody
     return answers
 
 

@@ -329,7 +329,7 @@ def site_version(number, *routes):
 def backends(view):
     [entry] = ProxyTracker(view).value.services
     return " ".join(
-        f"{route.protocol}:{target.port_for(position, route)}"
+        f"{route.protocol}:{target.port_for(position, route)}" if target.serves(position) else "closed"
         for position, route in enumerate(entry.routes)
         for target in entry.targets
         if not route.redirect
@@ -352,7 +352,7 @@ TO_A, TO_B = ({"host": f"{a}.test", "tls": "off", "redirect": f"{b}.test"} for a
             [at(81), at(81, "c.test"), at(82, "b.test", **GUARD)],
             "http:80 http:80 http:81",
         ),
-        ([[at(80), at(81, "b.test")]], [at(81, "c.test"), at(82, "d.test")], "http:9 http:82"),
+        ([[at(80), at(81, "b.test")]], [at(81, "c.test"), at(82, "d.test")], "closed http:82"),
         ([[at(80), at(81, "b.test")]], [at(80, "c.test"), at(81, "d.test")], "http:80 http:81"),
         ([[at(81)]], [at(81), at(82, "b.test")], "http:81 http:82"),
         ([[at(81), TO_A]], [at(81, "b.test"), TO_B], "http:81"),

@@ -288,11 +288,12 @@ def test_a_deploy_names_lost_variables_and_productions_hosts(manager, project):
     assert "do not apply to shop--a-2" in said and "production's host shop.test" in said
 
 
-@pytest.mark.parametrize(("own", "served"), [("192.0.2.8/32", "192.0.2.8/32"), ("10.0.0.0/8", "0.0.0.0/32")])
+@pytest.mark.parametrize(("own", "served"), [("192.0.2.8/32", ("192.0.2.8/32",)), ("10.0.0.0/8", ())])
 def test_a_visitor_must_be_on_both_allow_lists(manager, project, own, served):
     write_site(project, {"allow": [own]}, allow="192.0.2.0/24")
     deploy_preview(manager, "a", "-d")
-    assert read_route(manager).allow == (served,)
+    route = read_route(manager)
+    assert (route.allow, route.allows_nobody) == (served, not served)
 
 
 def test_an_old_branch_of_a_private_app_is_private(manager, project):

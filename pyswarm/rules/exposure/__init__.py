@@ -1,0 +1,34 @@
+"""Compares what strangers can reach before and after a change, and keeps protection that nobody asked to lower.
+Does no I/O.
+
+A route's *guards* are `sign_in` with its `open_paths`, `basic_auth` and `allow`. Each module builds on those before it:
+
+- `matching`: which route gets a request?
+- `guards`: does one route admit a request that another refuses, and how are their guards combined?
+- `openings`: which requests does a change let through?
+- `keeping`: which of those must a rollback or a git deploy still refuse?"""
+
+from pyswarm.rules.exposure.guards import (
+    add_guards,
+    list_guards,
+    narrow_allowed,
+    narrow_route,
+    narrow_sign_in,
+)
+from pyswarm.rules.exposure.keeping import keep_protection
+from pyswarm.rules.exposure.matching import MAX_NEW_ADDRESSES, match_routes
+from pyswarm.rules.exposure.openings import Specs, find_bypasses, find_openings
+
+__all__ = [
+    "MAX_NEW_ADDRESSES",
+    "Specs",
+    "add_guards",
+    "find_bypasses",
+    "find_openings",
+    "keep_protection",
+    "list_guards",
+    "match_routes",
+    "narrow_allowed",
+    "narrow_route",
+    "narrow_sign_in",
+]
