@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 import click
 
+from cli.consent import with_consent
 from cli.lazy import option_set
 from pyswarm.errors import NoSuchObject, PyswarmError, Unavailable, Unreachable
 from pyswarm.transport.started_work import StartedWork
@@ -123,10 +124,11 @@ class App:
         """Connect to the manager selected by the options, the environment or the current context.
 
         With `synchronous`, a local connection makes blocking calls and needs no event loop (see `Client.local`).
+        It must then only read.
         """
         if self.is_local:
             async with self._this_machine(synchronous) as client:
-                yield client
+                yield client if synchronous or self.node_only else with_consent(client)
             return
         from pyswarm.contexts import context_store
         from pyswarm.contexts.endpoint import Endpoint
@@ -134,7 +136,7 @@ class App:
         name = self.context or ("" if self.host else context_store.current())
         self.endpoint = Endpoint(self.host, "" if name == context_store.DEFAULT else name)
         async with self.endpoint.connection(show_warning, synchronous=synchronous) as client:
-            yield client
+            yield client if synchronous else with_consent(client)
 
     def learning_managers(self, client: Client) -> contextlib.AbstractAsyncContextManager[object]:
         """Update the context's managers during the block, not after the command, which must not change them."""

@@ -10,12 +10,6 @@ import click
 from cli.parsing import values
 from pyswarm.docker import pruning
 from pyswarm.docker.pruning import Chosen
-from pyswarm.objects import Reason
-from pyswarm.risks.questions import list_questions
-
-yes_option = click.option(
-    "-y", "--yes", is_flag=True, help="Do not ask before risking data or opening a domain."
-)
 
 
 def confirmed(warning: str, force: bool) -> bool:
@@ -44,15 +38,3 @@ def print_deleted(kind: str, deleted: Sequence[str]) -> None:
     """Print the names of the deleted objects, if any."""
     if deleted:
         click.echo(f"Deleted {kind}:\n" + "".join(f"{name}\n" for name in deleted))
-
-
-def confirm_left_data(warnings: Sequence[str]) -> None:
-    """At a terminal, ask whether to leave this data behind. A script sees the warnings when the command ends."""
-    if sys.stdin.isatty() and sys.stderr.isatty():
-        confirm_loss(warnings, force=False)
-
-
-def confirm_risks(reasons: Sequence[Reason], *, yes: bool) -> None:
-    """Print the risks of a change. At a terminal, ask whether to continue if it endangers data or opens a domain."""
-    asks = sys.stderr.isatty() and list_questions(reasons)
-    confirm_loss([notice.text for notice in reasons], force=yes or not asks)

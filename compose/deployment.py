@@ -13,9 +13,9 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
-from pyswarm.risks.questions import list_questions
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.stack_names import stack_filter
+from pyswarm.status.risks import select_questions
 
 if TYPE_CHECKING:
     from compose.plan import StackPlan, StackState, Versions
@@ -124,7 +124,7 @@ class Planned:
     refused: str = ""
     """The reason why the managers would refuse the deploy. The plan still shows the intended changes."""
     left_data: tuple[str, ...] = ()
-    """Those of the warnings that are about data which would stay behind, or get a second writer."""
+    """Those of the warnings that a terminal asks about, such as data that would stay behind."""
 
 
 Planner = Callable[[StackSpecs, "StackState", bool, "Versions"], Awaitable["StackPlan"]]
@@ -166,7 +166,7 @@ async def planned(
     plan = await planner(*given) if planner else plan_stack(*given)
     retried = {name for name, each in services.items() if each.retry}
     plan = replace(with_retries(plan, retried), dns_records=answer.dns_records)
-    at_risk = (*(notice.text for notice in answer.left_data), *list_questions(answer.risks))
+    at_risk = tuple(risk.text for risk in select_questions(answer.all_risks))
     return Planned(plan, answer.warnings, refused, at_risk)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import InitVar, dataclass, field, replace
 from functools import partial
@@ -27,7 +27,7 @@ from deployer.previews import conversion as previews
 from deployer.rollout import Rollout, continues
 from pyswarm.api import DeployRequest, DeployResponse, PreviewRequest, Release
 from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import Conflict, Disconnected, Invalid, PyswarmError
+from pyswarm.errors import Conflict, Disconnected, Invalid, PyswarmError, Unconfirmed
 from pyswarm.generated_values import refuse_placeholders
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import DeployStart, Reason
@@ -35,9 +35,7 @@ from pyswarm.remote import releases
 from pyswarm.remote.resuming import outlast_outages
 from pyswarm.remote.volume_warnings import (
     anonymous_volume_warnings,
-    other_warnings,
     reporting_left_data,
-    without_announced,
 )
 from pyswarm.rules.revisions import in_progress
 from pyswarm.specs import ServiceSpec
@@ -49,8 +47,9 @@ from pyswarm.stack_kinds import (
     classify_stack,
 )
 from pyswarm.stack_names import stack_filter
+from pyswarm.status import released
+from pyswarm.status.codes import Code
 from pyswarm.status.notes import select_new
-from pyswarm.status.reasons import unresolved_image
 from pyswarm.workloads import ONE_OFF, workload_of
 
 if TYPE_CHECKING:
@@ -85,7 +84,7 @@ class Options:
     listings: KeptListings | None = None
     """For a caller that watches the project's files. Otherwise each build lists its context."""
     confirm_risks: Callable[[Sequence[Reason]], object] | None = None
-    """Called before anything changes, in place of notices about volumes that get several writers. It may raise."""
+    """Called before anything changes, in place of notices about the risks. It may raise."""
     repeat_notes: bool = False
     """Also report the notes about the project that earlier deploys have shown, as `stack plan` does."""
 
@@ -142,7 +141,7 @@ class Deployment:
     _digests: Mapping[str, str] | None = field(default=None, init=False, repr=False)
     """The result of `build`."""
     risks: Sequence[Reason] = field(default=(), init=False)
-    """The volumes with several writers that `check` has announced."""
+    """The risks that `check` has announced."""
     notes: Sequence[Reason] = field(default=(), kw_only=True, repr=False)
     """The lasting notes that the steps have found in the project so far."""
 
@@ -251,9 +250,10 @@ class Deployment:
         self.risks = answer.risks
         if self.risks and self.options.confirm_risks is not None:
             self.options.confirm_risks(self.risks)
-        else:
-            for notice in self.risks:
-                self.on_event(Notice(notice.text))
+        elif self.client.consent is None:
+            self._report(self.risks)
+        if self.client.consent is not None:
+            self.client.consent.announce(answer.all_risks)
         if answer.left_data and self.options.confirm_left_data is not None:
             self.options.confirm_left_data([notice.text for notice in answer.left_data])
 
@@ -327,13 +327,24 @@ class Deployment:
         replaced = await outlast_outages(
             self.client, partial(replaced_bind_warnings, self.client, self.stack.specs.services), self.warn
         )
-        response = replace(response, warnings=(*response.warnings, *replaced))
         self.on_event(Accepted(self.stack.name, response.actions))
-        news = without_announced(response, self.risks)
-        for text in other_warnings(news) if self.options.wait else news.warnings:
-            self.on_event(Notice(text, unresolved_image=unresolved_image(text, response.image_warnings)))
+        self._report(response.image_warnings)
+        self._report(map(released.deploy_warning, response.other_warnings))
+        if self.client.consent is None:
+            self._report(select_new(response.risks, self.risks))
+        if not self.options.wait:  # otherwise `wait` reports what is still left after the rollout
+            self._report(response.left_data)
+        for text in replaced:
+            self.warn(text)
         await self._rollout.announce(self.stack.name, response)
-        return response
+        return replace(response, warnings=(*response.warnings, *replaced))
+
+    def _report(self, warnings: Iterable[Reason]) -> None:
+        for warning in warnings:
+            unresolved = warning.find(Code.IMAGE_UNRESOLVED)
+            self.on_event(
+                Notice(warning.text, unresolved_image=unresolved.argument("image") if unresolved else "")
+            )
 
     def warn(self, text: str) -> None:
         self.on_event(Notice(text))
@@ -355,6 +366,8 @@ class Deployment:
         while True:
             try:
                 return await self.client.deploy(self.request)
+            except Unconfirmed:
+                raise
             except Conflict:
                 ahead = next(filter(in_progress, await self.client.revisions(self.stack.name)), None)
                 if ahead is None:  # it may just have ended

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from manager.state import Changed, Key, Plan, Reconciler, State, View
-from pyswarm.objects import Meta, Object, Service, Volume, kind_of
+from pyswarm.objects import Meta, Object, Reason, Service, Volume, kind_of
 
 log = logging.getLogger(__name__)
 
@@ -43,6 +43,10 @@ class Transaction:
         """The user who requested the change, set by the mutation."""
         self.sees: Callable[[Object], bool] = lambda obj: True
         """Whether that user may view an object."""
+        self.operates: Callable[[str], bool] = lambda stack: True
+        """Whether that user has the operator role for a stack."""
+        self.risks: tuple[Reason, ...] = ()
+        """The risks of the change, once it has been authorized."""
 
     def shown_name(self, obj: Service | Volume) -> str:
         """Return the name by which an error or a warning may mention an object that the request does not name."""

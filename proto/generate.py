@@ -67,6 +67,7 @@ FILES = {
         api.bundles,
         api.backups,
         api.previews,
+        api.risks,
     ),
 }
 HEADER = """// {title}

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
 from copy import copy
 from dataclasses import replace
@@ -22,7 +22,7 @@ from pyswarm.api import (
 )
 from pyswarm.compatibility import Feature, manager_without
 from pyswarm.container_ids import task_reference
-from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
+from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable, Unconfirmed
 from pyswarm.objects import (
     Channel,
     Cluster,
@@ -35,6 +35,7 @@ from pyswarm.objects import (
     Node,
     Object,
     Preview,
+    Reason,
     Secret,
     Service,
     StackPreviews,
@@ -60,6 +61,7 @@ from pyswarm.stack_names import IN_ANY_STACK, stack_of
 from pyswarm.volume_owners import as_reported
 
 if TYPE_CHECKING:
+    from pyswarm.consent import AnswerT, Consent, WriteT
     from pyswarm.transport.change_notifier import ChangeNotifier
     from pyswarm.transport.rpc import TLS, Peer, Stub
     from pyswarm.transport.shared_reads import SharedReads
@@ -97,6 +99,11 @@ _KIND: Mapping[type, Kind] = {
 def box(spec: Spec) -> api.SpecBox:
     """Wrap a spec in a SpecBox message."""
     return api.SpecBox(**{_BOX[type(spec)]: spec})  # pyright: ignore[reportArgumentType] - the table pairs them
+
+
+def update_request(obj: Object, spec: Spec) -> api.UpdateRequest:
+    """Return the request that gives an object this spec, for `Client.expect`."""
+    return api.UpdateRequest(kind=_KIND[type(obj)], id=obj.id, spec=box(spec))
 
 
 def _after_autoscaling(
@@ -146,6 +153,7 @@ class Client:
             cast("Stub", stub) if stub is not None else _connect(target, tls, timeout)
         )
         self.target = target
+        self.consent: Consent | None = None
         self._notifiers: dict[tuple[tuple[str, str], ...], ChangeNotifier] = {}
 
     @classmethod
@@ -220,6 +228,35 @@ class Client:
         finally:
             shared.stop_sharing()
             await end(*shared.answers.values())
+
+    # ------------------------------------------------------------------------------ risks
+
+    def with_consent(self, consent: Consent) -> Self:
+        """Return a client on the same connection, whose writes pass their risks to `consent`."""
+        other = copy(self)
+        other.consent = consent
+        return other
+
+    async def check_risks(self, writes: Sequence[api.Write]) -> tuple[Reason, ...]:
+        """Return the risks that these writes have together, without making them."""
+        request = api.CheckRisksRequest(writes=tuple(map(api.WriteBox.of, writes)))
+        return (await self._stub.unary(methods.CHECK_RISKS, request, timeout=120)).risks
+
+    async def expect(self, writes: Iterable[api.Write]) -> None:
+        """Declare the writes of a command that has several steps, so that its user is asked once, before the first."""
+        if self.consent is not None:
+            await self.consent.expect(list(writes))
+
+    async def _send_write(
+        self, method: methods.Unary[WriteT, AnswerT], write: WriteT, *, timeout: float | None = None
+    ) -> AnswerT:
+        async def call(request: WriteT) -> AnswerT:
+            return await self._stub.unary(method, request, timeout=timeout)
+
+        is_dry_run = isinstance(write, api.DeployRequest | api.RollbackStackRequest) and write.dry_run
+        if self.consent is None or is_dry_run:
+            return await call(write)
+        return await self.consent.send(write, call)
 
     # ------------------------------------------------------------------------------ objects
 
@@ -307,7 +344,7 @@ class Client:
     async def create(self, spec: Spec, *, resolve_image: str = "always") -> Object:
         """Create an object and return it. Raises Conflict if the name is taken."""
         request = api.CreateRequest(spec=box(spec), resolve_image=resolve_image)
-        return unbox(await self._stub.unary(methods.CREATE, request, timeout=120))
+        return unbox(await self._send_write(methods.CREATE, request, timeout=120))
 
     async def update(
         self,
@@ -368,22 +405,22 @@ class Client:
                 f"than {Feature.PAUSED_SCHEDULES.release}: run `pyswarm upgrade`"
             )
         request = api.UpdateRequest(kind="service", id=job.id, schedule_paused=True)
-        return cast("Service", unbox(await self._stub.unary(methods.UPDATE, request)))
+        return cast("Service", unbox(await self._send_write(methods.UPDATE, request)))
 
     async def resume_schedule(self, job: Service) -> Service:
         """Let a paused job run from its next scheduled time. Raises Invalid if the service has no schedule."""
         request = api.UpdateRequest(kind="service", id=job.id, schedule_paused=False)
-        return cast("Service", unbox(await self._stub.unary(methods.UPDATE, request)))
+        return cast("Service", unbox(await self._send_write(methods.UPDATE, request)))
 
     async def hold_replica(self, task: Task) -> Service:
         """Stop the replica that a task belongs to, until it is released, deployed or updated."""
         request = api.UpdateRequest(kind="service", id=task.service_id, hold_task=task.id)
-        return cast("Service", unbox(await self._stub.unary(methods.UPDATE, request)))
+        return cast("Service", unbox(await self._send_write(methods.UPDATE, request)))
 
     async def release_replica(self, task: Task) -> Service:
         """Start the replica that a task belongs to, if `hold_replica` has stopped it."""
         request = api.UpdateRequest(kind="service", id=task.service_id, release_task=task.id)
-        return cast("Service", unbox(await self._stub.unary(methods.UPDATE, request)))
+        return cast("Service", unbox(await self._send_write(methods.UPDATE, request)))
 
     async def set_external_addrs(
         self, node: Node, addrs: Sequence[str], spec: NodeSpec | None = None
@@ -403,7 +440,7 @@ class Client:
     async def copy_volume(self, source: Volume, target: str) -> Volume:
         """Start replacing the data of the volume `target` with a copy, and return it with its `move`."""
         request = api.UpdateRequest(kind="volume", id=source.id, copy_to=target)
-        return cast("Volume", unbox(await self._stub.unary(methods.UPDATE, request)))
+        return cast("Volume", unbox(await self._send_write(methods.UPDATE, request)))
 
     async def bind(self, volume: Volume, node: str) -> Volume:
         """Make `node` (a name or id) the volume's home node, the node on which the cluster expects its data. No data is
@@ -436,8 +473,10 @@ class Client:
         while True:
             try:
                 return cast(
-                    "ObjectT", unbox(await self._stub.unary(methods.UPDATE, request(obj), timeout=120))
+                    "ObjectT", unbox(await self._send_write(methods.UPDATE, request(obj), timeout=120))
                 )
+            except Unconfirmed:
+                raise
             except Conflict:
                 newer = await self.get(type(obj), obj.id)
                 attempts_left -= 1
@@ -452,7 +491,7 @@ class Client:
         request = api.UpdateRequest(
             kind="volume", id=volume.id, back_up=True, take_over=take_over, new_repository=new_repository
         )
-        return cast("Volume", unbox(await self._stub.unary(methods.UPDATE, request)))
+        return cast("Volume", unbox(await self._send_write(methods.UPDATE, request)))
 
     async def set_up_backups(self, request: api.SetUpBackupsRequest) -> api.SetUpBackupsResponse:
         """Check a destination and make it the cluster's. If this raises, the settings are unchanged."""
@@ -474,23 +513,27 @@ class Client:
         request = api.UpdateRequest(
             kind="cluster", id=cluster_id, take_over=take_over, new_repository=new_repository
         )
-        await self._stub.unary(methods.UPDATE, request)
+        await self._send_write(methods.UPDATE, request)
 
     async def end_restore(self, cluster_id: str, service_ids: Sequence[str]) -> None:
         """Declare that a restored cluster has the images and volumes of these services, so that they start."""
         request = api.UpdateRequest(kind="cluster", id=cluster_id, restored_services=tuple(service_ids))
-        await self._stub.unary(methods.UPDATE, request)
+        await self._send_write(methods.UPDATE, request)
 
-    async def restore(self, volume: Volume, snapshot: str, node: str = "", *, only: bool = False) -> Volume:
+    async def restore(
+        self, volume: Volume, snapshot: str, node: str = "", *, only: bool = False, backup_time: float = 0.0
+    ) -> Volume:
         """Start restoring a volume from a backup, on `node` or else on the volume's home node. The other volumes of its
         consistency group are restored too, unless `only` is set. `Volume.move` shows the progress."""
         if not snapshot:  # without a snapshot, the same request would bind the volume to the node
             raise Invalid("no backup specified: give a backup id, or `latest`")
-        request = api.UpdateRequest(kind="volume", id=volume.id, snapshot=snapshot, node=node, only=only)
-        return cast("Volume", unbox(await self._stub.unary(methods.UPDATE, request)))
+        request = api.UpdateRequest(
+            kind="volume", id=volume.id, snapshot=snapshot, node=node, only=only, backup_time=backup_time
+        )
+        return cast("Volume", unbox(await self._send_write(methods.UPDATE, request)))
 
     async def remove(self, kind: Kind, ref: str, *, force: bool = False) -> None:
-        await self._stub.unary(methods.REMOVE, api.RemoveRequest(kind=kind, ref=ref, force=force))
+        await self._send_write(methods.REMOVE, api.RemoveRequest(kind=kind, ref=ref, force=force))
 
     # ------------------------------------------------------------------------------ stacks, cluster
 
@@ -501,11 +544,11 @@ class Client:
             refuse_placeholders(
                 request.services, request.secrets, request.configs, request.volumes, request.networks
             )
-        return await self._stub.unary(methods.DEPLOY, request, timeout=300)
+        return await self._send_write(methods.DEPLOY, request, timeout=300)
 
     async def remove_stack(self, stack: str, *, only_preview: bool = False) -> api.DeployResponse:
         request = api.RemoveStackRequest(stack=stack, only_preview=only_preview)
-        return await self._stub.unary(methods.REMOVE_STACK, request)
+        return await self._send_write(methods.REMOVE_STACK, request)
 
     async def previews(self) -> tuple[StackPreviews, ...]:
         """Return the previews, and the settings for them, of each stack that has either."""
@@ -578,7 +621,7 @@ class Client:
         request = api.RollbackStackRequest(
             stack=stack, number=number, dry_run=dry_run, keep_secrets=keep_secrets
         )
-        return await self._stub.unary(methods.ROLLBACK_STACK, request, timeout=300)
+        return await self._send_write(methods.ROLLBACK_STACK, request, timeout=300)
 
     async def builds(self) -> tuple[api.RunningBuild, ...]:
         """Return the image builds that are running, with their current steps."""
@@ -627,7 +670,7 @@ class Client:
         self, stack: str, values: Mapping[str, str] | None = None, *, unset: Sequence[str] = ()
     ) -> None:
         """Set and remove variables for the stack's next deploys. Raises NotFound if one in `unset` is not stored."""
-        await self._stub.unary(methods.CHANGE_VARIABLES, _build_variable_change(stack, values, unset))
+        await self._send_write(methods.CHANGE_VARIABLES, _build_variable_change(stack, values, unset))
 
     async def check_variables(
         self, stack: str, values: Mapping[str, str] | None = None, *, unset: Sequence[str] = ()

@@ -94,6 +94,10 @@ class InUse(Conflict):
     """The object cannot be removed because other objects use it."""
 
 
+class Unconfirmed(Conflict):
+    """The change has a risk that its request does not list as accepted. Nothing was changed."""
+
+
 class Locked(Conflict):
     """The manager's keys are locked (autolock), so it does nothing until it is unlocked."""
 
@@ -209,6 +213,7 @@ _KINDS = (
     ManifestUnknown,
     AlreadyExists,
     InUse,
+    Unconfirmed,
     NoSpace,
     Outage,
     Redirect,

@@ -43,8 +43,9 @@ from web import (
     volumes,
 )
 from web.auth import Authenticator
+from web.consent import Question, with_consent
 from web.forms import Form
-from web.request import Call, Route, Unconfirmed, error_response, json_response, read_body, read_object
+from web.request import Call, Route, error_response, json_response, read_body, read_object
 
 log = logging.getLogger(__name__)
 
@@ -103,8 +104,8 @@ def application(
         try:
             csrf.check(request, hosts)
             return await handler(request)
-        except Unconfirmed as error:
-            return error_response(409, str(error), unconfirmed=True)
+        except Question as error:
+            return error_response(409, str(error), unconfirmed=True, risks=error.risks)
         except PyswarmError as error:
             return error_response(http_status(error), str(error))
         except web.HTTPException as error:
@@ -159,7 +160,8 @@ def _handler(route: Route, auth: Authenticator, clock: Clock) -> Next:
         try:
             if not user.may(route.needs):
                 raise PermissionDenied(f"you need the {route.needs} role; your role is {user.role}")
-            return await route.handler(Call(request, user, auth, clock))
+            client = with_consent(auth.client(user), request)
+            return await route.handler(Call(request, user, auth, clock, client))
         except PermissionDenied:
             if await auth.user(session, refresh=True) is None:
                 return error_response(401, "your session has ended", auth=auth.kind)

@@ -23,7 +23,6 @@ from deployer.events import BindDecided, Event, Notice
 from pyswarm.api import Release, StackSources
 from pyswarm.errors import Invalid
 from pyswarm.objects import DeployStart, StackRevision
-from pyswarm.risks.questions import list_questions
 from pyswarm.rules.revisions import author_of, description, in_progress
 from pyswarm.validation.stacks import action_line, check_name
 from web.forms import Form
@@ -399,12 +398,11 @@ async def deploy(call: Call) -> web.StreamResponse:
 
     found, deployment = await _prepare(call)
 
-    async def confirm_and_store_variables() -> None:
-        call.confirm(list_questions(deployment.risks))
+    async def store_variables() -> None:
         if found.entered:
             await call.client.change_variables(deployment.stack.name, found.entered)
 
-    await deployment.make_ready(on_checked=confirm_and_store_variables, skips_builds=True)
+    await deployment.make_ready(on_checked=store_variables, skips_builds=True)
     done = await deployment.submit()
     revision = done.stack_revision
     return json_response(

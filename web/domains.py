@@ -13,8 +13,6 @@ from pyswarm.diagnosis import dns
 from pyswarm.diagnosis import domains as described
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Service
-from pyswarm.remote.change_risks import check_change
-from pyswarm.risks.questions import list_questions
 from pyswarm.validation.constraints import node_matches
 from pyswarm.validation.domains import UI_SERVICE_ID, split_address
 from web import dismissal
@@ -61,15 +59,10 @@ def _domain(domain: Domain, node_addresses: Sequence[str], now: float) -> Mappin
 
 async def _change(
     call: Call, service: Service, change: Callable[[Sequence[specs.Route]], Sequence[specs.Route]]
-) -> list[str]:
-    """Change the service's domains, and return the warnings that the user has accepted."""
+) -> None:
     from deployer.outside_changes import change_domains
 
-    wanted = replace(service.spec, domains=tuple(change(service.spec.domains)))
-    warnings = list_questions(await check_change(call.client, service.spec, wanted))
-    call.confirm(warnings)
     await change_domains(call.client, service, change)
-    return warnings
 
 
 async def _read_route(call: Call, form: Form, service: Service, old: specs.Route) -> specs.Route:
@@ -89,8 +82,8 @@ async def _read_route(call: Call, form: Form, service: Service, old: specs.Route
 async def add(call: Call) -> web.StreamResponse:
     form, service = Form(await call.body()), await call.get_object(Service)
     route = await _read_route(call, form, service, specs.Route(host=""))
-    warnings = await _change(call, service, lambda routes: (*routes, route))
-    return json_response({"url": route.url, "warnings": warnings})
+    await _change(call, service, lambda routes: (*routes, route))
+    return json_response({"url": route.url})
 
 
 def _find_route(service: Service, address: str) -> specs.Route:
@@ -109,7 +102,8 @@ async def edit(call: Call) -> web.StreamResponse:
             raise Conflict(f"domain {old.address} was changed in the meantime: edit it again")
         return [new if route == old else route for route in routes]
 
-    return json_response({"url": new.url, "warnings": await _change(call, service, change)})
+    await _change(call, service, change)
+    return json_response({"url": new.url})
 
 
 async def remove(call: Call) -> web.StreamResponse:

@@ -7,17 +7,17 @@ from typing import Any, cast
 
 from aiohttp import web
 
-from pyswarm.api import JoinTokensResponse, RotateRequest
+from deployer.risks import find_risks
+from pyswarm.api import JoinTokensResponse, RemoveRequest, RotateRequest
 from pyswarm.api.node_commands import DescribeProgram, DiskUse
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
-from pyswarm.operations.draining import check_drain, drain_node
+from pyswarm.operations.draining import drain_node
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
-from pyswarm.risks.data_loss import removal_warnings
-from pyswarm.rules.jobs import overlap_warnings
 from pyswarm.status.wording import advice
+from web.consent import describe_risks
 from web.request import Call, Route, json_response
 
 MAX_PATHS = 200
@@ -37,7 +37,6 @@ async def set_availability(call: Call) -> web.StreamResponse:
     if wanted != "drain":
         return await _change(call, availability=wanted)
     node = await call.get_object(Node)
-    call.confirm(await check_drain(call.client, node))
     await drain_node(call.client, node)
     return json_response({"id": node.id})
 
@@ -61,11 +60,10 @@ async def set_labels(call: Call) -> web.StreamResponse:
 
 
 async def removal(call: Call) -> web.StreamResponse:
-    """Preview the removal of a node: return the warnings about the volumes that it would affect."""
-    client, node = call.client, await call.get_object(Node)
-    warnings = removal_warnings(node, await client.nodes(), await client.volumes(), await client.services())
-    warnings += overlap_warnings(await client.tasks([("node", node.id)]), [node])
-    return json_response({"warnings": warnings})
+    """Return the risks of removing a node, so that one dialog can ask about the removal and about them."""
+    request = RemoveRequest(kind="node", ref=(await call.get_object(Node)).id, force=True)
+    risks = await find_risks(call.client, [request])
+    return json_response({"warnings": [risk.text for risk in risks], "risks": describe_risks(risks)})
 
 
 async def remove(call: Call) -> web.StreamResponse:

@@ -15,7 +15,6 @@ from pyswarm.api import RevisionContent, SourceFile
 from pyswarm.diagnosis.failed_releases import failure_text
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
-from pyswarm.risks.questions import list_questions
 from pyswarm.rules.revisions import (
     author_of,
     current,
@@ -131,8 +130,6 @@ async def rollback_plan(call: Call) -> web.StreamResponse:
 async def rollback(call: Call) -> web.StreamResponse:
     name, number = call.part("name"), revision_number(call.part("number"))
     keep_secrets = Form(await call.body()).flag("keep_secrets")
-    dry_run = await call.client.rollback_stack(name, number, dry_run=True, keep_secrets=keep_secrets)
-    call.confirm(list_questions(dry_run.risks))
     done = await call.client.rollback_stack(name, number, keep_secrets=keep_secrets)
     return json_response(
         {"revision": done.stack_revision and done.stack_revision.number, "warnings": done.warnings}

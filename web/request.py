@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 from types import TracebackType
 from typing import Any, TypeVar, cast
@@ -15,9 +15,10 @@ from aiohttp import WSMsgType, web
 from pyswarm.client import Client
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background
-from pyswarm.errors import Conflict, Invalid, PyswarmError
+from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Object, PersonRole
 from web.auth import Authenticator, SignedInUser
+from web.consent import Question
 
 log = logging.getLogger(__name__)
 
@@ -41,11 +42,8 @@ class Call:
     user: SignedInUser
     auth: Authenticator
     clock: Clock
-
-    @property
-    def client(self) -> Client:
-        """A control API client that acts as the requesting user."""
-        return self.auth.client(self.user)
+    client: Client
+    """A control API client that acts as the requesting user, and asks before a risky change."""
 
     def part(self, name: str) -> str:
         """Return a path parameter, such as `id` in `/api/services/{id}`."""
@@ -68,18 +66,9 @@ class Call:
         data = await read_body(self.request, MAX_JSON)
         return read_object(data) if data.strip() else {}
 
-    def confirm(self, warnings: Sequence[str]) -> None:
-        """Raise Unconfirmed if there are warnings that the user has not accepted yet."""
-        if warnings and self.text("confirmed") != "true":
-            raise Unconfirmed("\n".join(warnings))
-
     def socket(self) -> Socket:
         """The request as a WebSocket: `async with call.socket() as socket`, then `return socket.response`."""
         return Socket(self.request)
-
-
-class Unconfirmed(Conflict):
-    """The browser must show each line as a warning, and may then repeat the request with `?confirmed=true`."""
 
 
 async def read_body(request: web.Request, limit: int) -> bytes:
@@ -144,7 +133,9 @@ class Socket:
             return task.uncancel() == 0
         if isinstance(error, ConnectionError):
             return True
-        if isinstance(error, Exception) and not self.response.closed:
+        if isinstance(error, Question) and not self.response.closed:
+            await self.send_json({"unconfirmed": True, "risks": error.risks})
+        elif isinstance(error, Exception) and not self.response.closed:
             if not isinstance(error, PyswarmError):
                 log.error("WebSocket request %s failed", self._request.path, exc_info=error)
             await self.send_json({"error": str(error) or type(error).__name__})

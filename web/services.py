@@ -9,8 +9,6 @@ from aiohttp import web
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
 from pyswarm.operations.restarting import restart_service, run_job
-from pyswarm.remote.change_risks import check_change, check_openings
-from pyswarm.risks.questions import list_questions
 from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
 from web.request import Call, Route, json_response
 
@@ -21,7 +19,6 @@ MAX_REPLICAS = 100_000
 async def _change(call: Call, found: Service, spec: ServiceSpec, *, image: bool = False) -> web.Response:
     """Update the service's spec. With `image`, resolve the image to its digest."""
     resolve = "always" if image else "never"
-    call.confirm(list_questions(await check_change(call.client, found.spec, spec)))
     changed = await call.client.update(found, spec, resolve_image=resolve)
     return json_response({"id": changed.id})
 
@@ -64,7 +61,6 @@ async def restart(call: Call) -> web.StreamResponse:
 
 async def roll_back(call: Call) -> web.StreamResponse:
     service = await call.get_object(Service)
-    call.confirm(list_questions(await check_change(call.client, service.spec, service.previous_spec)))
     return json_response({"id": (await call.client.rollback(service)).id})
 
 
@@ -98,7 +94,6 @@ async def start(call: Call) -> web.StreamResponse:
 
 async def remove(call: Call) -> web.StreamResponse:
     found = await call.get_object(Service)
-    call.confirm(list_questions(await check_openings(call.client, removed=[found.id])))
     await call.client.remove("service", found.id)
     return json_response({})
 

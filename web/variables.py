@@ -30,7 +30,6 @@ async def list_names(call: Call) -> web.StreamResponse:
 
 
 async def _change(call: Call, values: Mapping[str, str], unset: Sequence[str] = ()) -> web.Response:
-    call.confirm(await call.client.check_variables(call.part("name"), values, unset=unset))
     await call.client.change_variables(call.part("name"), values, unset=unset)
     return json_response({})
 

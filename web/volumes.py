@@ -84,8 +84,6 @@ async def fail_over(call: Call) -> web.StreamResponse:
 async def restore(call: Call) -> web.StreamResponse:
     """Start restoring the latest backup on a node."""
     volume, target = await call.get_object(Volume), await _target(call)
-    if volume.backups.at:
-        call.confirm(await call.client.check_restore([volume], volume.spec.name, volume.backups.at))
     return json_response({"id": (await call.client.restore(volume, "latest", target)).id})
 
 

@@ -26,20 +26,20 @@ from cli.commands import node_settings
 from cli.commands.leader_version import require_new_leader
 from cli.commands.service import show_tasks
 from cli.completers import complete
+from cli.consent import skips_question, yes_option
 from cli.lazy import Entry, LazyGroup
 from cli.output import inspection, pretty, rows
 from cli.output.peer_paths import overview
 from cli.output.table import formatted
 from cli.output.wrap import paragraph
 from cli.parsing import values
-from cli.pruning import confirm_loss
 from engine_api import structs
+from pyswarm.api import RemoveRequest
+from pyswarm.client import update_request
 from pyswarm.errors import Invalid
-from pyswarm.objects import Node, NodeState
+from pyswarm.objects import Node
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.risks import data_loss
-from pyswarm.risks.held_volumes import check_removal, held_volumes
-from pyswarm.rules.jobs import overlap_warnings
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -153,7 +153,7 @@ async def ps(
     multiple=True,
     help='Replace the IP addresses that NAT forwards to the node, also learned ones; "" removes all.',
 )
-@click.option("-y", "--yes", is_flag=True, help="Do not ask before draining the last available node.")
+@yes_option
 @node_settings.options
 @connected
 async def update(
@@ -161,7 +161,6 @@ async def update(
     name: str,
     availability: str | None,
     wait: bool,
-    yes: bool,
     role: str | None,
     label_add: Sequence[str],
     label_rm: Sequence[str],
@@ -171,7 +170,7 @@ async def update(
     """Update a node. A changed setting may restart its daemons, but not its containers.
 
     The command returns when the daemons serve again."""
-    from pyswarm.operations.draining import check_drain, drain_node
+    from pyswarm.operations.draining import drain_node
 
     found = await client.get(Node, name)
     if wait and (availability or found.spec.availability) != "drain":
@@ -184,12 +183,11 @@ async def update(
     labels = {key: value for key, value in found.spec.labels.items() if key not in label_rm}
     spec = replace(found.spec, labels={**labels, **values.pairs(label_add)})
     spec = replace(spec, **{k: v for k, v in (("availability", availability), ("role", role)) if v})
-    if drains := spec.availability == "drain" != found.spec.availability:
-        confirm_loss(await check_drain(client, found), force=yes or not sys.stderr.isatty())
+    await client.expect([update_request(found, spec)])  # the settings change first, and outside the store
     await node_settings.change(client, replace(found, spec=spec), settings)
     addrs = [addr for addr in external_addr if addr] if external_addr else None
     drain = None
-    if drains:
+    if spec.availability == "drain" and found.spec.availability != "drain":
         drain = await drain_node(client, found, spec=spec, external_addrs=addrs)
     elif addrs is not None:
         await client.set_external_addrs(found, addrs, spec)
@@ -260,7 +258,10 @@ async def demote(client: Client, nodes: tuple[str, ...]) -> None:
 
 @node.command("rm")
 @click.argument("nodes", nargs=-1, required=True, shell_complete=complete("node"))
-@click.option("-f", "--force", is_flag=True, help="Force remove a node from the cluster.")
+@click.option(
+    "-f", "--force", is_flag=True, callback=skips_question, help="Force remove a node from the cluster."
+)
+@yes_option
 @connected
 async def remove(client: Client, nodes: tuple[str, ...], force: bool) -> None:
     """Remove one or more nodes from the cluster.
@@ -269,15 +270,15 @@ async def remove(client: Client, nodes: tuple[str, ...], force: bool) -> None:
     are listed first, and at a terminal you are asked to confirm. If a machine has left and joined again, its
     hostname selects the old node, which is down.
     """
-
-    async def remove_one(ref: str) -> None:
-        known, volumes, services = await client.nodes(), await client.volumes(), await client.services()
-        found = await client.get(Node, data_loss.node_to_remove(known, ref))
-        if force or found.status.state != NodeState.READY:  # otherwise the manager refuses
-            if not force:  # the manager checks this too, but only after the question
-                check_removal(held_volumes(found, known, volumes, services, await client.tasks()))
-            overlaps = overlap_warnings(await client.tasks([("node", found.id)]), known)
-            confirm_loss(data_loss.removal_warnings(found, known, volumes, services) + overlaps, force=force)
-        await client.remove("node", found.id, force=force)
-
-    await inspection.remove_each(nodes, remove_one)
+    known = await client.nodes()
+    failures = inspection.Failures()
+    refs: dict[str, str] = {}
+    for name in nodes:
+        with failures.collect():
+            refs[name] = (await client.get(Node, data_loss.node_to_remove(known, name))).id
+    await client.expect(RemoveRequest(kind="node", ref=ref, force=force) for ref in refs.values())
+    for name, ref in refs.items():
+        with failures.collect():
+            await client.remove("node", ref, force=force)
+            click.echo(name)
+    failures.finish()

@@ -22,21 +22,22 @@ from cli.app import (
     warn,
 )
 from cli.completers import complete
+from cli.consent import yes_option
 from cli.lazy import Entry, LazyGroup, option_set
 from cli.output import inspection, rows
 from cli.output.table import formatted, is_fitted, with_more_columns
 from cli.parsing import values
 from cli.parsing.parameters import DURATION
 from cli.project import SERVICE, NameArgument, name_argument
-from cli.pruning import confirm_risks, yes_option
 from engine_api import structs
+from pyswarm.client import update_request
 from pyswarm.compatibility import Feature, supports
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, TaskState, alive
-from pyswarm.remote.change_risks import check_change, check_openings
-from pyswarm.remote.volume_warnings import check_writers, reporting_service_change
+from pyswarm.remote.volume_warnings import reporting_service_change
+from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.status.wording import advice
@@ -188,7 +189,6 @@ async def inspect(client: Client, services: tuple[str, ...], format: str, human_
 async def rollback(client: Client, name: str, **options: Any) -> None:
     """Revert changes to a service's configuration."""
     before = await client.get(Service, name)
-    confirm_risks(await check_change(client, before.spec, before.previous_spec), yes=options["yes"])
     changed = await client.rollback(before)
     click.echo(name)
     async with reporting_service_change(client, before, changed, show_warning):
@@ -254,12 +254,20 @@ def _scale(text: str) -> tuple[str, int]:
 @connected
 async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None:
     """Scale one or multiple replicated services."""
-    wanted = [_scale(text) for text in scales]
+    wanted = dict(map(_scale, scales))
     failures = inspection.Failures()
     changed: list[str] = []
-    for name, count in wanted:
+    found: dict[str, Service] = {}
+    for name in wanted:
         with failures.collect(name):
-            scaled = await _scale_one(client, name, count, yes=options["yes"])
+            found[name] = _require_scalable(await client.get(Service, name))
+    await client.expect(
+        update_request(old, _with_count(old.spec, wanted[name])) for name, old in found.items()
+    )
+    for name, old in found.items():
+        count = wanted[name]
+        with failures.collect(name):
+            scaled = await _scale_one(client, old, count)
             changed.append(scaled.id)
             click.echo(f"{name} scaled to {count}")
             note_autoscaling(scaled, options)
@@ -277,17 +285,20 @@ def note_autoscaling(scaled: Service, options: Mapping[str, Any]) -> None:
             warn(f"{scaled.spec.name}: {note}")
 
 
-async def _scale_one(client: Client, name: str, count: int, *, yes: bool) -> Service:
-    found = await client.get(Service, name)
-    mode = found.spec.mode
-    if mode.kind == "replicated":
-        mode = replace(mode, replicas=count)
-    elif mode.kind == "replicated-job":
-        mode = replace(mode, total_completions=count)
-    else:
+def _require_scalable(found: Service) -> Service:
+    if found.spec.mode.kind not in ("replicated", "replicated-job"):
         raise Invalid("scale can only be used with replicated or replicated-job mode")
-    confirm_risks(await check_writers(client, replace(found.spec, mode=mode)), yes=yes)
-    scaled = await client.update(found, replace(found.spec, mode=mode), resolve_image="never")
+    return found
+
+
+def _with_count(spec: ServiceSpec, count: int) -> ServiceSpec:
+    if spec.mode.kind == "replicated":
+        return replace(spec, mode=replace(spec.mode, replicas=count))
+    return replace(spec, mode=replace(spec.mode, total_completions=count))
+
+
+async def _scale_one(client: Client, found: Service, count: int) -> Service:
+    scaled = await client.update(found, _with_count(found.spec, count), resolve_image="never")
     assert isinstance(scaled, Service), "an update returns the kind that it was given"
     if not supports(scaled, Feature.MANUAL_SCALING):
         raise Invalid("the managers are too old to scale an autoscaled service: run `pyswarm upgrade` first")
@@ -307,7 +318,6 @@ async def _scale_one(client: Client, name: str, count: int, *, yes: bool) -> Ser
 @frees_space
 @yes_option
 @connected
-async def remove(client: Client, services: tuple[str, ...], yes: bool) -> None:
+async def remove(client: Client, services: tuple[str, ...]) -> None:
     """Remove one or more services."""
-    confirm_risks(await check_openings(client, removed=services), yes=yes)
     await inspection.remove_all(client, "service", services)

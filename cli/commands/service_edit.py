@@ -12,17 +12,16 @@ import click
 from cli.app import connected, show_warning, warn
 from cli.commands.service import converge, note_autoscaling
 from cli.completers import complete
+from cli.consent import yes_option
 from cli.lazy import GoCommand
 from cli.output.domains import show_addresses
 from cli.parsing import values
 from cli.parsing.service_flags import apply, create_options, update_options
 from cli.project import SERVICE, name_argument
-from cli.pruning import confirm_risks, yes_option
 from deployer.credentials import with_login
 from pyswarm.clock import RandomIds
 from pyswarm.docker.names import random_name
 from pyswarm.objects import Service
-from pyswarm.remote.change_risks import check_change
 from pyswarm.remote.volume_warnings import (
     anonymous_volume_warnings,
     reporting_service_change,
@@ -53,7 +52,6 @@ async def create(client: Client, image: str, **options: Any) -> None:
         spec = replace(spec, name=random_name(RandomIds()))
     if options["with_registry_auth"]:
         spec = with_login(spec)
-    confirm_risks(await check_change(client, None, spec), yes=options["yes"])
     service = cast("Service", await client.create(spec, resolve_image=_resolve(options)))
     click.echo(service.id)
     _warn_unpinned(service, options)
@@ -94,7 +92,6 @@ async def update(client: Client, name: str, **options: Any) -> None:
     found = await client.get(Service, name)
     rolling_back = bool(options["rollback"])
     if rolling_back:
-        confirm_risks(await check_change(client, found.spec, found.previous_spec), yes=options["yes"])
         changed = await client.rollback(found)
     else:
         spec = apply(found.spec, options, os.environ, await _network_ids(client, options))
@@ -106,7 +103,6 @@ async def update(client: Client, name: str, **options: Any) -> None:
             spec = replace(spec, domains=tuple(routes))
         if options["with_registry_auth"]:
             spec = with_login(spec)
-        confirm_risks(await check_change(client, found.spec, spec), yes=options["yes"])
         changed = cast(
             "Service",
             await client.update(

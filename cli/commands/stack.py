@@ -17,15 +17,16 @@ from cli.app import (
     frees_space,
     quiet_option,
     read_only,
-    show_warning,
     task_options,
     warn,
 )
 from cli.completers import complete_stacks
+from cli.consent import yes_option
 from cli.lazy import Entry, LazyGroup
 from cli.output.table import Layout, formatted, row, with_more_columns
 from cli.parsing.parameters import DURATION
 from cli.project import DeletedStackArgument, stack_argument
+from pyswarm.api import RemoveStackRequest
 from pyswarm.compatibility import Feature
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
@@ -167,6 +168,7 @@ async def ps(
 )
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for stack removal.")
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@yes_option
 @frees_space
 @connected
 async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: float | None) -> None:
@@ -175,6 +177,7 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
 
     for name in names:
         check_name(name)
+    await client.expect(RemoveStackRequest(stack=name) for name in names)
     removed: list[str] = []
     previews = {each.stack: each for record in await client.previews() for each in record.previews}
     for name in names:
@@ -186,8 +189,6 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
         warn(f"Removing stack {name} on {current_app().cluster_description}")
         for action in response.actions:
             click.echo(action_line(replace(action, action="remove")))
-        for opening in response.openings:
-            show_warning(opening.text)
         removed.append(name)
         if name in previews:
             warn("It is a preview, so its volumes and variables are deleted too")

@@ -10,12 +10,11 @@ import click
 
 from cli.app import connected, show_warning, warn
 from cli.commands.leader_version import require_new_leader
+from cli.consent import yes_option
 from cli.lazy import Entry, LazyGroup
 from cli.output.autolock import UNLOCK_HINT
 from cli.parsing.external_ca import external_ca_option, external_cas
 from cli.parsing.parameters import DURATION
-from cli.pruning import confirm_loss
-from pyswarm.rules.sign_in import CALLBACK_PATH
 
 _PROXY_FLAGS = ("trusted_proxy", "trusted_proxy_rm", "proxy_protocol", "proxy_protocol_rm")
 UI_PORT = 8443
@@ -123,6 +122,7 @@ def swarm() -> None:
     help="Require the PROXY protocol from these addresses on ports 80 and 443.",
 )
 @click.option("--proxy-protocol-rm", multiple=True, metavar="CIDR", help="Remove a --proxy-protocol range.")
+@yes_option
 @connected
 async def update(
     client: Client,
@@ -167,8 +167,6 @@ async def update(
         check_pool_flags(spec.default_address_pool, spec.subnet_size)
     if mode := changes.get("data_path_encryption"):
         await require_new_leader(client, "--data-path-encryption")
-    if cluster.spec.ui_domain and changes.get("ui_domain", cluster.spec.ui_domain) != cluster.spec.ui_domain:
-        confirm_loss(await _sign_in_warnings(client, changes["ui_domain"]), force=False)
     await client.update(cluster, spec)
     click.echo(f"Switching data path encryption to {mode}." if mode else "Swarm updated.")
     if pools_change:
@@ -183,22 +181,6 @@ async def update(
         from cli.output.encryption import follow_switch
 
         await follow_switch(client, mode)
-
-
-async def _sign_in_warnings(client: Client, host: str) -> list[str]:
-    """Return what breaks when the web UI moves to `host`, or loses its domain if that is ""."""
-    private = ", ".join(domain.address for domain in await client.domains() if domain.sign_in)
-    found: list[str] = []
-    if private:
-        found.append(
-            f"{'everyone must sign in again at' if host else 'nobody will be able to open'} {private}"
-        )
-    if await client.sso():
-        needed = (
-            f"you register https://{host}{CALLBACK_PATH} there" if host else "the web UI has a domain again"
-        )
-        found.append(f"nobody can sign in through the provider until {needed}")
-    return found
 
 
 async def _show_ui_domain(client: Client) -> None:

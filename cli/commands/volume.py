@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -23,16 +23,16 @@ from cli.app import (
     works_locally,
 )
 from cli.backups.rendering import rendering
-from cli.backups.restoring import check_group_split, other_services_data, volume_to_restore
+from cli.backups.restoring import volume_to_restore
 from cli.backups.selection import at_option, selected_backup
 from cli.completers import complete
+from cli.consent import skips_question, yes_option
 from cli.lazy import Entry, LazyGroup, unsupported_option
 from cli.output import inspection
 from cli.output.status_line import StatusLine
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from cli.project import VOLUME, NameArgument, name_argument
-from cli.pruning import confirm_loss
 from engine_api import structs
 from pyswarm.api.node_commands import VerifyBackup
 from pyswarm.backups.reference import LATEST
@@ -41,7 +41,7 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Conflict, Invalid, NotFound
-from pyswarm.objects import Node, NodeState, Volume
+from pyswarm.objects import NodeState, Volume
 from pyswarm.operations.backups.on_request import back_up_volume
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.backups.volume_restore import ListedBackup, list_backups, restore_volume
@@ -49,7 +49,6 @@ from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
 from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of, replaced_data
 from pyswarm.risks import left_data
-from pyswarm.risks.data_loss import second_writer_warning, stopped_run_warnings
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.wording import COPY_STEPS, MOVE_STEPS
 from pyswarm.transport.meter import TransferMeter
@@ -231,6 +230,7 @@ async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None
     help='Node that has the volume\'s data; tasks that mount the volume run on that node ("" for any node).',
 )
 @unsupported_option("--availability", why=NO_CSI)
+@yes_option
 @connected
 async def update(client: Client, ref: str, node: str | None) -> None:
     """Set the node that holds a volume's data.
@@ -243,11 +243,7 @@ async def update(client: Client, ref: str, node: str | None) -> None:
     # Asked first, because a waiting task creates the volume as soon as it is bound.
     existing = await copies_of(client, [before.spec.name]) if node else ()
     nodes = await client.nodes()
-    if node and before.copies:
-        confirm_loss(_unused_replicas(before, await client.get(Node, node), existing), force=False)
     found = await client.bind(before, node)
-    if found.node_id != before.node_id and (risk := second_writer_warning(before, nodes)):
-        warn(f"warning: {risk}")
     if found.node_id not in ("", before.node_id):
         copy = next((copy for copy in existing if copy.node.id == found.node_id), None)
         if copy is None and any(n.id == found.node_id and n.status.state == NodeState.READY for n in nodes):
@@ -257,17 +253,6 @@ async def update(client: Client, ref: str, node: str | None) -> None:
     for notice in left_data.notices(found, {member.id: member for member in nodes}):
         warn(f"warning: {notice}")
     click.echo(found.spec.name)
-
-
-def _unused_replicas(volume: Volume, home: Node, existing: Sequence[Copy]) -> list[str]:
-    """Return a warning if the volume would start empty on `home`, although another node has a replica."""
-    replicas = {copy.node_id for copy in volume.copies}
-    hosts = [copy.node.hostname_or_id for copy in existing if copy.node.id in replicas]
-    if not hosts or home.id in (volume.node_id, *replicas, *(copy.node.id for copy in existing)):
-        return []
-    return [
-        f"{home.hostname_or_id} has no copy of {volume.spec.name}, but there is one on {', '.join(hosts)}"
-    ]
 
 
 def _describe_data(app: App, volume: Volume, copy: Copy | None) -> str:
@@ -294,6 +279,7 @@ def _last_written(app: App, copy: Copy) -> str:
 @name_argument("ref", VOLUME, metavar="VOLUME", shell_complete=complete("volume"))
 @click.argument("node", metavar="NODE", shell_complete=complete("node"))
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the move to finish.")
+@yes_option
 @connected
 async def move(client: Client, ref: str, node: str, detach: bool) -> None:
     """Move a volume and its data to another node.
@@ -301,7 +287,6 @@ async def move(client: Client, ref: str, node: str, detach: bool) -> None:
     The data is copied while the services that mount the volume keep running. They stop only for the final sync, then
     start on the new node. Other volumes of the same services are moved too."""
     moved = await client.get(Volume, ref)
-    pruning.confirm_loss(stopped_run_warnings(moved, await client.tasks()), force=False)
     await _wait_for_arrival(client, await client.move(moved, node), detach=detach)
 
 
@@ -316,6 +301,7 @@ async def move(client: Client, ref: str, node: str, detach: bool) -> None:
     shell_complete=complete("volume"),
 )
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the copy to finish.")
+@yes_option
 @connected
 async def copy_data(client: Client, source: str, target: str, detach: bool) -> None:
     """Replace a volume's data with a copy of another volume.
@@ -323,10 +309,7 @@ async def copy_data(client: Client, source: str, target: str, detach: bool) -> N
     No service may write to SOURCE, which first moves to the node of TARGET. The services of TARGET stop during the
     copy, and its previous content is kept as a separate volume. An anonymous volume is named SERVICE:PATH."""
     original = await client.get(Volume, source)
-    confirm_loss(await check_group_split(client, original, target), force=False)
     filled = await client.copy_volume(original, target)
-    for text in await client.check_restore([filled], original.spec.name):
-        warn(f"warning: {text}")
     await _wait_for_arrival(client, filled, detach=detach)
 
 
@@ -465,8 +448,11 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
     help=("Node to restore the volume on (default: the node that holds the volume)."),
 )
 @click.option("--only", is_flag=True, help="Do not restore the other volumes of the same services.")
-@click.option("-f", "--force", is_flag=True, help="Do not ask before another service's data is restored too.")
+@click.option(
+    "-f", "--force", is_flag=True, callback=skips_question, expose_value=False, help="Same as --yes."
+)
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the restore to finish.")
+@yes_option
 @connected
 async def restore(
     client: Client,
@@ -476,7 +462,6 @@ async def restore(
     from_volume: str | None,
     node: str,
     only: bool,
-    force: bool,
     detach: bool,
 ) -> None:
     """Restore a backup of a volume, together with the other volumes that its services write to.
@@ -492,8 +477,6 @@ async def restore(
         from_volume = (await client.get(Volume, from_volume)).spec.name
     backup = selected_backup(snapshot, at, from_volume or "")
     target = await volume_to_restore(client, ref)
-    if not only:
-        pruning.confirm_loss(await other_services_data(client, target), force=force)
     async with rendering() as render:
         restored = await restore_volume(
             client, target, render, backup=backup, node=node, only=only, detach=detach

@@ -16,6 +16,7 @@ from cli.compose.services import discard, halt
 from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
 from cli.compose.state import containers, short_name
 from cli.compose.wait import signal_tasks
+from cli.consent import skips_question, yes_option
 from cli.parsing import values
 from pyswarm.api.node_commands import Pause, RemoveImages
 from pyswarm.errors import Conflict, NotFound, PyswarmError
@@ -40,6 +41,7 @@ from pyswarm.stack_names import read_stack_label, stack_of
     help="Remove the volumes that the file declares (never external ones) and anonymous volumes.",
 )
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
+@yes_option
 @frees_space
 @in_project()
 async def down(
@@ -234,7 +236,7 @@ async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, 
 
 
 @click.command("rm", cls=ComposeCommand)
-@click.option("-f", "--force", is_flag=True, help="Don't ask to confirm removal.")
+@click.option("-f", "--force", is_flag=True, callback=skips_question, help="Don't ask to confirm removal.")
 @click.option(
     "-s", "--stop", "first", is_flag=True, help="Stop the containers, if required, before removing."
 )

@@ -26,15 +26,12 @@ from cli.compose.state import (
     short_name,
 )
 from cli.compose.wait import set_stop_timeout, temporary_stop_timeout, wait_until_started, wait_until_stopped
-from cli.pruning import confirm_risks
 from cli.removal import wait_until_gone
-from pyswarm.api import DeployAction
+from pyswarm.api import DeployAction, RemoveRequest
 from pyswarm.api.node_commands import Restart
 from pyswarm.compatibility import Feature
 from pyswarm.objects import Service, alive
 from pyswarm.remote import node_client
-from pyswarm.remote.change_risks import check_openings
-from pyswarm.remote.volume_warnings import check_writers, without_announced
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import member_key, member_name
@@ -64,7 +61,6 @@ class UpOptions:
     always_recreate_deps: bool = False
     renew_anon_volumes: bool = False
     remove_orphans: bool = False
-    yes: bool = False
     timeout: float | None = None
 
     @classmethod
@@ -116,11 +112,8 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         specs = _without_changes(scope, specs)
     for spec in specs.services:
         await refuse_leaving_data(scope, spec)
-    removed = [orphan.spec.name for orphan in scope.orphans()] if options.remove_orphans else []
-    risks = await check_writers(scope.client, *specs.services, removed=removed)
-    if any(spec.domains for spec in (*specs.services, *(service.spec for service in scope.services))):
-        risks += await check_openings(scope.client, specs.services, removed)
-    confirm_risks(risks, yes=options.yes or settings().dry_run)
+    removed = scope.orphans() if options.remove_orphans else []
+    await scope.client.expect([*map(_removal_of, removed), request(specs)])
     await handle_orphans(scope, options)
     previous = {task.id for task in scope.tasks}
     wanted = {spec.name: spec for spec in specs.services}
@@ -132,7 +125,7 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         elif (spec := wanted.get(each.name)) is not None:
             forced = options.forces(each.name, scope.name)
             _report_containers(scope, spec, changed=each.action != "unchanged", forced=forced)
-    for text in without_announced(response, risks).warnings:
+    for text in (*map(str, response.image_warnings), *response.other_warnings, *map(str, response.left_data)):
         note(text)
     if settings().dry_run:
         return []
@@ -333,6 +326,10 @@ async def halt(scope: Scope, services: Sequence[Service], grace: float | None) -
     await _stop_in_order(scope, replicated, grace, remove=False)
 
 
+def _removal_of(service: Service) -> RemoveRequest:
+    return RemoveRequest(kind="service", ref=service.id)
+
+
 async def discard(
     scope: Scope, services: Sequence[Service], timeout: float | None = None, *, volumes: bool = False
 ) -> None:
@@ -343,8 +340,7 @@ async def discard(
     exited = [
         container.name for container in containers(services, tasks) if not alive(container.task.status.state)
     ]
-    if any(service.spec.domains for service in services):  # a private path may fall to another service
-        confirm_risks(await check_openings(scope.client, removed=sorted(ids)), yes=settings().dry_run)
+    await scope.client.expect(map(_removal_of, services))
     await _stop_in_order(scope, services, timeout, remove=True)
     if services and not settings().dry_run:
         await wait_until_gone(scope.client, scope.name, services=ids)

@@ -15,6 +15,7 @@ import click
 from cli.app import App, current_app, warn
 from cli.compose import stack_guard
 from cli.compose.files import Sources, explained, settings, show_warnings, warnings_of
+from cli.consent import accept_all_risks
 from cli.lazy import GoCommand
 from pyswarm.errors import Invalid, NoSuchObject, NotFound
 
@@ -244,6 +245,8 @@ def in_project(
         def callback(*args: P.args, **kwargs: P.kwargs) -> None:
             name, project = load_project(needed=needed)
             app = current_app()
+            if settings().dry_run:
+                accept_all_risks()
 
             async def work(client: Client) -> int | None:
                 from deployer.target import check_cluster

@@ -18,11 +18,11 @@ from cli.compose.session import ComposeCommand, Scope, in_project, refuse, repor
 from cli.compose.state import container_name, short_name
 from cli.compose.wait import task_ids_by_name, wait_until_started
 from cli.compose.watch import watching
+from cli.consent import yes_option
 from cli.lazy import option_set
-from cli.pruning import confirm_risks, yes_option
+from pyswarm.client import update_request
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.generated_values import refuse_placeholders
-from pyswarm.remote.volume_warnings import check_writers
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -252,15 +252,17 @@ async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tup
 @click.argument("scales", nargs=-1, required=True, metavar="SERVICE=REPLICAS...")
 @yes_option
 @in_project()
-async def scale(scope: Scope, no_deps: bool, yes: bool, scales: tuple[str, ...]) -> None:
+async def scale(scope: Scope, no_deps: bool, scales: tuple[str, ...]) -> None:
     """Scale services."""
     counts = local.parse_scales(scales)
     chosen = scope.chosen(list(counts))
     missing = sorted(set(counts) - {short_name(each) for each in chosen})
     if missing:
         raise NotFound(f"service {missing[0]} has no containers yet: create them with `compose up --scale`")
-    scaled = (local.with_replicas(service.spec, counts[short_name(service)]) for service in chosen)
-    confirm_risks(await check_writers(scope.client, *scaled), yes=yes or settings().dry_run)
+    await scope.client.expect(
+        update_request(service, local.with_replicas(service.spec, counts[short_name(service)]))
+        for service in chosen
+    )
     ids: list[str] = []
     before = task_ids_by_name(scope)
     for service in chosen:

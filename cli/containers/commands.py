@@ -10,13 +10,13 @@ import click
 
 from cli.app import connected, current_app, show_warning, warn, works_locally
 from cli.completers import complete, complete_images
+from cli.consent import yes_option
 from cli.containers.flags import container_options, create_request
 from cli.containers.foreground import check_terminal, run_attached
 from cli.lazy import GoCommand
 from cli.output import inspection
 from cli.output.activity import activity
 from cli.output.errors import error_line
-from cli.pruning import confirm_risks
 from deployer import credentials
 from engine_api.containers import lifecycle, validation
 from engine_api.containers.create import create_container
@@ -84,6 +84,7 @@ class _RunCommand(GoCommand):
 @click.option("-q", "--quiet", is_flag=True, help="Suppress the pull's output.")
 @click.option("--sig-proxy/--no-sig-proxy", default=True, help="Forward signals to the process.")
 @_detach_keys
+@yes_option
 @click.argument("image", shell_complete=complete_images())
 @click.argument("argv", nargs=-1, type=click.UNPROCESSED, metavar="[COMMAND] [ARG]...")
 def run(image: str, argv: Sequence[str], **options: Any) -> None:
@@ -133,7 +134,6 @@ async def _create(client: Client, request: Json, options: Mapping[str, Any]) -> 
         name=options["name"],
         node=node.id,
         platform=[platform] if platform else [],
-        on_writers=partial(confirm_risks, yes=False),
     )
     if options["pull"] != "always":
         try:

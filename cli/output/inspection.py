@@ -12,6 +12,7 @@ import click
 from cli.app import correct_hint
 from cli.output.errors import error_text
 from cli.output.table import inspected
+from pyswarm.api import RemoveRequest
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, reworded
 
@@ -100,6 +101,7 @@ async def remove_each(refs: Sequence[str], remove: Callable[[str], Awaitable[Non
 
 async def remove_all(client: Client, kind: Kind, refs: Sequence[str], *, force: bool = False) -> None:
     """Remove several objects of one kind with `remove_each`."""
+    await client.expect(RemoveRequest(kind=kind, ref=ref, force=force) for ref in refs)
     await remove_each(refs, lambda ref: client.remove(kind, ref, force=force))
 
 

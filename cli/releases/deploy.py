@@ -17,14 +17,14 @@ from click.shell_completion import CompletionItem
 from cli.app import current_app, warn
 from cli.completers import complete_stacks
 from cli.compose.files import Sources, environment_options, rendered, show_warnings
+from cli.consent import yes_option
 from cli.lazy import GoCommand, option_set
 from cli.output.deploy import changes_anything, deploy_display
 from cli.output.domains import show_addresses
 from cli.parsing.parameters import DURATION
-from cli.pruning import confirm_left_data, confirm_risks, yes_option
 from cli.releases import project
 from pyswarm.api import DeployResponse, PlanReport, Release
-from pyswarm.objects import Reason
+from pyswarm.consent import Consent
 from pyswarm.stack_names import stack_filter
 
 if TYPE_CHECKING:
@@ -282,8 +282,6 @@ def _deploy_options(loaded: Stack, options: Mapping[str, Any]) -> Options:
         release=_release(loaded, options),
         wait=not options["detach"],
         timeout=options["timeout"],
-        confirm_left_data=None if options["yes"] or options["dry_run"] else confirm_left_data,
-        confirm_risks=partial(_announce_risks, options),
         repeat_notes=options["dry_run"],
     )
 
@@ -365,15 +363,11 @@ def _release(stack: Stack, options: Mapping[str, Any]) -> Release:
     return Release(commit=commit, message=options["message"] or subject, atomic=options["atomic"])
 
 
-def _announce_risks(options: Mapping[str, Any], reasons: Sequence[Reason]) -> None:
-    if not options["dry_run"]:  # its plan has the warnings
-        confirm_risks(reasons, yes=options["yes"])
-
-
 async def _dry_run(deployment: Deployment, format: str) -> None:
     from deployer.plan_report import plan_report
 
     _show_dry_run(await plan_report(deployment, format, unchanged=False))
+    deployment.client = deployment.client.with_consent(Consent(warn=lambda _: None))  # the plan has the risks
     await deployment.check()
 
 

@@ -12,10 +12,10 @@ import click
 from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
 from cli.completers import complete_stacks
 from cli.compose.files import explained
+from cli.consent import yes_option
 from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
 from cli.project import stack_argument
-from cli.pruning import confirm_loss, yes_option
 from cli.releases.project import previews_option, stored_name
 from pyswarm.api import VariableRecipe
 from pyswarm.errors import Invalid
@@ -77,7 +77,6 @@ def set_variables(
     stdin_name: str | None,
     deploy: bool,
     previews: bool,
-    yes: bool,
 ) -> None:
     """Store variables for a stack's next deploys. A NAME alone takes its value from your shell."""
     if stdin_name is not None and "-" in files:
@@ -87,9 +86,7 @@ def set_variables(
         values[stdin_name] = _read_value(stdin_name)
     if not values:
         raise click.UsageError("no variables were given: pass NAME=VALUE, --env-file FILE or --stdin NAME")
-    current_app().run(
-        lambda client: _change(client, stored_name(stack, previews), values, (), deploy=deploy, yes=yes)
-    )
+    current_app().run(lambda client: _change(client, stored_name(stack, previews), values, (), deploy=deploy))
 
 
 @env.command()
@@ -142,18 +139,17 @@ async def unset(
     everything: bool,
     deploy: bool,
     previews: bool,
-    yes: bool,
 ) -> None:
     """Remove stored variables."""
     stack = stored_name(stack, previews)
     if bool(names) == everything:
         raise click.UsageError("after the stack, either name the variables to remove, or pass --all")
     names = names or sorted({*await client.variables(stack), *await client.variable_operators(stack)})
-    await _change(client, stack, {}, names, deploy=deploy, yes=yes)
+    await _change(client, stack, {}, names, deploy=deploy)
 
 
 async def _change(
-    client: Client, stack: str, values: Mapping[str, str], removed: Sequence[str], *, deploy: bool, yes: bool
+    client: Client, stack: str, values: Mapping[str, str], removed: Sequence[str], *, deploy: bool
 ) -> None:
     from_git = any(source.id == stack for source in await client.git_sources())
     owner = owner_of(stack)
@@ -163,7 +159,6 @@ async def _change(
         )
     if deploy and not from_git:
         raise Invalid(f"stack {stack} has no repository: omit --deploy, and then run `pyswarm stack deploy`")
-    confirm_loss(await client.check_variables(stack, values, unset=removed), force=yes)
     await client.change_variables(stack, values, unset=removed)
     generated = {} if all(values.values()) else await client.generated_variables(stack)
     for name in (*values, *removed):

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -17,18 +16,24 @@ import click
 from cli.app import connected, current_app, format_option, quiet_option, read_only, show_warning, warn
 from cli.backups.rehearsal import warn_if_rehearsal
 from cli.completers import complete_stacks
+from cli.consent import ask_to_continue, will_ask
 from cli.lazy import LazyGroup
 from cli.output.activity import activity
 from cli.output.deploy import deploy_display
 from cli.output.outcome import show_outcome
 from cli.output.table import Layout, formatted, is_fitted, row
 from cli.project import stack_argument
-from cli.pruning import confirm_left_data
 from cli.releases.project import show_target
 from deployer import credentials
 from deployer.events import if_interrupted
 from deployer.rollout import Rollout, continues
-from pyswarm.api import ChangeGitRequest, ConnectGitRequest, PlanGitRequest, PlanReport, RunningBuild
+from pyswarm.api import (
+    ChangeGitRequest,
+    ConnectGitRequest,
+    PlanGitRequest,
+    PlanReport,
+    RunningBuild,
+)
 from pyswarm.concurrency import run_concurrently
 from pyswarm.diagnosis.repositories import CommitStatus, commit_status, state_of
 from pyswarm.docker import human
@@ -62,9 +67,9 @@ def deploy_from_git(stack_name: str | None, options: Mapping[str, Any]) -> None:
         request = await _connection(client, stack_name, options)
         name, settings = request.stack, request.settings
         previous = await _source(client, name)
-        if sys.stdin.isatty() and not options["yes"] and name in await client.stacks():
+        if will_ask() and name in await client.stacks():  # the leader makes this deploy, and cannot ask
             with suppress(PyswarmError):  # the deploy reports it
-                confirm_left_data((await client.plan_git(PlanGitRequest(connection=request))).left_data)
+                ask_to_continue((await client.plan_git(PlanGitRequest(connection=request))).left_data)
         notes = await client.stack_notes(name)
         await client.connect_git(request)
         if settings.follow:

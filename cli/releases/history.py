@@ -10,11 +10,11 @@ import click
 
 from cli.app import connected, current_app, format_option, quiet_option, read_only, show_warning, warn
 from cli.commands.stack import suggestion
+from cli.consent import yes_option
 from cli.lazy import GoCommand
 from cli.output.table import Layout, formatted, is_fitted, row
 from cli.parsing.parameters import DURATION
 from cli.project import stack_argument
-from cli.pruning import confirm_left_data, confirm_risks, yes_option
 from pyswarm.api import DeployResponse, RevisionContent
 from pyswarm.compatibility import Feature, supports
 from pyswarm.diagnosis.failed_releases import failure_text
@@ -23,7 +23,7 @@ from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
 from pyswarm.printable import escaped
-from pyswarm.remote.volume_warnings import other_warnings, reporting_left_data, without_announced
+from pyswarm.remote.volume_warnings import reporting_left_data
 from pyswarm.rules.revisions import (
     author_of,
     current,
@@ -182,15 +182,14 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
         running = (await client.revision(name)).content
         wanted = planned.restored or restored(running, (await client.revision(name, target)).content)
         _show_changes(revisions, running, wanted, ("running", f"revision {target}"))
-    confirm_risks(planned.risks, yes=dry_run or options["yes"])
-    if not (dry_run or options["yes"]):
-        confirm_left_data([notice.text for notice in planned.left_data])
-    response = planned if dry_run else await client.rollback_stack(name, target, keep_secrets=keep_secrets)
-    response = without_announced(response, planned.risks)
-    for text in response.warnings if dry_run or options["detach"] else other_warnings(response):
-        warn(f"warning: {text}")
     if dry_run:
+        for text in planned.warnings:
+            show_warning(text)
         return
+    response = await client.rollback_stack(name, target, keep_secrets=keep_secrets)
+    left_data = response.left_data if options["detach"] else ()  # otherwise it is reported after the rollout
+    for warning in (*response.other_warnings, *left_data):
+        show_warning(str(warning))
     for line in filter(None, (action_line(action, with_id=False) for action in response.actions)):
         click.echo(line)
     if not options["detach"]:

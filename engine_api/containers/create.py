@@ -25,17 +25,15 @@ from pyswarm.clock import RandomIds
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.docker.names import random_name
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
-from pyswarm.objects import Cluster, Node, Reason, Service, volume_name
+from pyswarm.objects import Cluster, Node, Service, volume_name
 from pyswarm.objects.anonymous_volumes import clean_path, generated_name, is_anonymous, uncovered_paths
 from pyswarm.remote import node_client
-from pyswarm.remote.volume_warnings import check_writers
 from pyswarm.rules.node_paths import pinned_node
 from pyswarm.specs import Driver, Mount, ServiceSpec, with_container
 
 
 async def create(call: Call) -> web.Response:
     body = as_object(await call.body(), "body")
-    writers: list[Reason] = []
     id = await create_container(
         call.client,
         body,
@@ -43,10 +41,9 @@ async def create(call: Call) -> web.Response:
         node=call.backend.config.node_id,
         platform=call.texts("platform"),
         on_volume=lambda name: publish(call, "volume", "create", name, {"driver": "local"}),
-        on_writers=writers.extend,
     )
     warnings = validation.warnings(as_object(body.get("HostConfig"), "HostConfig"))
-    return json_response({"Id": id, "Warnings": [*warnings, *map(str, writers)]}, 201)
+    return json_response({"Id": id, "Warnings": [*warnings, *call.warnings]}, 201)
 
 
 async def create_container(
@@ -57,10 +54,9 @@ async def create_container(
     node: str,
     platform: Sequence[str] = (),
     on_volume: Callable[[str], object] = lambda _: None,
-    on_writers: Callable[[Sequence[Reason]], object],
 ) -> str:
     """Create a stopped container on `node`, the connected manager's, and return its id. `on_volume` receives the name
-    of each new volume, and `on_writers` the services' volumes that get a second writer.
+    of each new volume.
 
     Raises NotFound only if the node lacks the image."""
     image = as_text(body.get("Image"), "Image")
@@ -79,7 +75,6 @@ async def create_container(
     if share := spec.task.resources.limits.nano_cpus:
         node_cpus = (await client.get(Node, "self")).description.resources.nano_cpus
         validation.processors(share, math.ceil(node_cpus / 1e9) or share)
-    on_writers(await check_writers(client, replace(spec, stopped=False)))
     await _refuse_distant_volumes(client, spec)
     spec = _with_own_volumes(await _with_log_driver(client, spec))
     try:

@@ -9,7 +9,7 @@ import json
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any, cast
 
@@ -17,6 +17,7 @@ from aiohttp import web
 
 from pyswarm.client import Client, ObjectT
 from pyswarm.clock import Clock
+from pyswarm.consent import Consent
 from pyswarm.docker.time_parsing import moment_nanos
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
 from pyswarm.host.nodeconfig import NodeConfig
@@ -55,6 +56,8 @@ class Call:
 
     request: web.Request
     backend: Backend
+    warnings: list[str] = field(default_factory=list[str])
+    """The risks of the changes that `client` has made, for the responses that have `Warnings`."""
 
     @property
     def client(self) -> Client:
@@ -63,9 +66,9 @@ class Call:
         if CLIENT not in self.request:
             sender = caller(self.request)
             backend_client = self.backend.client
-            self.request[CLIENT] = (
-                _client_for(backend_client, sender) if sender is not None else backend_client
-            )
+            client = _client_for(backend_client, sender) if sender is not None else backend_client
+            consent = Consent(warn=lambda risks: self.warnings.extend(risk.text for risk in risks))
+            self.request[CLIENT] = client.with_consent(consent)
         return self.request[CLIENT]
 
     async def require(self, role: PersonRole, action: str, stack: str = "") -> None:

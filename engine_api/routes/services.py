@@ -18,7 +18,6 @@ from pyswarm.concurrency import both
 from pyswarm.docker.names import random_name
 from pyswarm.errors import NotFound
 from pyswarm.objects import Service
-from pyswarm.remote.change_risks import check_change
 from pyswarm.rules.replica_counts import ServiceCounts
 from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec
 from pyswarm.workloads import RUN, workload_of
@@ -90,9 +89,8 @@ async def create(call: Call) -> web.Response:
     spec = _with_auth(structs.service_spec(await call.body()), call.registry_auth())
     if not spec.name:
         spec = replace(spec, name=random_name(RandomIds()))
-    warnings = await _list_warnings(call, None, spec)
     created = await call.client.create(spec)
-    return json_response({"ID": created.id, "Warnings": warnings}, 201)
+    return json_response({"ID": created.id, "Warnings": call.warnings or None}, 201)
 
 
 async def update(call: Call) -> web.Response:
@@ -101,21 +99,15 @@ async def update(call: Call) -> web.Response:
     rollback = as_choice(call.text("rollback"), "rollback", ("none", "previous"), "none")
     login = as_choice(call.text("registryAuthFrom"), "registryAuthFrom", ("spec", "previous-spec"), "spec")
     if rollback == "previous":
-        warnings = await _list_warnings(call, service.spec, service.previous_spec)
         await call.client.rollback(service)
-        return json_response({"Warnings": warnings})
+        return json_response({"Warnings": call.warnings or None})
     spec = structs.service_spec(await call.body(), service.spec)
     spec = _with_auth(replace(spec, name=spec.name or service.spec.name), call.registry_auth())
     same_image = spec.task.container.image == service.spec.task.container.image
-    warnings = await _list_warnings(call, service.spec, spec)
     await call.client.update(
         service, spec, resolve_image="never" if same_image else "always", previous_login=login != "spec"
     )
-    return json_response({"Warnings": warnings})
-
-
-async def _list_warnings(call: Call, old: ServiceSpec | None, new: ServiceSpec | None) -> list[str] | None:
-    return [notice.text for notice in await check_change(call.client, old, new)] or None
+    return json_response({"Warnings": call.warnings or None})
 
 
 def _with_auth(spec: ServiceSpec, auth: str) -> ServiceSpec:

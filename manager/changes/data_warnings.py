@@ -13,10 +13,7 @@ from manager.scheduler.volume_group import tmpfs_obstacles
 from manager.state import View
 from pyswarm.objects import Reason, Service, Volume
 from pyswarm.risks.data_loss import anonymous_volume_warning, bound_paths, device_paths
-from pyswarm.risks.left_data import outside_volumes
-from pyswarm.risks.volume_writers import added_writers, lasting_specs
 from pyswarm.rules.generations import has_data
-from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import VolumeSpec
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note
@@ -60,29 +57,13 @@ def unused_data_warnings(view: View, volume: Volume, spec: VolumeSpec) -> Iterat
         )
 
 
-def left_behind(tx: Transaction, stack: str) -> tuple[list[Reason], list[str]]:
-    """Return the notices about the data that the staged changes leave behind, and notes about data that is copied."""
-    view, outcome = tx.view, review(tx.view, {stack}, tx.now)
-    remaining = [s.spec for s in view.services() if recorded_stack(s.spec) == stack and not s.pending_delete]
-    for before, after in (change.of(Service) for change in tx.changes):
-        if before is None or after is None or recorded_stack(before.spec) != stack:
-            continue
-        successors = remaining if after.pending_delete else [after.spec]
-        outcome.left += outside_volumes(
-            before.spec, successors, view.tasks_of_service(before.id), view.nodes()
-        )
-    notes = [
+def notes_on_named_volumes(tx: Transaction, stack: str) -> list[str]:
+    """Return a note for each anonymous volume that the staged changes give a name."""
+    notes = (
         f"{inherited_at(source)} is copied into {describe_volume(target)}, and the service is stopped meanwhile"
-        for source, target in outcome.named
-    ]
-    return list(dict.fromkeys(outcome.left)), list(dict.fromkeys(notes))
-
-
-def staged_writers(tx: Transaction) -> list[Reason]:
-    """Return the notices about the volumes to which the staged changes give several writers."""
-    after = list(tx.view.services())
-    before = (service for service in map(tx.original, after) if isinstance(service, Service))
-    return added_writers(lasting_specs(before), lasting_specs(after), list(tx.view.volumes()))
+        for source, target in review(tx.view, {stack}, tx.now).named
+    )
+    return list(dict.fromkeys(notes))
 
 
 def _node_path_note(view: View, service: Service) -> Reason | None:

@@ -8,7 +8,10 @@ from dataclasses import replace
 
 from manager import query, replica_volumes
 from manager.changes import handover, holds, leftovers, notes
-from manager.changes.data_warnings import left_behind, staged_writers, unused_data_warnings
+from manager.changes.data_warnings import (
+    notes_on_named_volumes,
+    unused_data_warnings,
+)
 from manager.changes.desired import (
     RemovalPending,
     changed_service,
@@ -19,6 +22,7 @@ from manager.changes.desired import (
 from manager.changes.factory import ObjectFactory
 from manager.changes.removal import users_of
 from manager.changes.retry import retry_failed
+from manager.changes.risks import openings
 from manager.changes.scaling import with_stored_count
 from manager.changes.schedules import ended_pauses, schedule_warnings
 from manager.changes.volume_notes import volume_warnings
@@ -54,6 +58,8 @@ from pyswarm.specs import (
     with_container,
 )
 from pyswarm.stack_names import stack_of
+from pyswarm.status.notes import select_new
+from pyswarm.status.risks import OPENINGS
 from pyswarm.validation import validate, volume_groups
 from pyswarm.volume_titles import describe_volume
 from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
@@ -114,17 +120,15 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     shown = notes.select_shown(
         lasting, () if request.dry_run else known_notes, {service.spec.name for service in changed}
     )
+    if any(note.code in OPENINGS for note in shown):  # when it is new, such a note is shown as a risk
+        shown = select_new(shown, openings.find_staged(tx))
     warnings += (note.text for note in shown)
     warnings += [*schedule_warnings(tx.view, existing), *ended_pauses(tx, request.stack)]
     leftovers.start_after_removed(tx, (service.id for service in changed))
-    left, copied = left_behind(tx, request.stack)
-    writers = tuple(staged_writers(tx))
-    warnings += [*copied, *(notice.text for notice in (*left, *writers))]
+    warnings += notes_on_named_volumes(tx, request.stack)
     return DeployResponse(
         actions=tuple(actions),
         warnings=tuple(warnings),
-        left_data=tuple(left),
-        added_writers=writers,
         notes=tuple(lasting),
         known_notes=tuple(known_notes),
     )

@@ -181,7 +181,14 @@ def request_backup(
 
 
 def restore_volume(
-    tx: Transaction, volume: Volume, snapshot: str, node: str, *, only: bool = False, admin: bool = False
+    tx: Transaction,
+    volume: Volume,
+    snapshot: str,
+    node: str,
+    *,
+    only: bool = False,
+    admin: bool = False,
+    backup_time: float = 0.0,
 ) -> Volume:
     """Start restoring a volume from `snapshot`, a `BackupReference`. Tasks keep running until it is downloaded.
 
@@ -235,7 +242,13 @@ def restore_volume(
     for each in group:
         backup = str(replace(reference, volume=names[each.id]))
         move = VolumeMove(
-            to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=backup, any_stack=any_stack
+            to=to.id,
+            group=volume.id,
+            phase=phase,
+            since=tx.now,
+            snapshot=backup,
+            any_stack=any_stack,
+            backup_time=backup_time,
         )
         tx.put(
             replace(

@@ -11,13 +11,16 @@ from typing import TypeVar
 from manager.auth import authors
 from manager.backups.volume_scheduler import notes_on_existing_backups
 from manager.bundles.references import claim_bundles
-from manager.changes import openings, previews, stacks
+from manager.changes import previews, stacks
 from manager.changes.factory import ObjectFactory
+from manager.changes.risks import table as risks
+from manager.changes.risks.staged import Staged
+from manager.changes.sealed import inputs_of
 from manager.control import previews as preview_deploys
 from manager.control import variables
 from manager.control.permissions import Permissions
 from manager.control.pinning import ImagePinning
-from manager.control.writes import dry_run, when_free
+from manager.control.writes import dry_run, when_free, with_all_warnings
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.git import sources as git_sources
@@ -63,7 +66,8 @@ class DeployService:
             # This comes first, because the caller's roles extend to the preview.
             if request.preview and (request.dry_run or may_reopen):
                 preview_deploys.open_preview(tx, access, request.preview)
-            response = self.permissions.authorized(peer, lambda tx: self._deploy(tx, request, peer))(tx)
+            stage = partial(self.stage_deploy, request=request, peer=peer)
+            response = self.permissions.authorized(peer, stage, request.accepted_risks)(tx)
             if response.kept_protection:
                 protection.report(tx, request.stack, "a domain stays private", response.kept_protection)
             return response
@@ -79,18 +83,19 @@ class DeployService:
             () if request.dry_run else created,
             self.node_id,
         )
-        return replace(
+        response = replace(
             response,
-            warnings=(*(warning.text for warning in warnings), *response.warnings, *existing),
+            warnings=(*response.warnings, *existing),
             image_warnings=tuple(warnings),
             keeps_revisions=True,
             revision=self.controller.state.revision,
         )
+        return with_all_warnings(response)
 
-    def _deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
+    def stage_deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
         access = preview_deploys.access_for(tx.view, self.permissions.access(tx.view, peer), request)
         access.authorize_stack(tx.view, request)
-        inputs = variables.inputs_of(tx.view, self.factory, request.stack)
+        inputs = inputs_of(tx.view, self.factory, request.stack)
         request = variables.mark_generated(request, inputs)
         access = authors.limited(tx.view, access, request, inputs)
         deploy = git_sources.deploy if request.release.git_attempt else self._deploy_files
@@ -123,24 +128,29 @@ class DeployService:
 
     async def remove_stack(self, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
         def remove(tx: Transaction) -> DeployResponse:
-            preview, access = tx.view.stack(request.stack).preview, self.permissions.access(tx.view, peer)
-            if request.only_preview and preview is None and preview_deploys.may_miss(access, request.stack):
-                raise NotFound(f"stack {request.stack} is not a preview")
-            if not access.may("operator", request.stack):
-                raise PermissionDenied(
-                    f"{access.name} may not remove stack {request.stack}: this requires the operator role for it"
-                )
-            if preview:
-                return previews.remove(tx, preview)
-            variables.detach(tx, self.factory, request.stack)
-            removed, response = previews.remove_all(tx, request.stack), DeployResponse()
-            with suppress(*([NotFound] if removed else [])):
-                response = stacks.remove_stack(tx, request.stack)
-            order.note_removal(tx, request.stack)
-            actions = (DeployAction(kind="preview", name=each.name, action="remove") for each in removed)
-            return openings.add_staged(tx, replace(response, actions=(*response.actions, *actions)))
+            response = self.stage_removal(tx, request, peer)
+            return risks.add_to_response(Staged(tx, self.factory), response)
 
-        return await self.controller.submit(self.permissions.authorized(peer, remove))
+        mutation = self.permissions.authorized(peer, remove, request.accepted_risks)
+        return with_all_warnings(await self.controller.submit(mutation))
+
+    def stage_removal(self, tx: Transaction, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
+        preview, access = tx.view.stack(request.stack).preview, self.permissions.access(tx.view, peer)
+        if request.only_preview and preview is None and preview_deploys.may_miss(access, request.stack):
+            raise NotFound(f"stack {request.stack} is not a preview")
+        if not access.may("operator", request.stack):
+            raise PermissionDenied(
+                f"{access.name} may not remove stack {request.stack}: this requires the operator role for it"
+            )
+        if preview:
+            return previews.remove(tx, preview)
+        variables.detach(tx, self.factory, request.stack)
+        removed, response = previews.remove_all(tx, request.stack), DeployResponse()
+        with suppress(*([NotFound] if removed else [])):
+            response = stacks.remove_stack(tx, request.stack)
+        order.note_removal(tx, request.stack)
+        actions = (DeployAction(kind="preview", name=each.name, action="remove") for each in removed)
+        return replace(response, actions=(*response.actions, *actions))
 
 
 def _with_bundles(mutation: Callable[[Transaction], T], tx: Transaction) -> T:

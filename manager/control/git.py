@@ -12,6 +12,7 @@ from manager.auth import authors
 from manager.auth.rbac import access_of
 from manager.changes import previews
 from manager.changes.factory import ObjectFactory
+from manager.changes.sealed import inputs_of
 from manager.control import variables
 from manager.controller import Controller
 from manager.git import sources
@@ -120,7 +121,7 @@ class GitService:
         if request.settings.privileged:
             access.need("admin", "give a repository access to the nodes")
         previous = stack.repository
-        stored = variables.inputs_of(view, self.factory, request.stack)
+        stored = inputs_of(view, self.factory, request.stack)
         recorded = authors.recorded(view, request.stack)
         if previous and _chooses_files(request, previous):
             kept = replace(stored, logins=authors.own_logins(recorded, access, stored))

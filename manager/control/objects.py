@@ -31,19 +31,20 @@ from manager.releases import edits
 from manager.state import View
 from pyswarm.api import (
     CreateRequest,
-    Empty,
     GetRequest,
     ListRequest,
     ListResponse,
     ObjectBox,
     RemoveRequest,
+    RisksResponse,
     SpecBox,
     UpdateRequest,
+    Write,
 )
 from pyswarm.backups.reference import BackupReference
 from pyswarm.clock import Clock, encode_id
 from pyswarm.errors import Conflict, Fatal, Invalid
-from pyswarm.objects import Cluster, Config, Kind, Node, Object, Secret, Service, Volume
+from pyswarm.objects import Cluster, Config, Kind, Node, Object, Reason, Secret, Service, Volume
 from pyswarm.rules.tasks import last_made
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport.rpc import Peer
@@ -101,17 +102,20 @@ class ObjectService:
 
         return await self.controller.read_latest(found)
 
-    def _recorded(self, peer: Peer, mutation: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
+    def _recorded(
+        self, peer: Peer, request: Write, mutation: Callable[[Transaction], T]
+    ) -> Callable[[Transaction], tuple[T, tuple[Reason, ...]]]:
         """Wrap `mutation`, a change to one object, so that it is checked against the caller's permissions and recorded.
 
-        If it changes a service that belongs to a stack, a revision is added to that stack's history.
+        If it changes a service that belongs to a stack, a revision is added to that stack's history. The wrapped
+        change also returns its risks.
         """
 
-        def recorded(tx: Transaction) -> T:
-            result = self.permissions.authorized(peer, mutation)(tx)
+        def recorded(tx: Transaction) -> tuple[T, tuple[Reason, ...]]:
+            result = self.permissions.authorized(peer, mutation, request.accepted_risks)(tx)
             claim_bundles(tx)
             edits.record_changes(tx, self.factory)
-            return result
+            return result, tx.risks
 
         return recorded
 
@@ -121,14 +125,13 @@ class ObjectService:
             validate.service(spec.service)  # before its image is looked up
             pinned, _ = await self.pinning.pinned(peer, [spec.service], request.resolve_image)
             spec = replace(spec, service=pinned[0])
-        id = _id_for(request.idempotency_key)
-        return box(
-            await when_free(
-                self.controller, self.clock, self._recorded(peer, lambda tx: self._create(tx, spec, id, peer))
-            )
-        )
+        request = replace(request, spec=spec)
+        mutation = self._recorded(peer, request, lambda tx: self.stage_create(tx, request, peer))
+        created, risks = await when_free(self.controller, self.clock, mutation)
+        return replace(box(created), risks=risks)
 
-    def _create(self, tx: Transaction, spec: SpecBox, id: str, peer: Peer) -> Object:
+    def stage_create(self, tx: Transaction, request: CreateRequest, peer: Peer) -> Object:
+        spec, id = request.spec, _id_for(request.idempotency_key)
         kind = _kind_in(spec)
         known = tx.view.get(kind, id) if kind is not None and id else None
         if known is not None:
@@ -157,19 +160,19 @@ class ObjectService:
             pinned, _ = await self.pinning.pinned(peer, [requested], request.resolve_image)
             spec = replace(spec, service=pinned[0])
         request = replace(request, spec=spec)
-        mutation = self._recorded(peer, lambda tx: self._update(tx, request, peer))
+        mutation = self._recorded(peer, request, lambda tx: self.stage_update(tx, request, peer))
         if request.rollback:
             mutation = await self.inventory.guarded(mutation)
-        updated = await self.controller.submit(mutation)
+        updated, risks = await self.controller.submit(mutation)
         if isinstance(updated, Cluster):
             try:
                 self.manager.apply_autolock(await self.controller.read(cluster_of))
             except OSError as error:
                 if not updated.spec.autolock:  # otherwise the client must go on to fetch the new key
                     raise Fatal(f"updated, but the leader still needs its unlock key: {error}") from None
-        return box(updated)
+        return replace(box(updated), risks=risks)
 
-    def _update(self, tx: Transaction, request: UpdateRequest, peer: Peer) -> Object:
+    def stage_update(self, tx: Transaction, request: UpdateRequest, peer: Peer) -> Object:
         access = self.permissions.access(tx.view, peer)
         obj = query.find(tx.view, query.kind_named(request.kind), request.id, access.sees)
         access.authorize_change(tx.view, obj)  # before its content is compared with the request
@@ -204,7 +207,13 @@ class ObjectService:
                 if source := BackupReference.parse(request.snapshot).volume:
                     access.authorize_backups(tx.view, source)
                 return volumes.restore_volume(
-                    tx, obj, request.snapshot, request.node or "", only=request.only, admin=access.everything
+                    tx,
+                    obj,
+                    request.snapshot,
+                    request.node or "",
+                    only=request.only,
+                    admin=access.everything,
+                    backup_time=request.backup_time,
                 )
             case Volume() if request.node is not None:
                 if request.move:
@@ -253,15 +262,14 @@ class ObjectService:
         service, spec = scaling.scale_by_hand(tx, service, request.spec.service)
         return desired.update_service(tx, service, spec, force=request.force)
 
-    async def remove(self, request: RemoveRequest, peer: Peer) -> Empty:
+    async def remove(self, request: RemoveRequest, peer: Peer) -> RisksResponse:
+        mutation = self._recorded(peer, request, lambda tx: self.stage_remove(tx, request))
+        _, risks = await self.controller.submit(mutation)
+        return RisksResponse(risks=risks)
+
+    def stage_remove(self, tx: Transaction, request: RemoveRequest) -> None:
         kind = query.kind_named(request.kind)
-
-        def remove(tx: Transaction) -> None:
-            obj = query.find(tx.view, kind, request.ref, self.permissions.access(tx.view, peer).sees)
-            removal.remove(tx, kind, obj.id, force=request.force)
-
-        await self.controller.submit(self._recorded(peer, remove))
-        return Empty()
+        removal.remove(tx, kind, query.find(tx.view, kind, request.ref, tx.sees).id, force=request.force)
 
 
 def _kind_in(spec: SpecBox) -> Kind | None:

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
+from functools import partial
 from typing import TypeVar
 
 from manager import query
 from manager.auth import authors, reserved_secrets
 from manager.auth.rbac import Access, access_of
+from manager.changes.factory import ObjectFactory
+from manager.changes.risks import table as risks
+from manager.changes.risks.staged import Staged
 from manager.controller import Controller
 from manager.notifications import protection
 from manager.planner import Transaction
 from manager.state import View
+from pyswarm.api import DeployResponse
 from pyswarm.clock import Clock
 from pyswarm.objects import Kind, Object
 from pyswarm.transport.rpc import Peer
@@ -24,7 +29,7 @@ T = TypeVar("T")
 class Permissions:
     controller: Controller
     clock: Clock
-    unseal: Callable[[bytes], bytes]
+    factory: ObjectFactory
 
     def access(self, view: View, peer: Peer) -> Access:
         return access_of(view, peer, self.clock.now())
@@ -34,17 +39,30 @@ class Permissions:
             lambda view: query.find(view, kind, ref, self.access(view, peer).sees)
         )
 
-    def authorized(self, peer: Peer, mutation: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
+    def begin(self, tx: Transaction, peer: Peer) -> Access:
+        """Make the transaction the caller's, and return the caller's permissions."""
+        access = self.access(tx.view, peer)
+        tx.by, tx.sees, tx.operates = access.name, access.sees, partial(access.may, "operator")
+        return access
+
+    def authorized(
+        self, peer: Peer, mutation: Callable[[Transaction], T], accepted_risks: Collection[str] | None = None
+    ) -> Callable[[Transaction], T]:
         """Wrap a state change so that it runs with the caller's permissions. If it changes an object that the caller
-        may not change, it raises PermissionDenied and has no effect."""
+        may not change, it raises PermissionDenied and has no effect. A risk outside `accepted_risks` does the same
+        with Unconfirmed."""
 
         def authorized(tx: Transaction) -> T:
-            access = self.access(tx.view, peer)
-            tx.by, tx.sees = access.name, access.sees
+            access = self.begin(tx, peer)
             result = mutation(tx)
             access.authorize(tx.view, tx.changes)
+            if isinstance(result, DeployResponse):  # behind `pre_deploy`, its changes are no longer staged
+                tx.risks = result.all_risks
+            else:
+                tx.risks = risks.find(Staged(tx, self.factory))
+            risks.require_accepted(tx.risks, accepted_risks)
             if access.everything:
-                reserved_secrets.record_changed(tx, self.unseal)
+                reserved_secrets.record_changed(tx, self.factory.unseal)
             else:
                 reserved_secrets.record_operator(tx, access.name)
             authors.credit_git_secrets(tx, access)

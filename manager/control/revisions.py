@@ -8,16 +8,15 @@ from functools import partial
 from manager.auth.rbac import Access
 from manager.changes import notes
 from manager.changes.factory import ObjectFactory
+from manager.changes.sealed import inputs_of, unpack
 from manager.control.permissions import Permissions
-from manager.control.variables import inputs_of
-from manager.control.writes import dry_run, when_free
+from manager.control.writes import dry_run, when_free, with_all_warnings
 from manager.controller import Controller
 from manager.git import sources as git_sources
 from manager.git.follower import GitFollower
 from manager.planner import Transaction
 from manager.release_images.inventory import Inventory
 from manager.releases import order, reading, rollbacks, steps
-from manager.releases.content import unpack
 from manager.releases.supervisor import RevisionSupervisor
 from manager.state import View
 from pyswarm.api import (
@@ -76,25 +75,28 @@ class RevisionService:
         return reading.revision(view, self.factory, request, access, generated)
 
     async def rollback_stack(self, request: RollbackStackRequest, peer: Peer) -> DeployResponse:
-        def roll_back(tx: Transaction) -> DeployResponse:
-            access = self.permissions.access(tx.view, peer)
-            access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
-            before = files_revision(tx.view.revisions(request.stack))
-            response = rollbacks.rollback(
-                tx, self.factory, request.stack, request.number, access, keep_secrets=request.keep_secrets
-            )
-            notes = self._variable_warnings(tx.view, before)
-            response = replace(response, warnings=(*response.warnings, *notes))
-            if request.dry_run and response.stack_revision is not None:
-                staged = GetRevisionRequest(stack=request.stack, number=response.stack_revision.number)
-                response = replace(response, restored=self._read(tx.view, staged, access).content)
-            return git_sources.pause_after_rollback(tx, request.stack, response)
-
         await self.supervisor.advance(request.stack)
-        mutation = await self.inventory.guarded(self.permissions.authorized(peer, roll_back))
-        return await when_free(
-            self.controller, self.clock, partial(dry_run, mutation) if request.dry_run else mutation
+        stage = partial(self.stage_rollback, request=request, peer=peer)
+        mutation = await self.inventory.guarded(
+            self.permissions.authorized(peer, stage, request.accepted_risks)
         )
+        if request.dry_run:
+            mutation = partial(dry_run, mutation)
+        return with_all_warnings(await when_free(self.controller, self.clock, mutation))
+
+    def stage_rollback(self, tx: Transaction, request: RollbackStackRequest, peer: Peer) -> DeployResponse:
+        access = self.permissions.access(tx.view, peer)
+        access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
+        before = files_revision(tx.view.revisions(request.stack))
+        response = rollbacks.rollback(
+            tx, self.factory, request.stack, request.number, access, keep_secrets=request.keep_secrets
+        )
+        notes = self._variable_warnings(tx.view, before)
+        response = replace(response, warnings=(*response.warnings, *notes))
+        if request.dry_run and response.stack_revision is not None:
+            staged = GetRevisionRequest(stack=request.stack, number=response.stack_revision.number)
+            response = replace(response, restored=self._read(tx.view, staged, access).content)
+        return git_sources.pause_after_rollback(tx, request.stack, response)
 
     def _variable_warnings(self, view: View, before: StackRevision | None) -> list[str]:
         """Warn of the stored variables whose values a rollback from the files of `before` takes out of use."""
@@ -130,4 +132,5 @@ class RevisionService:
         lost_images = await self.inventory.lost_images(
             lambda tx: steps.cancel(tx, self.factory, request.stack, self.permissions.access(tx.view, peer))
         )
-        return await when_free(self.controller, self.clock, self.permissions.authorized(peer, cancel))
+        mutation = self.permissions.authorized(peer, cancel)
+        return with_all_warnings(await when_free(self.controller, self.clock, mutation))

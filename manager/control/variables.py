@@ -9,29 +9,30 @@ import asyncio
 import re
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from random import SystemRandom
 
 from manager.auth import authors
 from manager.auth.previews import refuse_if_removed
 from manager.auth.rbac import Access, access_of
 from manager.changes.factory import ObjectFactory
+from manager.changes.risks import table
+from manager.changes.risks.data_dependencies import find_dependencies, replacement_warnings
+from manager.changes.risks.passwords import compare_with_release
+from manager.changes.risks.staged import Staged
+from manager.changes.risks.volumes import ArrivingData
+from manager.changes.sealed import inputs_of
 from manager.controller import Controller
 from manager.planner import Transaction
-from manager.releases.data_dependencies import (
-    find_dependencies,
-    find_writer,
-    replacement_warnings,
-    restore_warnings,
-)
 from manager.state import View
 from pyswarm.api import (
     ChangeVariablesRequest,
     CheckRestoreRequest,
     DataWarnings,
     DeployRequest,
-    Empty,
     GenerateVariablesRequest,
     GitInputs,
+    RisksResponse,
     VariablesRequest,
     VariableValues,
 )
@@ -41,7 +42,7 @@ from pyswarm.generated_values import is_value, make_value, refuse_placeholders
 from pyswarm.objects import GitSource, PersonRole, StackVariables, Volume
 from pyswarm.stack_names import owner_of, stack_of
 from pyswarm.transport.rpc import Peer
-from pyswarm.transport.wire import from_bytes, to_bytes
+from pyswarm.transport.wire import to_bytes
 
 MAX_BYTES = 256 * 1024
 """The maximum total size of a stack's variables, with their names."""
@@ -74,38 +75,38 @@ class VariableService:
 
         return await self.controller.read_latest(read)
 
-    async def change(self, request: ChangeVariablesRequest, peer: Peer) -> Empty:
-        await self.controller.submit(lambda tx: self._write(tx, request, peer))
+    async def change(self, request: ChangeVariablesRequest, peer: Peer) -> RisksResponse:
+        def write(tx: Transaction) -> RisksResponse:
+            self.stage(tx, request, peer)
+            risks = table.find(Staged(tx, self.factory))
+            table.require_accepted(risks, request.accepted_risks)
+            return RisksResponse(risks=risks)
+
+        response = await self.controller.submit(write)
         self.check_repository(request.stack)  # a commit that was being built with the old values starts over
-        return Empty()
+        return response
 
     async def check_change(self, request: ChangeVariablesRequest, peer: Peer) -> DataWarnings:
         def read(view: View) -> DataWarnings:
             stack = request.stack
             _require(access_of(view, peer, self.clock.now()), "operator", "change", stack)
             stored, now = inputs_of(view, self.factory, stack), find_dependencies(view, self.factory, stack)
-            return DataWarnings(warnings=tuple(replacement_warnings(view, request, stored, now)))
+            risks = replacement_warnings(view, request, stored, now)
+            return DataWarnings(warnings=tuple(risk.text for risk in risks))
 
         return await self.controller.read_latest(read)
 
     async def check_restore(self, request: CheckRestoreRequest, peer: Peer) -> DataWarnings:
         def read(view: View) -> DataWarnings:
-            access = access_of(view, peer, self.clock.now())
-
-            def find_volume(name: str) -> Volume | None:
-                # Another team's volume counts as missing, so that the answer says nothing about its stack.
-                volume = view.by_name(Volume, name)
-                return volume if volume and access.may("operator", stack_of(volume)) else None
-
-            volumes, then = list(filter(None, map(find_volume, request.volumes))), None
+            operates = partial(access_of(view, peer, self.clock.now()).may, "operator")
+            named = (view.by_name(Volume, name) for name in request.volumes)
+            # Another team's volume counts as missing, so that the answer says nothing about its stack.
+            volumes = [volume for volume in named if volume and operates(stack_of(volume))]
             if not volumes:
                 raise NoSuchObject("volume", min(request.volumes, default=""))
-            if (now := find_dependencies(view, self.factory, stack_of(volumes[0]))) is None:
-                return DataWarnings()
-            if source := find_volume(request.source):
-                then = find_writer(view, self.factory, source, request.written_at)
-            stored = inputs_of(view, self.factory, then.stack) if then else GitInputs()
-            return DataWarnings(warnings=tuple(restore_warnings(volumes, then, now, stored.variables)))
+            data = ArrivingData(volumes, request.source, request.written_at)
+            risks = compare_with_release(view, self.factory, data, operates)
+            return DataWarnings(warnings=tuple(risk.text for risk in risks))
 
         return await self.controller.read_latest(read)
 
@@ -122,14 +123,14 @@ class VariableService:
             stored = inputs_of(tx.view, self.factory, stack).variables
             new = {name: value for name, value in values.items() if not is_value(stored.get(name))}
             if new:
-                self._write(tx, ChangeVariablesRequest(stack=stack, values=new), peer, generated=tuple(new))
+                self.stage(tx, ChangeVariablesRequest(stack=stack, values=new), peer, generated=tuple(new))
             return tuple(new)
 
         if generated := await self.controller.submit(write):
             self.check_repository(stack)
         return VariableValues(generated=generated)
 
-    def _write(
+    def stage(
         self, tx: Transaction, request: ChangeVariablesRequest, peer: Peer, generated: tuple[str, ...] = ()
     ) -> None:
         stack, access = request.stack, access_of(tx.view, peer, tx.now)
@@ -149,21 +150,6 @@ class VariableService:
             source = replace(source, inputs=self.factory.seal(to_bytes(inputs)), authors=recorded)
             attach(tx, self.factory, replace(source, attempt="", preparing=""))
         access.check_quota(tx.view, tx.changes)
-
-
-def inputs_of(view: View, factory: ObjectFactory, stack: str) -> GitInputs:
-    """Return the stack's variables, with the other inputs of its git connection if it has one."""
-    source, record = view.stack(stack).repository, view.stack(stack).variables
-    inputs = from_bytes(GitInputs, factory.unseal(source.inputs)) if source and source.inputs else GitInputs()
-    if record is None or not record.values:
-        return inputs
-    stored = from_bytes(VariableValues, factory.unseal(record.values))
-    return replace(
-        inputs,
-        variables={**stored.values, **inputs.variables},
-        edited=tuple(sorted({*stored.values, *inputs.edited})),
-        generated=(*stored.generated, *inputs.generated),
-    )
 
 
 def with_values(inputs: GitInputs, given: Mapping[str, str], unset: Collection[str] = ()) -> GitInputs:

@@ -1,13 +1,15 @@
-"""Ways to submit a request's change to the controller."""
+"""Ways to submit a request's change to the controller, and to answer it."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import TypeVar
 
 from manager.changes.desired import RemovalPending
 from manager.controller import Controller
 from manager.planner import Transaction
+from pyswarm.api import DeployResponse
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 
@@ -39,3 +41,13 @@ def dry_run(mutation: Callable[[Transaction], T], tx: Transaction) -> T:
         return mutation(tx)
     finally:
         tx.undo()
+
+
+def with_all_warnings(response: DeployResponse) -> DeployResponse:
+    """Finish a stack's response: `warnings` also gets the texts of its reasons, for clients that show only that."""
+    texts = (
+        *(warning.text for warning in response.image_warnings),
+        *response.warnings,
+        *(risk.text for risk in response.all_risks),
+    )
+    return replace(response, warnings=texts, plain_warnings=response.warnings)

@@ -17,6 +17,7 @@ from manager.control.pinning import ImagePinning
 from manager.control.previews import PreviewService
 from manager.control.release_logs import ReleaseLogService
 from manager.control.revisions import RevisionService
+from manager.control.risks import RiskService
 from manager.control.sso import SsoService
 from manager.control.stack_keys import StackKeyService
 from manager.control.usage import UsageService
@@ -52,6 +53,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     release_logs = ReleaseLogService(controller, factory, clock, supervisor, follower, history.releases)
     git = GitService(controller, factory, clock, follower)
     variables = VariableService(controller, factory, clock, follower.check_soon)
+    risks = RiskService(controller, permissions, objects, deploys, revisions, variables)
     previews = PreviewService(controller, permissions)
     backups = BackupService(controller, permissions, factory, dispatcher.broker, parts.info)
     channels = ChannelService(controller, factory)
@@ -92,6 +94,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.GENERATE_VARIABLES, variables.generate),
         bind(methods.CHANGE_VARIABLES, variables.change),
         bind(methods.CHECK_VARIABLES, variables.check_change),
+        bind(methods.CHECK_RISKS, risks.check),
         bind(methods.CHECK_RESTORE, variables.check_restore),
         bind(methods.STACK_KEY, StackKeyService(controller, factory, clock).stack_key),
         bind(methods.PREVIEWS, previews.previews),

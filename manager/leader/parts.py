@@ -81,7 +81,7 @@ class LeaderParts:
             docker_socket,
         )
         self.reports = reports
-        self.permissions = Permissions(controller, clock, self.factory.unseal)
+        self.permissions = Permissions(controller, clock, self.factory)
         self.history = HistoryService(controller, dispatcher.broker, factory, clock, dispatcher.usage_history)
         self.events = Events(controller, clock, self.history.events)
         self.builds = BuildTracker(controller, clock)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from manager.changes import openings
+from manager.changes.risks import openings
 from manager.notifications import outbox
 from manager.notifications.quoting import body_of
 from manager.planner import Transaction

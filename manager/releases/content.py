@@ -6,12 +6,10 @@ memory. It refers to secrets and configs by id instead of copying their data."""
 from __future__ import annotations
 
 import hashlib
-import zlib
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
-from manager.changes.factory import ObjectFactory
 from manager.changes.previews import own_settings
 from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, RevisionContent, SourceFile, StackSources
@@ -29,7 +27,7 @@ from pyswarm.objects import (
 )
 from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import ServiceSpec, domain_secrets, with_replicas
-from pyswarm.transport.wire import canonical_bytes, from_bytes, to_bytes
+from pyswarm.transport.wire import canonical_bytes, to_bytes
 
 MAX_SOURCES = 1 << 20
 """The most bytes of Compose files, environment files and variables that a revision keeps."""
@@ -162,11 +160,3 @@ def images(content: RevisionContent) -> tuple[str, ...]:
     containers = [spec.task.container for spec in content.services]
     mounted = {mount.source for each in containers for mount in each.mounts if mount.type == "image"}
     return tuple(sorted(mounted | {each.image for each in containers}))
-
-
-def pack(factory: ObjectFactory, content: RevisionContent) -> bytes:
-    return factory.seal(zlib.compress(to_bytes(content)))
-
-
-def unpack(factory: ObjectFactory, data: bytes) -> RevisionContent:
-    return from_bytes(RevisionContent, zlib.decompress(factory.unseal(data)))

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.changes.factory import ObjectFactory
+from manager.changes.sealed import unpack
 from manager.releases import content as contents
 from manager.state import View
 from pyswarm.api import RevisionContent
@@ -21,7 +22,7 @@ def services(view: View, factory: ObjectFactory, stack: str) -> Specs:
     live, revision = current(history), files_revision(history)
     if live is None or revision is None:
         return {}
-    content = contents.unpack(factory, revision.content)
+    content = unpack(factory, revision.content)
     counts = {each.service: each.count for each in live.declared_replicas}
     declared = {spec.name: spec for spec in content.declared or content.services if spec.name in counts}
     for recorded in content.services if revision is live else ():
@@ -41,7 +42,7 @@ def read_committed(view: View, factory: ObjectFactory, stack: str) -> Specs:
     commits = [revision for revision in history if revision.trigger == "git" and revision.applied_at]
     if commits and not (files and source and live_commit([files]) == source.commit):
         files = commits[-1]
-    content = contents.unpack(factory, files.content) if files else RevisionContent()
+    content = unpack(factory, files.content) if files else RevisionContent()
     return {spec.name: spec for spec in content.declared or content.services}
 
 

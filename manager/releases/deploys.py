@@ -9,9 +9,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from manager.auth.rbac import Access
-from manager.changes import leftovers, openings, stacks
+from manager.changes import leftovers, stacks
 from manager.changes import notes as lasting_notes
 from manager.changes.factory import ObjectFactory
+from manager.changes.risks import table as risks
+from manager.changes.risks.staged import Staged
+from manager.changes.sealed import unpack
 from manager.dns_records import status as dns_status
 from manager.orchestrator.config_gc import versions
 from manager.planner import Transaction
@@ -70,7 +73,7 @@ def deploy(
     names = tuple(spec.name for spec in request.services if recorded_stack(spec) == stack)
     request = replace(request, secrets=tuple(_with_kept_value(tx.view, factory, s) for s in request.secrets))
     if not names and not (request.prune and tx.view.revisions(stack)):
-        return _stage_previews(tx, request, stacks.deploy(tx, factory, request))
+        return _stage_previews(tx, factory, request, stacks.deploy(tx, factory, request))
     order.check(order.of_stack(tx.view, stack), release)
     order.refuse_during_pre_deploy(tx.view, stack)
     if release.sources is not None:
@@ -138,7 +141,7 @@ def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, befo
     response = _try_keeping_all_scaling(tx, factory, request, before)
     if response is None:
         response = _stage_keeping_later_scaling(tx, factory, request)
-    response = _stage_previews(tx, request, response)
+    response = _stage_previews(tx, factory, request, response)
     content, response = _deployed(tx.view, factory, request, response)
     commands = pre_deploy.due(tx.changes[mark:], content.services)
     response = _with_warnings(response, _check_leftovers(request, before, commands))
@@ -150,13 +153,15 @@ def _stage(tx: Transaction, factory: ObjectFactory, request: DeployRequest, befo
     return _Staged(mark, replace(response, dns_records=records), content, commands)
 
 
-def _stage_previews(tx: Transaction, request: DeployRequest, response: DeployResponse) -> DeployResponse:
-    """Stage the settings for previews, which come last, and add what the whole deploy opens to the response.
+def _stage_previews(
+    tx: Transaction, factory: ObjectFactory, request: DeployRequest, response: DeployResponse
+) -> DeployResponse:
+    """Stage the settings for previews, which come last, and add the risks of the whole deploy to the response.
 
     Like a service, the settings outlast a deploy without them unless it prunes."""
     settings = request.previews or (PreviewSettings() if request.prune else None)
     stack_settings.apply_previews(tx, request.stack, None if request.preview else settings)
-    return openings.add_staged(tx, response)
+    return risks.add_to_response(Staged(tx, factory, request.stack), response)
 
 
 def _try_keeping_all_scaling(
@@ -302,7 +307,7 @@ def _repeated(
     same_wait = (live.state, live.atomic, live.timeout) == ("deploying", release.atomic, release.timeout)
     if live.state != "succeeded" and not same_wait:
         return None
-    recorded, sources = contents.unpack(factory, live.content), staged.content.sources
+    recorded, sources = unpack(factory, live.content), staged.content.sources
     if recorded.previews not in (None, staged.content.previews):
         return None
     if _is_new_commit(release, live):
@@ -351,7 +356,7 @@ def _deployed(
         contents.stored_sources(request, response.actions),
     )
     if request.release.trigger == "image" and (last := current(view.revisions(request.stack))) is not None:
-        earlier = contents.unpack(factory, last.content)  # the files name tags, so they still apply
+        earlier = unpack(factory, last.content)  # the files name tags, so they still apply
         content, sources = replace(content, declared=earlier.declared), earlier.sources
     if sources is None or contents.size_of(sources) <= contents.MAX_SOURCES:
         return replace(content, sources=sources), response

@@ -10,6 +10,7 @@ from dataclasses import replace
 from manager.bundles.references import mounted_bundles
 from manager.changes.factory import ObjectFactory
 from manager.changes.previews import own_settings
+from manager.changes.sealed import pack, unpack
 from manager.planner import Transaction
 from manager.releases import content as contents
 from manager.releases import order, scope
@@ -52,7 +53,7 @@ def baseline(
     revision = current(tx.view.revisions(stack))
     return Baseline(
         revision=revision,
-        recorded=contents.specs_by_name(contents.unpack(factory, revision.content)) if revision else {},
+        recorded=contents.specs_by_name(unpack(factory, revision.content)) if revision else {},
         running={
             service.spec.name: contents.with_network_names(tx.view, service.spec) for service in services
         },
@@ -116,7 +117,7 @@ def complete_old_revisions(tx: Transaction, factory: ObjectFactory, stack: str) 
     before: Specs = {}
     declared: tuple[ServiceCount, ...] = ()
     for revision in history:
-        content = contents.unpack(factory, revision.content)
+        content = unpack(factory, revision.content)
         after = contents.specs_by_name(content)
         is_edit = RevisionRequest.of(revision).edits_services
         if revision.applied_at and not is_edit:
@@ -139,9 +140,9 @@ def complete_old_revisions(tx: Transaction, factory: ObjectFactory, stack: str) 
 def _complete_old_previews(tx: Transaction, factory: ObjectFactory, stack: str) -> None:
     """Give revisions from before 0.7.0 the previews' present settings, so that a rollback can restore them."""
     history, settings = tx.view.revisions(stack), own_settings(tx.view, stack)
-    if settings and (live := current(history)) and contents.unpack(factory, live.content).previews is None:
+    if settings and (live := current(history)) and unpack(factory, live.content).previews is None:
         for revision in history:
-            content = contents.unpack(factory, revision.content)
+            content = unpack(factory, revision.content)
             if revision.applied_at and content.previews is None:
                 tx.put(with_content(factory, revision, replace(content, previews=settings)))
 
@@ -149,7 +150,7 @@ def _complete_old_previews(tx: Transaction, factory: ObjectFactory, stack: str) 
 def with_content(factory: ObjectFactory, revision: StackRevision, content: RevisionContent) -> StackRevision:
     return replace(
         revision,
-        content=contents.pack(factory, content),
+        content=pack(factory, content),
         digest=contents.digest(content),
         images=contents.images(content),
         files=contents.file_ids(content),
@@ -204,7 +205,7 @@ def unrecorded(factory: ObjectFactory, history: list[StackRevision], running: Re
         return bool(running.services)
     if history[-1].state != "succeeded":
         return False
-    recorded = contents.unpack(factory, history[-1].content).services
+    recorded = unpack(factory, history[-1].content).services
     return list(map(contents.comparable_spec, recorded)) != list(
         map(contents.comparable_spec, running.services)
     )

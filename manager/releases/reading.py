@@ -11,6 +11,7 @@ from dataclasses import replace
 from manager.auth.rbac import Access
 from manager.auth.redaction import without_auth
 from manager.changes.factory import ObjectFactory
+from manager.changes.sealed import unpack
 from manager.release_images.plan import needed_images
 from manager.releases import content as contents
 from manager.releases import declared
@@ -65,7 +66,7 @@ def revision(
             f"{access.name} may not read the values of secrets: this requires the admin role"
         )
     found = find(view, stack, request.number) if request.number else None
-    content = contents.unpack(factory, found.content) if found else contents.snapshot(view, stack)
+    content = unpack(factory, found.content) if found else contents.snapshot(view, stack)
     deployed = content.sources or StackSources()
     sources = content.sources if access.may("operator", stack) else None
     if sources is not None:

@@ -8,10 +8,13 @@ from itertools import pairwise
 
 from manager.auth.rbac import Access
 from manager.changes import notes as lasting_notes
-from manager.changes import openings, stacks
+from manager.changes import stacks
 from manager.changes.desired import with_login
 from manager.changes.factory import ObjectFactory
 from manager.changes.handover import with_domains
+from manager.changes.risks import table as risks
+from manager.changes.risks.staged import Staged
+from manager.changes.sealed import unpack
 from manager.changes.stacks import remove_unused_networks
 from manager.planner import Transaction
 from manager.releases import content as contents
@@ -65,7 +68,7 @@ def rollback(
             "files again, or choose another revision"
         )
     earlier, undone = _split(tx.view.revisions(stack), target.number + 1)
-    recorded = contents.specs_by_name(contents.unpack(factory, target.content))
+    recorded = contents.specs_by_name(unpack(factory, target.content))
     origins = dict.fromkeys(recorded, target)
     if target.state == "succeeded":  # it may have succeeded beside a service that never worked
         for name in recorded.keys() - good_services(target) - before.proven(recorded):
@@ -193,7 +196,7 @@ def _restored_commit(
     factory: ObjectFactory, plan: _Plan, revisions: Sequence[StackRevision], restored: Specs
 ) -> str:
     """Return the target's commit, or "" if a service has its version from another commit's or deploy's files."""
-    recorded = contents.specs_by_name(contents.unpack(factory, plan.target.content))
+    recorded = contents.specs_by_name(unpack(factory, plan.target.content))
     _, later = _split(revisions, plan.target.number + 1)
     origins = {
         name: revision
@@ -214,7 +217,7 @@ def _planned_content(
     """Return the specs to deploy, and warnings about them."""
     view = tx.view
     revisions = {revision.number: revision for revision in (*plan.origins.values(), plan.target)}
-    stored = {number: contents.unpack(factory, revisions[number].content) for number in sorted(revisions)}
+    stored = {number: unpack(factory, revisions[number].content) for number in sorted(revisions)}
     in_use = contents.snapshot(view, plan.target.stack).secrets
     services: list[ServiceSpec] = []
     notes: set[str] = set()
@@ -266,7 +269,7 @@ def _since_last_release(factory: ObjectFactory, plan: _Plan) -> _History:
         is_edit = revision.trigger == "service"
         if not (is_edit or plan.automatic):
             history.clear()
-        history.append((is_edit, contents.specs_by_name(contents.unpack(factory, revision.content))))
+        history.append((is_edit, contents.specs_by_name(unpack(factory, revision.content))))
     return history
 
 
@@ -289,8 +292,8 @@ def _with_restored_settings(
     if plan.automatic:
         source = current(_split(view.revisions(source.stack), plan.undone[0].number)[0]) or source
         failed = next((revision for revision in reversed(plan.undone) if revision.atomic), plan.undone[-1])
-        undone = contents.unpack(factory, failed.content)
-    good = contents.unpack(factory, source.content)
+        undone = unpack(factory, failed.content)
+    good = unpack(factory, source.content)
     return replace(
         content,
         volumes=(*content.volumes, *stack_settings.restored_volumes(view, good, undone, access)),
@@ -377,4 +380,5 @@ def apply_stored(
     response = stacks.deploy(tx, factory, request)
     removed += remove_unused_networks(tx, stack, {each.name for each in content.networks})
     stack_settings.apply_previews(tx, stack, content.previews)
-    return openings.add_staged(tx, replace(response, actions=(*response.actions, *removed)))
+    response = replace(response, actions=(*response.actions, *removed))
+    return risks.add_to_response(Staged(tx, factory, stack), response)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from manager.auth import privileges
 from manager.auth.rbac import Access
 from manager.changes import previews
-from manager.changes.openings import as_specs
+from manager.changes.risks.openings import as_specs
 from manager.orchestrator.volume_replication import backup_secret
 from manager.planner import Transaction
 from manager.state import View

@@ -8,6 +8,7 @@ from dataclasses import replace
 from manager.auth.rbac import Access
 from manager.changes.desired import RemovalPending
 from manager.changes.factory import ObjectFactory
+from manager.changes.sealed import unpack
 from manager.planner import Transaction
 from manager.release_images.plan import refuse_lost_images
 from manager.releases import content as contents
@@ -92,7 +93,7 @@ def _ended(revision: StackRevision, failure: Reason | None, now: float) -> Stack
 
 def _continue(tx: Transaction, factory: ObjectFactory, revision: StackRevision) -> None:
     """Start the revision's next `pre_deploy` command or, after the last one, update its services."""
-    content = contents.unpack(factory, revision.content)
+    content = unpack(factory, revision.content)
     scope, progress = RevisionScope.of(revision), RevisionProgress.of(revision).command_succeeded()
     if progress.commands:
         tx.put(pre_deploy.start(tx, updated(revision, progress), content.services))

@@ -66,6 +66,8 @@ class ObjectBox(Message):
     secret: Secret | None = None
     config: Config | None = None
     cluster: Cluster | None = None
+    risks: tuple[Reason, ...] = ()
+    """In the response to a write: its risks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -144,6 +146,9 @@ class CreateRequest(Message):
     call."""
     resolve_image: str = "always"
     """For services: when to pin the image to its digest (always, changed or never)."""
+    accepted_risks: tuple[str, ...] | None = None
+    """The `risk_id` of each risk that the user has accepted. Any other risk raises Unconfirmed, and nothing changes.
+    None accepts all. Managers before 0.8.0 ignore this, so call `CheckRisks` first."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -191,6 +196,10 @@ class UpdateRequest(Message):
     """For scheduled jobs: pause or resume the schedule. `spec` is ignored."""
     restored_services: tuple[str, ...] | None = None
     """For the cluster: end its restore, and let the services with these ids start. `spec` is ignored."""
+    accepted_risks: tuple[str, ...] | None = None
+    """As in CreateRequest."""
+    backup_time: float = 0.0
+    """For a volume restore: when the backup was made, if the client knows. Only the risks depend on it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -198,6 +207,8 @@ class RemoveRequest(Message):
     kind: str
     ref: str
     force: bool = False
+    accepted_risks: tuple[str, ...] | None = None
+    """As in CreateRequest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -270,6 +281,8 @@ class DeployRequest(Message):
     """The settings for the stack's previews. None keeps the current ones, unless the deploy prunes."""
     preview: PreviewRequest | None = None
     """Set if `stack` is a preview. Only a dry run accepts one that does not exist yet."""
+    accepted_risks: tuple[str, ...] | None = None
+    """As in CreateRequest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -313,11 +326,28 @@ class DeployResponse(Message):
     """The leader's lasting notes. `warnings` has the texts of the new ones, or of all for a dry run of a deploy."""
     known_notes: tuple[Reason, ...] = ()
     """`StackNotes.known` before this change. Managers before 0.8.0 send neither list."""
+    other_risks: tuple[Reason, ...] = ()
+    """The risks that have no field of their own. `warnings` has the texts too."""
+    plain_warnings: tuple[str, ...] | None = None
+    """The `warnings` that are neither risks nor `image_warnings`. Managers before 0.8.0 send None."""
 
     @property
     def risks(self) -> tuple[Reason, ...]:
         """Return the warnings to show before the change."""
-        return (*self.added_writers, *self.openings)
+        return (*self.added_writers, *self.openings, *self.other_risks)
+
+    @property
+    def all_risks(self) -> tuple[Reason, ...]:
+        """Return the `risks` with the `left_data`, which a script is told only after the rollout."""
+        return (*self.left_data, *self.risks)
+
+    @property
+    def other_warnings(self) -> tuple[str, ...]:
+        """Return the `plain_warnings`, also for a manager before 0.8.0."""
+        if self.plain_warnings is not None:
+            return self.plain_warnings
+        repeated = {reason.text for reason in (*self.image_warnings, *self.all_risks)}
+        return tuple(text for text in self.warnings if text not in repeated)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -325,6 +355,8 @@ class RemoveStackRequest(Message):
     stack: str
     only_preview: bool = False
     """Refuse unless the stack is a preview."""
+    accepted_risks: tuple[str, ...] | None = None
+    """As in CreateRequest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -93,6 +93,7 @@ from pyswarm.api.releases import (
     RevisionsResponse,
     RollbackStackRequest,
 )
+from pyswarm.api.risks import CheckRisksRequest, RisksResponse
 from pyswarm.api.streams import (
     ExecInputMessage,
     ExecOutputMessage,
@@ -289,7 +290,7 @@ LIST = _repeatable("List", ListRequest, ListResponse, "viewer")
 GET = _repeatable("Get", GetRequest, ObjectBox, "viewer")
 CREATE = _once("Create", CreateRequest, ObjectBox, "operator", leaves=work.change)
 UPDATE = _once("Update", UpdateRequest, ObjectBox, "operator", leaves=work.update)
-REMOVE = _once("Remove", RemoveRequest, Empty, "operator", leaves=work.removal)
+REMOVE = _once("Remove", RemoveRequest, RisksResponse, "operator", leaves=work.removal)
 JOIN_TOKENS = _once(
     "JoinTokens",
     RotateRequest,
@@ -338,9 +339,12 @@ VARIABLES = _repeatable("Variables", VariablesRequest, VariableValues, "viewer")
 GENERATE_VARIABLES = _once(
     "GenerateVariables", GenerateVariablesRequest, VariableValues, "operator", leaves=work.nothing
 )
-CHANGE_VARIABLES = _once("ChangeVariables", ChangeVariablesRequest, Empty, "operator", leaves=work.nothing)
+CHANGE_VARIABLES = _once(
+    "ChangeVariables", ChangeVariablesRequest, RisksResponse, "operator", leaves=work.nothing
+)
 CHECK_VARIABLES = _repeatable("CheckVariables", ChangeVariablesRequest, DataWarnings, "operator")
 CHECK_RESTORE = _repeatable("CheckRestore", CheckRestoreRequest, DataWarnings, "operator")
+CHECK_RISKS = _repeatable("CheckRisks", CheckRisksRequest, RisksResponse, "operator")
 PREVIEWS = _repeatable("Previews", Empty, PreviewsResponse, "viewer")
 OPEN_PREVIEW = _once("OpenPreview", PreviewRequest, Preview, "operator", leaves=work.nothing)
 ALLOW_IN_PREVIEWS = _once("AllowInPreviews", AllowInPreviewsRequest, Empty, "admin", leaves=work.nothing)

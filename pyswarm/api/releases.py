@@ -182,6 +182,8 @@ class RollbackStackRequest(Message):
     dry_run: bool = False
     keep_secrets: bool = False
     """Keep the current value of each secret that has changed since that revision."""
+    accepted_risks: tuple[str, ...] | None = None
+    """As in CreateRequest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

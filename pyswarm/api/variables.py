@@ -31,6 +31,8 @@ class ChangeVariablesRequest(Message):
     stack: str
     values: StrMap = field(default_factory=dict[str, str])
     unset: tuple[str, ...] = ()
+    accepted_risks: tuple[str, ...] | None = None
+    """As in CreateRequest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

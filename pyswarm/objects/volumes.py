@@ -63,6 +63,8 @@ class VolumeMove(Message):
     that the cluster does not have, or the backup's id."""
     source: str = ""
     """For `volume copy`: the name of the volume that the data comes from. The home node does not change."""
+    backup_time: float = 0.0
+    """For a restore: `UpdateRequest.backup_time`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,7 +15,6 @@ from pyswarm.operations.dns_withdrawal import wait_until_withdrawn
 from pyswarm.operations.events import DrainEvent, MovingVolumes, OnDrainEvent, StoppingTasks, ignore
 from pyswarm.risks.data_loss import drain_notices
 from pyswarm.risks.held_volumes import held_volumes, move_progress, move_remedy, refusal, tasks_to_drain
-from pyswarm.rules.tasks import lost
 from pyswarm.specs import NodeSpec
 
 if TYPE_CHECKING:
@@ -30,19 +29,6 @@ class Drain:
     """What the drain means for the node's data."""
     moves_volumes: bool
     """Whether the machine must keep running until its volumes have moved."""
-
-
-async def check_drain(client: Client, node: Node) -> list[str]:
-    """Return a warning if a drain would stop tasks while no other node is available."""
-    others = (other for other in await client.nodes() if other.id != node.id and not lost(other))
-    is_last = all(other.spec.availability != "active" for other in others)
-    drained = replace(node, spec=replace(node.spec, availability="drain"))
-    if not is_last or not tasks_to_drain(drained, await client.tasks([("node", node.id)])):
-        return []
-    return [
-        f"no other node is available, so the services on {node.hostname_or_id} stop until it is active again. "
-        "A reboot needs no drain"
-    ]
 
 
 async def drain_node(

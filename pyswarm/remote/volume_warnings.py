@@ -1,37 +1,19 @@
-"""Finds the warnings about volumes that a client shows before a change, or after its rollout."""
+"""Finds the warnings about volumes that a client shows after a rollout."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Reason, Service
 from pyswarm.risks import left_data
 from pyswarm.risks.data_loss import anonymous_paths, anonymous_volume_warning
-from pyswarm.risks.volume_writers import added_writers, lasting_specs, writers_of
-from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 
 if TYPE_CHECKING:
-    from pyswarm.api import DeployResponse
     from pyswarm.client import Client
-
-
-async def check_writers(
-    client: Client, *specs: ServiceSpec | None, removed: Sequence[str] = ()
-) -> list[Reason]:
-    """Return the `added_writers` of creating or updating these services. None stands for a missing previous spec."""
-    changed = {spec.name: spec for spec in specs if spec is not None}
-    if not any(writer.tasks for spec in changed.values() for writer in writers_of(spec)):
-        return []
-    before = {spec.name: spec for spec in lasting_specs(await client.services()) if spec.name not in removed}
-    # Among themselves, containers share volumes as in Docker.
-    if all(spec.standalone for spec in changed.values()):
-        before = {name: spec for name, spec in before.items() if not spec.standalone}
-    return added_writers(before.values(), (before | changed).values(), await client.volumes())
 
 
 async def anonymous_volume_warnings(client: Client, names: Sequence[str]) -> list[Reason]:
@@ -85,15 +67,3 @@ async def reporting_service_change(
         planned = left_data.outside_volumes(before.spec, [after.spec], tasks, await client.nodes())
     async with reporting_left_data(client, report, planned, service=after.spec.name):
         yield
-
-
-def other_warnings(response: DeployResponse) -> list[str]:
-    """Return the warnings that `reporting_left_data` does not report."""
-    later = {notice.text for notice in response.left_data}
-    return [text for text in response.warnings if text not in later]
-
-
-def without_announced(response: DeployResponse, announced: Sequence[Reason]) -> DeployResponse:
-    """Return the response without the warnings that were announced before the change."""
-    texts = {notice.text for notice in announced}
-    return replace(response, warnings=tuple(text for text in response.warnings if text not in texts))

@@ -23,7 +23,7 @@ from pyswarm.objects.anonymous_volumes import (
 from pyswarm.risks.held_volumes import title
 from pyswarm.risks.left_data import holds_offered_data
 from pyswarm.rules.node_paths import SHARED_LABEL, bound_device, is_system_path, recorded_nodes
-from pyswarm.rules.tasks import may_be_cut_off, running, wanted
+from pyswarm.rules.tasks import may_be_cut_off, wanted
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.note_codes import NoteCode
@@ -211,16 +211,6 @@ def second_writer_warning(volume: Volume, nodes: Iterable[Node]) -> str:
         f"{host} is unreachable and may still be writing to its own copy of {volume.spec.name}. "
         "Make sure that the machine is off"
     )
-
-
-def stopped_run_warnings(volume: Volume, tasks: Iterable[Task]) -> list[str]:
-    """Return a warning for each job or one-off command that a move of the volume would stop halfway."""
-    return [
-        f"{task.service_name} is working on {title(volume)}, and is stopped unless it ends before the final sync"
-        for task in filter(running, tasks)
-        if task.job_iteration is not None
-        and any(volume_name(task, m) == volume.spec.name for m in mounts_of(task))
-    ]
 
 
 def drain_notices(

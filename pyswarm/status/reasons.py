@@ -8,7 +8,7 @@ To add a kind of reason, add a member to `Code` and its text to `pyswarm.status.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 
 from pyswarm.objects import (
@@ -185,10 +185,3 @@ def node_status(status: NodeStatus) -> Reason | None:
 def with_node_reason(status: NodeStatus, new: Reason | None) -> NodeStatus:
     """Return `status` with its reason set to `new`. The reason is dated to when the node entered its current state."""
     return replace(status, reason=started(new, None, status.since), message=_text(new))
-
-
-def unresolved_image(warning: str, image_warnings: Iterable[Reason]) -> str:
-    """Return the image that a deploy's warning reports as not pinned to a digest; "" for any other warning."""
-    sent = next((cause for cause in image_warnings if cause.text == warning), None)
-    unresolved = (sent or released.deploy_warning(warning)).find(Code.IMAGE_UNRESOLVED)
-    return unresolved.argument("image") if unresolved else ""

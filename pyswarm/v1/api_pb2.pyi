@@ -30,7 +30,7 @@ class SpecBox(_message.Message):
     def __init__(self, service: _Optional[_Union[_objects_pb2.ServiceSpec, _Mapping]] = ..., network: _Optional[_Union[_objects_pb2.NetworkSpec, _Mapping]] = ..., volume: _Optional[_Union[_objects_pb2.VolumeSpec, _Mapping]] = ..., secret: _Optional[_Union[_objects_pb2.SecretSpec, _Mapping]] = ..., config: _Optional[_Union[_objects_pb2.ConfigSpec, _Mapping]] = ..., node: _Optional[_Union[_objects_pb2.NodeSpec, _Mapping]] = ..., cluster: _Optional[_Union[_objects_pb2.ClusterSpec, _Mapping]] = ...) -> None: ...
 
 class ObjectBox(_message.Message):
-    __slots__ = ("service", "task", "node", "network", "volume", "secret", "config", "cluster")
+    __slots__ = ("service", "task", "node", "network", "volume", "secret", "config", "cluster", "risks")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     TASK_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
@@ -39,6 +39,7 @@ class ObjectBox(_message.Message):
     SECRET_FIELD_NUMBER: _ClassVar[int]
     CONFIG_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    RISKS_FIELD_NUMBER: _ClassVar[int]
     service: _objects_pb2.Service
     task: _objects_pb2.Task
     node: _objects_pb2.Node
@@ -47,7 +48,8 @@ class ObjectBox(_message.Message):
     secret: _objects_pb2.Secret
     config: _objects_pb2.Config
     cluster: _objects_pb2.Cluster
-    def __init__(self, service: _Optional[_Union[_objects_pb2.Service, _Mapping]] = ..., task: _Optional[_Union[_objects_pb2.Task, _Mapping]] = ..., node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ..., network: _Optional[_Union[_objects_pb2.Network, _Mapping]] = ..., volume: _Optional[_Union[_objects_pb2.Volume, _Mapping]] = ..., secret: _Optional[_Union[_objects_pb2.Secret, _Mapping]] = ..., config: _Optional[_Union[_objects_pb2.Config, _Mapping]] = ..., cluster: _Optional[_Union[_objects_pb2.Cluster, _Mapping]] = ...) -> None: ...
+    risks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    def __init__(self, service: _Optional[_Union[_objects_pb2.Service, _Mapping]] = ..., task: _Optional[_Union[_objects_pb2.Task, _Mapping]] = ..., node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ..., network: _Optional[_Union[_objects_pb2.Network, _Mapping]] = ..., volume: _Optional[_Union[_objects_pb2.Volume, _Mapping]] = ..., secret: _Optional[_Union[_objects_pb2.Secret, _Mapping]] = ..., config: _Optional[_Union[_objects_pb2.Config, _Mapping]] = ..., cluster: _Optional[_Union[_objects_pb2.Cluster, _Mapping]] = ..., risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
 
 class Filter(_message.Message):
     __slots__ = ("key", "value")
@@ -126,17 +128,19 @@ class GetRequest(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., ref: _Optional[str] = ..., last_run: _Optional[bool] = ...) -> None: ...
 
 class CreateRequest(_message.Message):
-    __slots__ = ("spec", "idempotency_key", "resolve_image")
+    __slots__ = ("spec", "idempotency_key", "resolve_image", "accepted_risks")
     SPEC_FIELD_NUMBER: _ClassVar[int]
     IDEMPOTENCY_KEY_FIELD_NUMBER: _ClassVar[int]
     RESOLVE_IMAGE_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     spec: SpecBox
     idempotency_key: str
     resolve_image: str
-    def __init__(self, spec: _Optional[_Union[SpecBox, _Mapping]] = ..., idempotency_key: _Optional[str] = ..., resolve_image: _Optional[str] = ...) -> None: ...
+    accepted_risks: _objects_pb2.StringList
+    def __init__(self, spec: _Optional[_Union[SpecBox, _Mapping]] = ..., idempotency_key: _Optional[str] = ..., resolve_image: _Optional[str] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class UpdateRequest(_message.Message):
-    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote", "external_addrs", "take_over", "new_repository", "hold_task", "release_task", "copy_to", "schedule_paused", "restored_services")
+    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote", "external_addrs", "take_over", "new_repository", "hold_task", "release_task", "copy_to", "schedule_paused", "restored_services", "accepted_risks", "backup_time")
     KIND_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -159,6 +163,8 @@ class UpdateRequest(_message.Message):
     COPY_TO_FIELD_NUMBER: _ClassVar[int]
     SCHEDULE_PAUSED_FIELD_NUMBER: _ClassVar[int]
     RESTORED_SERVICES_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_TIME_FIELD_NUMBER: _ClassVar[int]
     kind: str
     id: str
     version: int
@@ -181,17 +187,21 @@ class UpdateRequest(_message.Message):
     copy_to: str
     schedule_paused: bool
     restored_services: _objects_pb2.StringList
-    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ..., external_addrs: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., take_over: _Optional[bool] = ..., new_repository: _Optional[bool] = ..., hold_task: _Optional[str] = ..., release_task: _Optional[str] = ..., copy_to: _Optional[str] = ..., schedule_paused: _Optional[bool] = ..., restored_services: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
+    accepted_risks: _objects_pb2.StringList
+    backup_time: float
+    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ..., external_addrs: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., take_over: _Optional[bool] = ..., new_repository: _Optional[bool] = ..., hold_task: _Optional[str] = ..., release_task: _Optional[str] = ..., copy_to: _Optional[str] = ..., schedule_paused: _Optional[bool] = ..., restored_services: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., backup_time: _Optional[float] = ...) -> None: ...
 
 class RemoveRequest(_message.Message):
-    __slots__ = ("kind", "ref", "force")
+    __slots__ = ("kind", "ref", "force", "accepted_risks")
     KIND_FIELD_NUMBER: _ClassVar[int]
     REF_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     kind: str
     ref: str
     force: bool
-    def __init__(self, kind: _Optional[str] = ..., ref: _Optional[str] = ..., force: _Optional[bool] = ...) -> None: ...
+    accepted_risks: _objects_pb2.StringList
+    def __init__(self, kind: _Optional[str] = ..., ref: _Optional[str] = ..., force: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class RotateRequest(_message.Message):
     __slots__ = ("worker_token", "manager_token")
@@ -238,7 +248,7 @@ class JoinTokensResponse(_message.Message):
     def __init__(self, worker: _Optional[str] = ..., manager: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DeployRequest(_message.Message):
-    __slots__ = ("stack", "services", "networks", "volumes", "secrets", "configs", "prune", "dry_run", "resolve_image", "built_images", "release", "skips_builds", "previews", "preview")
+    __slots__ = ("stack", "services", "networks", "volumes", "secrets", "configs", "prune", "dry_run", "resolve_image", "built_images", "release", "skips_builds", "previews", "preview", "accepted_risks")
     STACK_FIELD_NUMBER: _ClassVar[int]
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
@@ -253,6 +263,7 @@ class DeployRequest(_message.Message):
     SKIPS_BUILDS_FIELD_NUMBER: _ClassVar[int]
     PREVIEWS_FIELD_NUMBER: _ClassVar[int]
     PREVIEW_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     stack: str
     services: _containers.RepeatedCompositeFieldContainer[_objects_pb2.ServiceSpec]
     networks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.NetworkSpec]
@@ -267,7 +278,8 @@ class DeployRequest(_message.Message):
     skips_builds: bool
     previews: _objects_pb2.PreviewSettings
     preview: PreviewRequest
-    def __init__(self, stack: _Optional[str] = ..., services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.SecretSpec, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.ConfigSpec, _Mapping]]] = ..., prune: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., built_images: _Optional[_Iterable[str]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., skips_builds: _Optional[bool] = ..., previews: _Optional[_Union[_objects_pb2.PreviewSettings, _Mapping]] = ..., preview: _Optional[_Union[PreviewRequest, _Mapping]] = ...) -> None: ...
+    accepted_risks: _objects_pb2.StringList
+    def __init__(self, stack: _Optional[str] = ..., services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.SecretSpec, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.ConfigSpec, _Mapping]]] = ..., prune: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., built_images: _Optional[_Iterable[str]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., skips_builds: _Optional[bool] = ..., previews: _Optional[_Union[_objects_pb2.PreviewSettings, _Mapping]] = ..., preview: _Optional[_Union[PreviewRequest, _Mapping]] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class DeployAction(_message.Message):
     __slots__ = ("kind", "name", "id", "action", "image", "retry")
@@ -286,7 +298,7 @@ class DeployAction(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., action: _Optional[str] = ..., image: _Optional[str] = ..., retry: _Optional[bool] = ...) -> None: ...
 
 class DeployResponse(_message.Message):
-    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records", "left_data", "image_warnings", "added_writers", "openings", "kept_protection", "notes", "known_notes")
+    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions", "restored", "dns_records", "left_data", "image_warnings", "added_writers", "openings", "kept_protection", "notes", "known_notes", "other_risks", "plain_warnings")
     ACTIONS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -301,6 +313,8 @@ class DeployResponse(_message.Message):
     KEPT_PROTECTION_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     KNOWN_NOTES_FIELD_NUMBER: _ClassVar[int]
+    OTHER_RISKS_FIELD_NUMBER: _ClassVar[int]
+    PLAIN_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     actions: _containers.RepeatedCompositeFieldContainer[DeployAction]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     revision: int
@@ -315,15 +329,19 @@ class DeployResponse(_message.Message):
     kept_protection: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
     notes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
     known_notes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
-    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ..., left_data: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., image_warnings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., added_writers: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., openings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., kept_protection: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., known_notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
+    other_risks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    plain_warnings: _objects_pb2.StringList
+    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ..., restored: _Optional[_Union[RevisionContent, _Mapping]] = ..., dns_records: _Optional[_Iterable[_Union[PlannedRecords, _Mapping]]] = ..., left_data: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., image_warnings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., added_writers: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., openings: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., kept_protection: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., known_notes: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., other_risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., plain_warnings: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class RemoveStackRequest(_message.Message):
-    __slots__ = ("stack", "only_preview")
+    __slots__ = ("stack", "only_preview", "accepted_risks")
     STACK_FIELD_NUMBER: _ClassVar[int]
     ONLY_PREVIEW_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     stack: str
     only_preview: bool
-    def __init__(self, stack: _Optional[str] = ..., only_preview: _Optional[bool] = ...) -> None: ...
+    accepted_risks: _objects_pb2.StringList
+    def __init__(self, stack: _Optional[str] = ..., only_preview: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class EventsRequest(_message.Message):
     __slots__ = ("filters", "after", "snapshot", "brief", "marked", "since", "until", "records")
@@ -582,16 +600,18 @@ class GetRevisionResponse(_message.Message):
     def __init__(self, revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., content: _Optional[_Union[RevisionContent, _Mapping]] = ...) -> None: ...
 
 class RollbackStackRequest(_message.Message):
-    __slots__ = ("stack", "number", "dry_run", "keep_secrets")
+    __slots__ = ("stack", "number", "dry_run", "keep_secrets", "accepted_risks")
     STACK_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     KEEP_SECRETS_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     stack: str
     number: int
     dry_run: bool
     keep_secrets: bool
-    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ..., keep_secrets: _Optional[bool] = ...) -> None: ...
+    accepted_risks: _objects_pb2.StringList
+    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ..., keep_secrets: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class CancelReleaseRequest(_message.Message):
     __slots__ = ("stack",)
@@ -830,7 +850,7 @@ class VariableValues(_message.Message):
     def __init__(self, values: _Optional[_Mapping[str, str]] = ..., operators: _Optional[_Mapping[str, str]] = ..., generated: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ChangeVariablesRequest(_message.Message):
-    __slots__ = ("stack", "values", "unset")
+    __slots__ = ("stack", "values", "unset", "accepted_risks")
     class ValuesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -841,10 +861,12 @@ class ChangeVariablesRequest(_message.Message):
     STACK_FIELD_NUMBER: _ClassVar[int]
     VALUES_FIELD_NUMBER: _ClassVar[int]
     UNSET_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     stack: str
     values: _containers.ScalarMap[str, str]
     unset: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, stack: _Optional[str] = ..., values: _Optional[_Mapping[str, str]] = ..., unset: _Optional[_Iterable[str]] = ...) -> None: ...
+    accepted_risks: _objects_pb2.StringList
+    def __init__(self, stack: _Optional[str] = ..., values: _Optional[_Mapping[str, str]] = ..., unset: _Optional[_Iterable[str]] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class StackKeyRequest(_message.Message):
     __slots__ = ("stack", "create", "wrapped_key")
@@ -1861,3 +1883,33 @@ class AllowInPreviewsRequest(_message.Message):
     name: str
     revoke: bool
     def __init__(self, stack: _Optional[str] = ..., kind: _Optional[str] = ..., name: _Optional[str] = ..., revoke: _Optional[bool] = ...) -> None: ...
+
+class WriteBox(_message.Message):
+    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables")
+    CREATE_FIELD_NUMBER: _ClassVar[int]
+    UPDATE_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_FIELD_NUMBER: _ClassVar[int]
+    DEPLOY_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_STACK_FIELD_NUMBER: _ClassVar[int]
+    ROLLBACK_STACK_FIELD_NUMBER: _ClassVar[int]
+    CHANGE_VARIABLES_FIELD_NUMBER: _ClassVar[int]
+    create: CreateRequest
+    update: UpdateRequest
+    remove: RemoveRequest
+    deploy: DeployRequest
+    remove_stack: RemoveStackRequest
+    rollback_stack: RollbackStackRequest
+    change_variables: ChangeVariablesRequest
+    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ...) -> None: ...
+
+class CheckRisksRequest(_message.Message):
+    __slots__ = ("writes",)
+    WRITES_FIELD_NUMBER: _ClassVar[int]
+    writes: _containers.RepeatedCompositeFieldContainer[WriteBox]
+    def __init__(self, writes: _Optional[_Iterable[_Union[WriteBox, _Mapping]]] = ...) -> None: ...
+
+class RisksResponse(_message.Message):
+    __slots__ = ("risks",)
+    RISKS_FIELD_NUMBER: _ClassVar[int]
+    risks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    def __init__(self, risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...

@@ -11,6 +11,21 @@ export class RequestError extends Error {
   }
 }
 
+const CANCELLED = "You cancelled the change.";
+
+/** Asks the user about the risks that the leader has found in a change. */
+function acceptsRisks(risks) {
+  const warnings = risks.map(({ text }) => text[0].toUpperCase() + text.slice(1));
+  return confirm("Continue with this change?", { warnings, yes: "Continue", danger: true });
+}
+
+/** Returns the path of a request that accepts these risks too. */
+export function withAccepted(path, risks) {
+  const address = new URL(path, location.href);
+  for (const { id } of risks) address.searchParams.append("accepted", id);
+  return address.pathname + address.search;
+}
+
 /** Returns the JSON response, after asking the user if the server wants that. Throws a RequestError. */
 export async function fetchJson(method, path, body) {
   const request = { method, headers: body === undefined ? {} : { "Content-Type": "application/json" }, body: body === undefined ? undefined : JSON.stringify(body) };
@@ -30,9 +45,8 @@ export async function fetchJson(method, path, body) {
   }
   if (response.ok) return found;
   if (found.unconfirmed) {
-    const warnings = found.error.split("\n").map((line) => line[0].toUpperCase() + line.slice(1));
-    if (!(await confirm("Continue with this change?", { warnings, yes: "Continue", danger: true }))) throw new RequestError("You cancelled the change.", response.status, {});
-    return fetchJson(method, `${path}${path.includes("?") ? "&" : "?"}confirmed=true`, body);
+    if (!(await acceptsRisks(found.risks))) throw new RequestError(CANCELLED, response.status, {});
+    return fetchJson(method, withAccepted(path, found.risks), body);
   }
   if (response.status === 401) dispatchEvent(new CustomEvent("signedout", { detail: found }));
   throw new RequestError(found.error || response.statusText, response.status, found);
@@ -71,14 +85,20 @@ export function socket(path, { message, opened, closed }) {
   const stream = new WebSocket(address);
   stream.binaryType = "arraybuffer";
   let reason = "";
+  let risks = null;
   stream.onopen = () => opened?.();
   stream.onmessage = ({ data }) => {
     if (typeof data !== "string") return message(data);
     const found = JSON.parse(data);
     if (found?.error !== undefined && Object.keys(found).length === 1) reason = found.error;
+    else if (found?.unconfirmed) risks = found.risks;
     else message(found);
   };
-  stream.onclose = () => closed?.(reason);
+  stream.onclose = async () => {
+    if (!risks) closed?.(reason);
+    else if (await acceptsRisks(risks)) socket(withAccepted(path, risks), { message, opened, closed });
+    else closed?.(CANCELLED);
+  };
   return {
     send: (data) => stream.readyState === 1 && stream.send(typeof data === "string" || data instanceof ArrayBuffer || ArrayBuffer.isView(data) ? data : JSON.stringify(data)),
     close: () => {

@@ -1,6 +1,6 @@
 // The Nodes view, and the dialog for adding a node.
 
-import { act, fetchJson, posting } from "./api.js";
+import { act, fetchJson, posting, withAccepted } from "./api.js";
 import { showCores } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
@@ -255,17 +255,17 @@ export async function removeNode(node) {
   const yes = await confirm(`Remove ${nameOf(node)}?`, { text, warnings: found.warnings, yes: "Remove", danger: true });
   if (!yes) return;
   try {
-    await fetchJson("DELETE", `/api/nodes/${node.id}`);
+    await fetchJson("DELETE", withAccepted(`/api/nodes/${node.id}`, found.risks));
   } catch (error) {
     if (error.status !== 409) return notifyError(error.message);
-    if (!(await forceRemoval(node, error.message))) return;
+    if (!(await forceRemoval(node, error.message, found.risks))) return;
   }
   notify(`Removed ${nameOf(node)}.`);
   go("/nodes");
 }
 
 /** Shows why the managers refuse to remove the node, and offers what `node rm --force` does. */
-function forceRemoval(node, refusal) {
+function forceRemoval(node, refusal, risks) {
   const name = nameOf(node);
   return form(`${name} was not removed`, [{ name: "name", label: `Type ${name} to remove it anyway`, required: true }], {
     text: withCode(`${refusal.replaceAll("\n", ". ")}.`),
@@ -273,7 +273,7 @@ function forceRemoval(node, refusal) {
     danger: true,
     async submit(values) {
       if (values.name !== name) throw new Error(`The node's name is ${name}.`);
-      await fetchJson("DELETE", `/api/nodes/${node.id}?force=1`);
+      await fetchJson("DELETE", withAccepted(`/api/nodes/${node.id}?force=1`, risks));
     },
   });
 }

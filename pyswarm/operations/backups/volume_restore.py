@@ -16,15 +16,15 @@ from pyswarm.backups.volume_rules import (
     choose_group,
 )
 from pyswarm.concurrency import run_concurrently
+from pyswarm.consent import Consent
 from pyswarm.errors import Conflict, NotFound, PyswarmError
-from pyswarm.objects import Volume
+from pyswarm.objects import Reason, Volume
 from pyswarm.operations.backups import events
 from pyswarm.operations.backups.events import OnEvent
 from pyswarm.operations.backups.progress import follow_group
 from pyswarm.operations.events import ignore
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import ReplacedData, arrived, replaced_data
-from pyswarm.risks.data_loss import second_writer_warning
 from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
@@ -87,13 +87,18 @@ async def restore_volume(
     """Restore a volume and, unless `only` is set, the others that its services write to. Raises Conflict if that fails.
 
     `backup` is an id, or the text of a `BackupReference`. With `detach`, this returns when the restore has begun."""
-    started = await client.restore(volume, backup, node, only=only)
+
+    def report(risks: Sequence[Reason]) -> None:
+        for risk in risks:
+            on_event(events.Notice(risk.text))
+
+    client = client.with_consent(client.consent or Consent(warn=report))
+    backup_time = await _find_backup_time(client, volume, backup, node)
+    started = await client.restore(volume, backup, node, only=only, backup_time=backup_time)
     volumes = await client.volumes()
     group = [v for v in volumes if v.id != started.id and v.move is not None and v.move.group == started.id]
     for other in group:
         on_event(events.AlsoRestoring(other))
-    if risk := second_writer_warning(volume, await client.nodes()):
-        on_event(events.Notice(risk))
     if chosen := await _chosen_backup(client, started, group, volumes):
         on_event(chosen)
     replaced: Sequence[ReplacedData] = ()
@@ -109,9 +114,6 @@ async def restore_volume(
             )
             raise Conflict(f"{error}. {remedy}") from error
         replaced = await replaced_data(client, started, volumes)
-    written_at = chosen.backup["time"] if chosen else 0.0  # an unknown backup may be older than any release
-    for text in await client.check_restore([started, *group], _source_name(started), written_at):
-        on_event(events.Notice(text))
     restored = await client.get(Volume, started.id)
     became_copy = is_copy(restored.backups.series) and restored.backups.series != started.backups.series
     return RestoredVolume(restored, chosen.backup if chosen else None, group, replaced, became_copy)
@@ -125,6 +127,18 @@ def older_backup_remedy(volume: Volume, node: str, *, only: bool, source: str = 
         f"If the backup is damaged, choose an older one from `pyswarm volume backups {source or name}` "
         f"and run `pyswarm volume restore {flags}--snapshot ID {name}`"
     )
+
+
+async def _find_backup_time(client: Client, volume: Volume, backup: str, node: str) -> float:
+    """Return when the backup was made, which the leader cannot know. Returns 0 if it cannot be looked up, because the
+    restore reports its own errors."""
+    with suppress(PyswarmError, TimeoutError):
+        name = BackupReference.parse(backup).volume
+        source = await client.get(Volume, name) if name else volume
+        async with asyncio.timeout(LIST_TIMEOUT):
+            backups = await node_client.ask(client, ListBackups(name=source.spec.name), node=node)
+        return choose_backup(backups, backup, source.backups.series or source.id)["time"]
+    return 0.0
 
 
 async def _chosen_backup(

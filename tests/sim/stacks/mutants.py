@@ -17,7 +17,8 @@ from cli.backups import recovery
 from cli.compose.run import Foreground
 from manager import bootstrap, query, replica_volumes, volume_generations
 from manager.changes import desired, scaling
-from manager.control import variables
+from manager.changes.risks import passwords
+from manager.changes.risks import volumes as volume_risks
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.orchestrator import (
     canary,
@@ -36,7 +37,6 @@ from pyswarm.backups import protection
 from pyswarm.diagnosis.convergence import progress
 from pyswarm.docker import container_state
 from pyswarm.objects import Node, Preview
-from pyswarm.operations.backups import volume_restore
 from pyswarm.remote.volumes import arrived
 from pyswarm.risks import volume_writers
 from pyswarm.rules import generations, jobs, restarts, startup
@@ -228,14 +228,14 @@ DATA_MUTANTS = {
         {"pyswarm.rules.jobs.may_be_cut_off": _always(False)},
     ),
     "a restore ignores a cut-off writer": Mutant(
-        volume_restore,
+        volume_risks,
         "second_writer_warning",
         _always(None),
         "cut-off writer:",
         History(("cluster backups",), (Step(partition), Step(restore))),
     ),
     "restored data needs another password": Mutant(
-        variables,
+        passwords,
         "restore_warnings",
         _always(()),
         "password:",
@@ -256,7 +256,7 @@ DATA_MUTANTS = {
         History(("named volume",), (Step(run_command, 0, move_volume),)),
     ),
     "a restore undoes a migration in silence": Mutant(
-        variables,
+        passwords,
         "restore_warnings",
         _always(()),
         "schema:",

@@ -37,6 +37,8 @@ from tests.unit.access.requests import Engine, Rpc, Verb, Web
 
 CALLERS = ("viewer", "owner", "neighbour", "operator", "admin", "worker", "nobody")
 
+SPARE = specs.Mount(type="volume", source="shop_spare", target="/data")
+SECOND_WRITER = replace(shop("hi"), services=(service(replicas=2, mounts=(SPARE,)),))
 NO_REPOSITORY = "app.git"
 GIT = api.ConnectGitRequest(stack="shop", settings=GitSettings(url="http://$outside/app.git"))
 PRIVILEGED_GIT = api.ConnectGitRequest(
@@ -104,6 +106,7 @@ RPCS = (
                                      recipes=(api.VariableRecipe(name="B", length=8, alphabet="hex"),))),
     Rpc("- + - + + - -", "Control.ChangeVariables", api.ChangeVariablesRequest(stack="shop", values={"A": "1"})),
     Rpc("- + - + + - -", "Control.CheckVariables", api.ChangeVariablesRequest(stack="shop", values={"A": "1"})),
+    Rpc("- + 0 + + - -", "Control.CheckRisks", api.CheckRisksRequest(writes=(api.WriteBox(deploy=SECOND_WRITER),))),
     Rpc("- + ? + + - -", "Control.CheckRestore", api.CheckRestoreRequest(volumes=("shop_spare",), source="gone")),
     Rpc("- + - + + - -", "Control.StackKey", api.StackKeyRequest(stack="shop", create=True)),
     Rpc("- + - + + - -", "Control.StackKey", api.StackKeyRequest(stack="shop", wrapped_key="x")),

@@ -30,8 +30,7 @@ async def test_only_the_last_drain_asks(tmp_path, monkeypatch):
             assert answer["unconfirmed"]
             with monkeypatch.context() as patch:
                 terminal = SimpleNamespace(isatty=lambda: True)
-                for module in ("cli.pruning", "cli.commands.node"):
-                    patch.setattr(f"{module}.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+                patch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
                 assert WARNING in await cli(*drain, last.id, code=130)
             assert WARNING in await cli(*drain, last.id)
             assert f"node {last.hostname_or_id}: Drained." in await cli("status")

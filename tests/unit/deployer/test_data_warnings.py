@@ -1,6 +1,6 @@
 """What the commands say about data that stays behind, and about replaced bind sources."""
 
-import click
+from types import SimpleNamespace
 
 from node_agent.task.replaced_binds import replaced_sources
 from pyswarm.api.node_commands import ReplacedBinds
@@ -27,10 +27,8 @@ def test_every_report_names_the_volume_of_a_renamed_directory(swarm, project):
 
 
 def test_declining_changes_nothing(swarm, project, monkeypatch):
-    def decline(warnings):
-        raise click.Abort
-
-    monkeypatch.setattr("cli.releases.deploy.confirm_left_data", decline)
+    terminal = SimpleNamespace(isatty=lambda: True)
+    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
     deploy(swarm, project, "./data:/db")
     before = specs(swarm)
     deploy(swarm, project, "./pg:/db", code=None)

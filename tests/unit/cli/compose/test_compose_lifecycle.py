@@ -168,7 +168,7 @@ def test_orphans_are_gone_before_their_successor_starts(shop):
 
 def test_orphans_stay_if_a_risk_is_declined(shop, monkeypatch):
     terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.pruning.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
     writer = (
         "{image: postgres, scale: COUNT, volumes: ['data:/var/lib/postgresql/data']}\nvolumes: {data: {}}"
     )

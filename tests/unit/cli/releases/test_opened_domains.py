@@ -23,7 +23,7 @@ PRIVATE = {"host": "a.test", "path": "/admin", "allow": "192.0.2.1"}
 def swarm(tmp_path, monkeypatch):
     """A cluster with a channel. Its commands run on a terminal that answers no question."""
     terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.pruning.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
     with running_with_domains(tmp_path / "run") as swarm:
         add_channel(swarm)
         yield swarm
@@ -76,11 +76,11 @@ def test_compose_up_asks_before_it_removes_protection(swarm, project, domains):
     assert specs(swarm) == before
 
 
-def test_stack_rm_only_warns(swarm, project):
+def test_the_channels_hear_of_a_removed_stack(swarm, project):
     for name, spec in services(PRIVATE).items():
         write(project, {name: spec}, name=name)
         swarm("stack", "deploy")
-    assert WARNING in swarm("stack", "rm", "admin").stderr
+    assert WARNING in swarm("stack", "rm", "--yes", "admin").stderr
     assert WARNING in read_notice(swarm)
 
 

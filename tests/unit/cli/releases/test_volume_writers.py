@@ -63,7 +63,7 @@ def test_a_dry_run_and_a_deploy_warn_once(swarm, project, before, after, warns):
 )
 def test_a_terminal_asks_before_anything_changes(swarm, project, monkeypatch, command):
     terminal = SimpleNamespace(isatty=lambda: True)
-    monkeypatch.setattr("cli.pruning.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
     write_shop(project, db=db(2), old=SIDECAR)
     assert "share the volume shop_data" in swarm(*DEPLOY).stderr
     write_shop(project, db={**db(), "environment": ["NEW=1"]})

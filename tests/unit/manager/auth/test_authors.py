@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.control.variables import inputs_of
+from manager.changes.sealed import inputs_of
 from manager.git.builds import confined
 from pyswarm.api import (
     ChangeGitRequest,

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from unittest.mock import AsyncMock
 
 import pytest
 
-from cli.backups.restoring import check_group_split, other_services_data
+from manager.changes.volume_copy import copy_volume
 from manager.changes.volume_notes import notes_on_protection
 from manager.changes.volumes import bind_volume, restore_volume
 from manager.orchestrator.volume_discovery import HomeFinder
@@ -21,6 +20,7 @@ from pyswarm.objects import Node, Volume, VolumeBackups, VolumeCopy
 from pyswarm.specs import BackupSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from tests.golden.stage import Stage
+from tests.unit.staged_risks import risks_of
 
 BACKUP = BackupSpec(to="/backups", secret="key")
 
@@ -195,24 +195,30 @@ def test_a_reader_ties_restores_together_only_when_the_node_is_lost() -> None:
     assert restored("n2") == ["data", "wal"]
 
 
-async def test_a_restore_names_the_other_services_whose_data_goes_back() -> None:
+def test_a_restore_names_the_other_services_whose_data_goes_back() -> None:
     stage = _stage("create db image=a:1 volume=data+wal", "create shipper image=a:1 volume=wal")
     for volume in list(stage.view.volumes()):
         stage._put(replace(volume, spec=replace(volume.spec, backup=BACKUP)))
-    kinds = "volumes", "services", "tasks", "nodes"
-    client = AsyncMock(**{f"{kind}.return_value": list(getattr(stage.view, kind)()) for kind in kinds})
-    assert await other_services_data(client, _volume(stage, "wal")) == []
-    (warning,) = await other_services_data(client, _volume(stage, "data"))
-    assert "the data of shipper in wal" in warning
+
+    def restore(name):
+        return risks_of(
+            stage.view.objects(), lambda tx: restore_volume(tx, _volume(stage, name), "latest", "")
+        )
+
+    assert not restore("wal")
+    (risk,) = restore("data")
+    assert "the data of shipper in wal" in risk.text
 
 
-async def test_bringing_back_one_kept_volume_names_the_rest_of_its_group() -> None:
+def test_bringing_back_one_kept_volume_names_the_rest_of_its_group() -> None:
     stage = _stage("create db image=a:1 volume=data+wal", "create web image=a:1 volume=files")
     for name in ("data", "wal", "files"):
         stage._put(kept_volume(f"kept-{name}", _volume(stage, name), f"{name}.kept", "n1"))
-    kinds = "volumes", "services", "tasks", "nodes"
-    client = AsyncMock(**{f"{kind}.return_value": list(getattr(stage.view, kind)()) for kind in kinds})
-    client.get.side_effect = stage.view.by_name
-    assert await check_group_split(client, _volume(stage, "files.kept"), "files") == []
-    (warning,) = await check_group_split(client, _volume(stage, "data.kept"), "data")
-    assert "`pyswarm why wal`" in warning
+
+    def bring_back(name):
+        kept = _volume(stage, f"{name}.kept")
+        return risks_of(stage.view.objects(), lambda tx: copy_volume(tx, kept, name, tx.sees))
+
+    assert not bring_back("files")
+    (risk,) = bring_back("data")
+    assert "`pyswarm why wal`" in risk.text

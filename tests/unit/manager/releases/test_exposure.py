@@ -1,7 +1,6 @@
 """Protection is lowered only on request."""
 
 from dataclasses import replace
-from unittest.mock import AsyncMock
 
 import pytest
 from hypothesis import given, settings
@@ -15,13 +14,13 @@ from manager.routing.previews import read_routed_specs
 from pyswarm.api import DeployRequest, Release
 from pyswarm.errors import Invalid
 from pyswarm.objects import PreviewSettings, Service, StackPreviews
-from pyswarm.remote.change_risks import check_openings
 from pyswarm.risks.private_domains import describe_openings
 from pyswarm.rules.exposure import keep_protection
 from pyswarm.specs import EndpointSpec, PortConfig, with_container
 from pyswarm.validation import validate
 from tests.sim.stacks.reach_model import answer_requests
 from tests.unit.manager.releases.staged_shop import FACTORY, GOOD, KINDS, Shop
+from tests.unit.staged_risks import risks_of
 
 
 def web(domains, spec=GOOD, **fields):
@@ -183,14 +182,12 @@ def test_dropping_the_guard_of_future_previews_is_an_opening():
     assert [opening.argument("address") for opening in responses[0].openings] == ["*.try.test"]
 
 
-async def test_removing_a_private_successor_opens_the_route_that_it_was_to_take():
+def test_removing_a_private_successor_opens_the_route_that_it_was_to_take():
     old = Service(id="1", spec=web(""), outgoing_routes=(route("a.test"),))
     successor = Service(id="2", spec=web("a.test,sign-in", name="next"))
-    client = AsyncMock(services=AsyncMock(return_value=[old, successor]))
-    assert not await check_openings(client)
-    assert [opening.argument("address") for opening in await check_openings(client, removed=["next"])] == [
-        "a.test"
-    ]
+    assert not risks_of([old, successor], lambda tx: tx.put(replace(successor, spec_version=2)))
+    (opening,) = risks_of([old, successor], lambda tx: tx.put(replace(successor, pending_delete=True)))
+    assert opening.argument("address") == "a.test"
 
 
 @pytest.mark.parametrize(

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from manager.changes.volumes import move_volume
 from manager.notifications import problems
 from pyswarm.diagnosis import explanations, health, stacks
 from pyswarm.objects import Service
-from pyswarm.risks.data_loss import stopped_run_warnings
 from pyswarm.rules.tasks import iteration_of
 from pyswarm.rules.up_to_date import Known
 from tests.golden.stage import Stage
+from tests.unit.staged_risks import risks_of
 
 ONCE = "create dump image=a mode=job restart.condition=none"
 HOURLY = f"{ONCE} 'cron=@every 1h'"
@@ -197,6 +198,7 @@ def test_a_move_warns_only_of_the_jobs_that_it_stops():
         f"{ONCE} volume=data",
         "create db image=a volume=data",
         "create other image=a mode=job restart.condition=none",
+        "node n2",
     ).stage.view
-    (warning,) = stopped_run_warnings(next(view.volumes()), view.tasks())
-    assert warning.startswith("dump is working on")
+    (risk,) = risks_of(view.objects(), lambda tx: move_volume(tx, next(view.volumes()), "n2"))
+    assert risk.text.startswith("dump is working on")

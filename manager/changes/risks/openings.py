@@ -2,17 +2,40 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from manager.planner import Transaction
+from manager.changes.risks.staged import Staged
+from manager.planner import HIDDEN_NAME, Transaction
 from manager.routing.previews import guard_preview
-from pyswarm.api import DeployResponse
 from pyswarm.objects import Object, PreviewSettings, Reason, Service, StackPreviews
 from pyswarm.risks.private_domains import describe_openings
 from pyswarm.rules.exposure import Specs
 from pyswarm.specs import Route, ServiceSpec
 from pyswarm.stack_names import stack_of
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+
+
+def find_shown(staged: Staged) -> Iterator[Reason]:
+    """Find the openings as the user may see them: the path of another team's route is hidden."""
+    tx = staged.tx
+    for opening in find_staged(tx):
+        address = opening.argument("address")
+        host, _, path = address.partition("/")
+        services = [*tx.view.services_at_host(host), *(old for old, _ in staged.updated(Service))]
+        owners = [service for service in services if address in _list_addresses(service)]
+        if path and owners and not any(map(tx.sees, owners)):
+            arguments = {argument.name: argument.value for argument in opening.arguments}
+            yield reason(Code(opening.code), **arguments | {"address": f"{host}/{HIDDEN_NAME}"})
+        else:
+            yield opening
+
+
+def _list_addresses(service: Service) -> set[str]:
+    routes = service.spec.domains
+    open_addresses = (f"{route.host}{path}" for route in routes for path in route.open_paths)
+    return {*(route.address for route in routes), *open_addresses}
 
 
 def find_staged(tx: Transaction) -> list[Reason]:
@@ -44,19 +67,17 @@ def as_specs(settings: PreviewSettings, domain: str) -> Specs:
     return {"": ServiceSpec(domains=(route.with_sign_in(settings.sign_in),))}
 
 
-def add_staged(tx: Transaction, response: DeployResponse) -> DeployResponse:
-    openings = tuple(find_staged(tx))
-    texts = (opening.text for opening in openings if opening.text not in response.warnings)
-    return replace(response, openings=openings, warnings=(*response.warnings, *texts))
-
-
 def _read_specs(tx: Transaction, objects: Iterable[Object | None]) -> Specs:
     """Return the specs of the services, with the guards that they have as previews."""
     objects = list(objects)
     previews = {p.stack: p for obj in objects if isinstance(obj, StackPreviews) for p in obj.previews}
-    written = {
-        obj.spec.name: obj.spec for obj in objects if isinstance(obj, Service) and not obj.pending_delete
-    }
+    services = [obj for obj in objects if isinstance(obj, Service) and not obj.pending_delete]
+    claimed = {route.address for service in services for route in service.spec.domains}
+    written: dict[str, ServiceSpec] = {}
+    for service in services:
+        # Without its successor, a route stays with the service that was handing it over.
+        returning = (route for route in service.outgoing_routes if route.address not in claimed)
+        written[service.spec.name] = replace(service.spec, domains=(*service.spec.domains, *returning))
     specs = dict(written)
     for name, spec in written.items():
         if preview := previews.get(stack_of(spec)):

@@ -11,16 +11,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from manager.changes.factory import ObjectFactory
-from manager.releases.content import unpack
+from manager.changes.sealed import unpack
 from manager.state import View
 from pyswarm.api import ChangeVariablesRequest, GitInputs, StackSources
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.generated_values import hide_values
-from pyswarm.objects import Config, Secret, StackRevision, Volume
+from pyswarm.objects import Config, Reason, Secret, StackRevision, Volume
 from pyswarm.risks.volume_writers import mounts_volume
 from pyswarm.rules.revisions import current, files_revision
 from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import member_key, stack_of
+from pyswarm.status.risks import RiskCode, new_risk
 from pyswarm.volume_owners import display_name
 
 _PASSWORD = re.compile(r"PASS|PWD|SECRET|SALT|(^|_)(KEY|PW)($|_)", re.IGNORECASE)
@@ -106,7 +107,7 @@ def _mounts(factory: ObjectFactory, revision: StackRevision, volume: Volume) -> 
 
 def replacement_warnings(
     view: View, change: ChangeVariablesRequest, stored: GitInputs, now: Dependencies | None
-) -> Iterator[str]:
+) -> Iterator[Reason]:
     """Yield a warning for each password that the change replaces or removes while a volume may need it."""
     for name in sorted({*change.values, *change.unset}):
         old, new, volumes = stored.variables.get(name), change.values.get(name), ()
@@ -117,19 +118,22 @@ def replacement_warnings(
             volumes = view.stack(change.stack).members(Volume)
         is_ignored = new == "" and name in stored.generated
         if volumes and new != old and not is_ignored:
-            yield (
-                f"the data in volume {', '.join(sorted(map(display_name, volumes)))} may need the old value of {name}. "
+            names = ", ".join(sorted(map(display_name, volumes)))
+            text = (
+                f"the data in volume {names} may need the old value of {name}. "
                 "A database keeps its password until you change it there too, for example with `ALTER USER`"
             )
+            yield new_risk(RiskCode.OLD_PASSWORD_NEEDED, text, variable=name, volumes=names)
 
 
 def restore_warnings(
     volumes: Sequence[Volume], then: Dependencies | None, now: Dependencies, stored: Mapping[str, str]
-) -> Iterator[str]:
+) -> Iterator[Reason]:
     """Yield the differences between the running release and the one that wrote the volumes' new data.
 
     `then` is None if that release is unknown, or hidden from the user. `stored` has the variables of its stack."""
-    subject = f"the new data of {', '.join(map(display_name, volumes))}"
+    names = ", ".join(map(display_name, volumes))
+    subject = f"the new data of {names}"
     for name, password in now.passwords.items():
         old = then.passwords.get(name) if then else None
         # An application without a volume may encrypt its rows in any database with a generated key.
@@ -145,17 +149,18 @@ def restore_warnings(
         elif then and old:
             export = f"pyswarm stack export {then.stack} {then.revision} --secrets -o DIR"
             text += f". An administrator finds it in DIR/variables.sh after `{export}`"
-        yield text
+        yield new_risk(RiskCode.DATA_HAS_OTHER_PASSWORD, text, variable=name, volumes=names)
     values = {name: password.value for name, password in now.passwords.items()}
     for key, spec in now.migrations.items():
         if then and _is_same_migration(then.migrations.get(key), spec):
             continue
         command = shlex.join(spec.pre_deploy)
         command = command if hide_values(command, values) == command else "COMMAND"
-        yield (
+        text = (
             f"{subject} may lack the `pre_deploy` migration of {spec.name}, which an unchanged deploy does not repeat. "
             f"Once the data is in place, run `pyswarm stack run {now.stack} {key} -- {command}`"
         )
+        yield new_risk(RiskCode.DATA_LACKS_MIGRATION, text, service=spec.name, volumes=names)
 
 
 def _is_same_migration(old: ServiceSpec | None, new: ServiceSpec) -> bool:

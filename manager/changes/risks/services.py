@@ -1,0 +1,57 @@
+"""Finds what a change to services does to their data."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from manager.changes.risks.staged import Staged
+from manager.orchestrator.left_data import review
+from pyswarm.objects import Reason, Service
+from pyswarm.risks.left_data import outside_volumes
+from pyswarm.risks.volume_writers import added_writers, lasting_specs
+from pyswarm.rules.revisions import recorded_stack
+from pyswarm.workloads import HAS_REVISIONS
+
+
+def find_added_writers(staged: Staged) -> list[Reason]:
+    """Find the volumes to which several tasks can now write."""
+    changed = staged.changed(Service)
+    written = lasting_specs(after for _, after in changed if after)
+    if not staged.deployed and not any(spec.task.container.mounts for spec in written):
+        return []
+    services = list(staged.view.services())
+    if not staged.deployed and all(spec.standalone for spec in written):
+        # Among themselves, containers share volumes as in Docker.
+        services = [service for service in services if not service.spec.standalone or service.spec in written]
+    originals = (service for service in map(staged.tx.original, services) if isinstance(service, Service))
+    # A container is created stopped, and Docker's clients show warnings only for its creation.
+    created = {after.spec.name for before, after in changed if after and not before}
+    wanted = [
+        replace(spec, stopped=False) if spec.name in created else spec for spec in lasting_specs(services)
+    ]
+    return added_writers(lasting_specs(originals), wanted, list(staged.view.volumes()))
+
+
+def find_left_data(staged: Staged) -> Iterator[Reason]:
+    """Find the data that services no longer have at its path. Whoever removes a service by name expects that, so a
+    removal counts only as part of a deploy."""
+    stacks = {staged.deployed} if staged.deployed else set[str]()
+    for before, after in staged.updated(Service):
+        has_other_mounts = before.spec.task.container.mounts != after.spec.task.container.mounts
+        if has_other_mounts and HAS_REVISIONS.holds(after.spec):
+            stacks.add(recorded_stack(after.spec))
+    for stack in sorted(stacks):
+        yield from _find_left_by(staged, stack)
+
+
+def _find_left_by(staged: Staged, stack: str) -> Iterator[Reason]:
+    view = staged.view
+    yield from review(view, {stack}, staged.tx.now).left
+    remaining = [s.spec for s in view.services() if recorded_stack(s.spec) == stack and not s.pending_delete]
+    for before, after in staged.updated(Service):
+        if recorded_stack(before.spec) == stack:
+            successors = remaining if after.pending_delete else [after.spec]
+            yield from outside_volumes(
+                before.spec, successors, view.tasks_of_service(before.id), view.nodes()
+            )

@@ -1,0 +1,56 @@
+"""The table of risks, which every change by a user passes.
+
+A row yields reasons, and must return quickly for a change that does not concern it. It names an object that the
+request does not name only through `Transaction.shown_name` or after `Transaction.sees`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import replace
+
+from manager.changes.risks import nodes, openings, passwords, services, sign_in, volumes
+from manager.changes.risks.staged import Staged
+from pyswarm.api import DeployResponse
+from pyswarm.errors import Unconfirmed
+from pyswarm.objects import Reason
+from pyswarm.status.risks import ADDED_WRITERS, LEFT_DATA, OPENINGS, select_questions
+
+ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
+    services.find_left_data,
+    services.find_added_writers,
+    openings.find_shown,
+    sign_in.find_broken_sign_ins,
+    volumes.find_stopped_runs,
+    volumes.find_passed_over_replicas,
+    volumes.find_cut_off_writers,
+    volumes.find_other_services_data,
+    volumes.find_split_groups,
+    passwords.find_replaced_passwords,
+    passwords.find_outdated_data,
+    nodes.find_last_drain,
+    nodes.find_removed_data,
+    nodes.find_overlapping_runs,
+)
+
+
+def find(staged: Staged) -> tuple[Reason, ...]:
+    return tuple(dict.fromkeys(risk for row in ROWS for risk in row(staged)))
+
+
+def require_accepted(risks: Iterable[Reason], accepted: Collection[str] | None) -> None:
+    """Raise Unconfirmed if the request lists accepted risks, and lacks one of these."""
+    if accepted is not None and (questions := select_questions(risks, accepted)):
+        listed = "\n".join(risk.text for risk in questions)
+        raise Unconfirmed(f"nothing was changed, because these risks were not accepted:\n{listed}")
+
+
+def add_to_response(staged: Staged, response: DeployResponse) -> DeployResponse:
+    """Add the risks to a stack's response. Call this while the whole change is staged."""
+    risks = find(staged)
+    return replace(
+        response,
+        left_data=tuple(risk for risk in risks if risk.code in LEFT_DATA),
+        added_writers=tuple(risk for risk in risks if risk.code in ADDED_WRITERS),
+        openings=tuple(risk for risk in risks if risk.code in OPENINGS),
+        other_risks=tuple(risk for risk in risks if risk.code not in LEFT_DATA | ADDED_WRITERS | OPENINGS),
+    )

@@ -1,0 +1,132 @@
+"""Finds the risks of moving, restoring, copying and reassigning volumes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from manager.changes.risks.staged import Staged
+from manager.orchestrator.volume_replication import restore_group
+from manager.planner import HIDDEN_NAME
+from manager.scheduler.volume_affinity import writers
+from pyswarm.backups.reference import LATEST, BackupReference
+from pyswarm.docker.labels import KEPT_OF
+from pyswarm.objects import SLOT_OF_LABEL, Reason, Volume, VolumeMove, volume_name
+from pyswarm.objects.anonymous_volumes import mounts_of
+from pyswarm.risks.data_loss import second_writer_warning
+from pyswarm.risks.held_volumes import title
+from pyswarm.rules.tasks import running
+from pyswarm.status.risks import RiskCode, new_risk
+from pyswarm.volume_owners import display_name
+
+
+class ArrivingData(NamedTuple):
+    """Data with which a restore or a copy replaces that of `volumes`."""
+
+    volumes: Sequence[Volume]
+    source: str
+    """The name of the volume to which it was written."""
+    written_at: float | None
+    """None for the source's present data, and 0 if unknown."""
+
+
+def find_arriving_data(staged: Staged) -> Iterator[ArrivingData]:
+    for volume, move in _list_started_moves(staged):
+        if move.source:
+            yield ArrivingData([volume], move.source, None)
+        elif move.snapshot and move.group == volume.id:
+            reference = BackupReference.parse(move.snapshot)
+            is_own_latest = move.snapshot == LATEST
+            written_at = move.backup_time or (volume.backups.at if is_own_latest else 0.0)
+            group = [volume, *_list_restored_with(staged, volume)]
+            yield ArrivingData(group, reference.volume or volume.spec.name, written_at)
+
+
+def find_stopped_runs(staged: Staged) -> Iterator[Reason]:
+    """Find the jobs and one-off commands that a move would stop halfway."""
+    for volume, move in _list_started_moves(staged):
+        if move.snapshot or move.source:
+            continue  # the data that they work on is replaced anyway
+        for task in filter(running, staged.view.tasks_of_node(volume.node_id)):
+            mounted = (volume_name(task, mount) for mount in mounts_of(task))
+            if task.job_iteration is not None and volume.spec.name in mounted:
+                job = task.service_name if staged.tx.sees(task) else HIDDEN_NAME
+                text = f"{job} is working on {title(volume)}, and is stopped unless it ends before the final sync"
+                yield new_risk(RiskCode.RUN_STOPPED_BY_MOVE, text, service=job, volume=volume.spec.name)
+
+
+def find_passed_over_replicas(staged: Staged) -> Iterator[Reason]:
+    """Find the volumes that start empty on their new home node, although another node has a replica."""
+    view = staged.view
+    for before, after in staged.updated(Volume):
+        name, home = before.spec.name, view.node(after.node_id)
+        if home is None or home.id == before.node_id or after.move:
+            continue
+        replicas = [copy.node_id for copy in before.copies]
+        has_data = home.id in replicas or name in home.description.volumes
+        hosts = ", ".join(view.hostname(id) for id in replicas if view.is_ready(id))
+        if hosts and not has_data:
+            text = f"{home.hostname_or_id} has no copy of {name}, but there is one on {hosts}"
+            yield new_risk(RiskCode.REPLICA_PASSED_OVER, text, volume=name, node=home.id)
+
+
+def find_cut_off_writers(staged: Staged) -> Iterator[Reason]:
+    """Find the unreachable nodes that lose a volume without knowing it."""
+    for before, after in staged.updated(Volume):
+        is_restored = after.move is not None and after.move != before.move and bool(after.move.snapshot)
+        leaves_home = is_restored or after.node_id != before.node_id
+        if leaves_home and (text := second_writer_warning(before, staged.view.nodes())):
+            yield new_risk(RiskCode.HOME_MAY_STILL_WRITE, text, volume=before.spec.name, node=before.node_id)
+
+
+def find_other_services_data(staged: Staged) -> Iterator[Reason]:
+    """Find the volumes that are restored with the named one, and have the data of services that do not write to it."""
+    for named, move in _list_started_moves(staged):
+        if not move.snapshot or move.group != named.id:
+            continue
+        for member in _list_restored_with(staged, named):
+            if others := ", ".join(sorted(_name_writers(staged, member) - _name_writers(staged, named))):
+                text = (
+                    f"this also takes the data of {others} in {display_name(member)} back, because services use "
+                    f"these volumes together; --only restores just {display_name(named)}"
+                )
+                yield new_risk(RiskCode.OTHER_DATA_RESTORED, text, volume=member.spec.name)
+
+
+def find_split_groups(staged: Staged) -> Iterator[Reason]:
+    """Find the copies that bring back the kept data of only one of the volumes that are written together."""
+    view = staged.view
+    for target, move in _list_started_moves(staged):
+        source = view.by_name(Volume, move.source)
+        if source is None or KEPT_OF not in source.spec.labels:
+            continue
+        with_kept_data = {kept.spec.labels.get(KEPT_OF) for kept in view.volumes()}
+        for member in filter(staged.tx.sees, restore_group(view, target)):
+            if member.id != target.id and member.spec.name in with_kept_data:
+                text = (
+                    f"{display_name(target)} is written together with {display_name(member)}, which this copy does "
+                    "not change. Keep their services stopped until both have data of the same time: "
+                    f"`pyswarm why {member.spec.name}` lists its kept volumes"
+                )
+                yield new_risk(RiskCode.GROUP_SPLIT, text, volume=target.spec.name, other=member.spec.name)
+
+
+def _list_started_moves(staged: Staged) -> list[tuple[Volume, VolumeMove]]:
+    """Return the moves, restores and copies that the change starts."""
+    started: list[tuple[Volume, VolumeMove]] = []
+    for before, after in staged.changed(Volume):
+        if after and after.move and (before is None or before.move != after.move):
+            started.append((after, after.move))
+    return started
+
+
+def _list_restored_with(staged: Staged, named: Volume) -> list[Volume]:
+    moves = _list_started_moves(staged)
+    return [volume for volume, move in moves if move.group == named.id and volume.id != named.id]
+
+
+def _name_writers(staged: Staged, volume: Volume) -> set[str]:
+    if volume.owner:
+        return {volume.owner.service}
+    source = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
+    return set(map(staged.tx.shown_name, writers(staged.view, source)))

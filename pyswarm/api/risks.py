@@ -1,0 +1,65 @@
+"""Messages with which a client learns the risks of its writes before it sends them."""
+
+from __future__ import annotations
+
+from pyswarm.api.control import (
+    CreateRequest,
+    DeployRequest,
+    RemoveRequest,
+    RemoveStackRequest,
+    UpdateRequest,
+)
+from pyswarm.api.releases import RollbackStackRequest
+from pyswarm.api.variables import ChangeVariablesRequest
+from pyswarm.message import Message, dataclass
+from pyswarm.objects import Reason
+
+Write = (
+    CreateRequest
+    | UpdateRequest
+    | RemoveRequest
+    | DeployRequest
+    | RemoveStackRequest
+    | RollbackStackRequest
+    | ChangeVariablesRequest
+)
+"""The requests that have `accepted_risks`."""
+
+_FIELDS = {
+    CreateRequest: "create",
+    UpdateRequest: "update",
+    RemoveRequest: "remove",
+    DeployRequest: "deploy",
+    RemoveStackRequest: "remove_stack",
+    RollbackStackRequest: "rollback_stack",
+    ChangeVariablesRequest: "change_variables",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WriteBox(Message):
+    """An envelope that holds exactly one request."""
+
+    create: CreateRequest | None = None
+    update: UpdateRequest | None = None
+    remove: RemoveRequest | None = None
+    deploy: DeployRequest | None = None
+    remove_stack: RemoveStackRequest | None = None
+    rollback_stack: RollbackStackRequest | None = None
+    change_variables: ChangeVariablesRequest | None = None
+
+    @classmethod
+    def of(cls, write: Write) -> WriteBox:
+        return cls(**{_FIELDS[type(write)]: write})  # pyright: ignore[reportArgumentType] - the table pairs them
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckRisksRequest(Message):
+    """Asks for the risks that these writes have together. Nothing changes. A write that would fail is left out."""
+
+    writes: tuple[WriteBox, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RisksResponse(Message):
+    risks: tuple[Reason, ...] = ()

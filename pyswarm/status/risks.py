@@ -1,0 +1,55 @@
+"""Creates and identifies risks: the reasons that a user should know before a change. Does no I/O.
+
+Only the leader's table finds them (`manager.changes.risks.table`)."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Collection, Iterable
+from enum import StrEnum
+
+from pyswarm.objects import Argument, Reason
+from pyswarm.status.codes import Code
+
+
+class RiskCode(StrEnum):
+    """The risks that are worded where they are found. Those in the sets below have a `Code`."""
+
+    OLD_PASSWORD_NEEDED = "old-password-needed"
+    DATA_HAS_OTHER_PASSWORD = "data-has-other-password"
+    DATA_LACKS_MIGRATION = "data-lacks-migration"
+    RUN_STOPPED_BY_MOVE = "run-stopped-by-move"
+    REPLICA_PASSED_OVER = "replica-passed-over"
+    HOME_MAY_STILL_WRITE = "home-may-still-write"
+    OTHER_DATA_RESTORED = "other-data-restored"
+    GROUP_SPLIT = "group-split"
+    LAST_NODE_DRAINED = "last-node-drained"
+    NODE_HAS_DATA = "node-has-data"
+    RUN_MAY_OVERLAP = "run-may-overlap"
+    SIGN_INS_END = "sign-ins-end"
+    PROVIDER_CALLBACK_CHANGES = "provider-callback-changes"
+    FROM_OLDER_LEADER = "from-older-leader"
+    """A warning that release 0.7.0 sends only as text."""
+
+
+ADDED_WRITERS = frozenset({Code.SECOND_WRITER, Code.NEW_SHARED_VOLUME})
+OPENINGS = frozenset({Code.DOMAIN_OPENED, Code.GUARD_LOWERED, Code.GUARD_BYPASSED})
+LEFT_DATA = frozenset({Code.DATA_LEFT_IN_VOLUME, Code.DATA_LEFT_ON_NODE, Code.DATA_LEFT_IN_TRASH})
+
+
+def new_risk(code: RiskCode, text: str, /, **subject: str) -> Reason:
+    """Create a risk. A user who accepts it accepts its code for this `subject`, and for no other."""
+    arguments = tuple(Argument(name=name, value=value) for name, value in sorted(subject.items()))
+    return Reason(code=code.value, arguments=arguments, text=text)
+
+
+def risk_id(risk: Reason) -> str:
+    """Return the name by which a request accepts the risk. It does not depend on the wording."""
+    identity = [risk.code, *([argument.name, argument.value] for argument in risk.arguments)]
+    return hashlib.sha256(json.dumps(identity).encode()).hexdigest()[:16]
+
+
+def select_questions(risks: Iterable[Reason], accepted: Collection[str] = ()) -> list[Reason]:
+    """Return the risks that still need the user's consent. A new shared volume needs none, since it has no data."""
+    return [risk for risk in risks if risk.code != Code.NEW_SHARED_VOLUME and risk_id(risk) not in accepted]

@@ -1,0 +1,15 @@
+"""Finds the risks of a change to a view's objects, and leaves the view as it is."""
+
+from manager.changes.risks import table
+from manager.changes.risks.staged import Staged
+from manager.planner import Transaction
+from manager.state import State
+from pyswarm.clock import RandomIds
+
+
+def risks_of(objects, change, now=0.0):
+    state = State(RandomIds())
+    state.load(list(objects), 1)
+    tx = Transaction(state, now)
+    change(tx)
+    return table.find(Staged(tx, factory=None))

@@ -1,0 +1,306 @@
+"""Which client tells which user about which risk: one table, played against the leader."""
+
+import asyncio
+import json
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from types import SimpleNamespace
+from typing import NamedTuple
+
+import pytest
+from aiohttp.test_utils import TestClient, TestServer
+
+from engine_api.app import application
+from engine_api.http.request import Backend
+from pyswarm import api
+from pyswarm.client import Client, update_request
+from pyswarm.clock import SystemClock
+from pyswarm.consent import Asking, Consent
+from pyswarm.errors import Unconfirmed, UnknownRequest
+from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.objects import Cluster, Grant, NodeState, Service, TaskState, TaskStatus, Volume
+from pyswarm.specs import with_replicas
+from pyswarm.status.risks import risk_id
+from pyswarm.transport.rpc import Peer
+from tests.unit.leader_parts import call
+from tests.unit.rest_client import Rest
+from tests.unit.stack_releases import NODES, agents, service, specs, write
+from tests.unit.web_client import web_client_over
+
+HOME = NODES[0]
+OTHER = replace(NODES[1], status=replace(NODES[1].status, state=NodeState.READY))
+
+
+def shop(data="data"):
+    """The stack `shop` guards /admin of a host whose other paths another team's `site` serves."""
+    private = {"host": "a.test", "path": "/admin", "allow": "192.0.2.1"}
+    services = {
+        "admin": service(**{"x-pyswarm": {"domains": [private]}}),
+        "db": service(volumes=[f"{data}:/db"], environment=["PASSWORD=${PASSWORD}"]),
+    }
+    backup = {"x-pyswarm": {"backup": {"to": "/backups", "every": "1d", "secret": "restic"}}}
+    secrets = {"restic": {"environment": "RESTIC"}}
+    return {"name": "shop", "services": services, "volumes": {"data": backup, "new": {}}, "secrets": secrets}
+
+
+def volume(manager):
+    return manager.objects(lambda view: view.by_name(Volume, "shop_data"))
+
+
+def run_job(manager, project):
+    job = service(volumes=["data:/db"], environment=["HANG=1"], deploy={"mode": "replicated-job"})
+    write(project, **shop() | {"services": shop()["services"] | {"dump": job}})
+    manager("stack", "deploy", "-d")
+    (task,) = manager.wait_for(lambda view: [t for t in view.tasks() if t.job_iteration is not None] or None)
+    manager.report(task, TaskStatus(state=TaskState.RUNNING))
+
+
+def change_password(manager, project):
+    made_at = SystemClock().now()
+    manager.note(volume(manager), backups=replace(volume(manager).backups, at=made_at))
+    manager("stack", "env", "set", "shop", "PASSWORD=second")
+    manager("stack", "deploy")
+    manager.played.answers["volume.backups"] = []
+
+
+def lose_home(manager, project):
+    manager.note(
+        HOME, status=replace(HOME.status, state=NodeState.DOWN), spec=replace(HOME.spec, role="worker")
+    )
+
+
+def pause_other(manager, project):
+    manager("node", "update", "--availability", "pause", OTHER.id)
+
+
+def rename_volume(manager, project):
+    write(project, **shop("new"))
+
+
+class Row(NamedTuple):
+    text: str
+    cli: str
+    web: tuple
+    docker: dict | None = None
+    """The fields of shop_db that a Docker client changes, if its API has a response with warnings for this."""
+    prepare: object = None
+    roles: tuple = ("admin", "operator")
+
+
+OPENED = "makes a.test/admin public"
+TO_OTHER = {"node": OTHER.id}
+ROWS = {
+    "second writer": Row(
+        "several tasks can write to volume shop_data",
+        "service scale -d shop_admin=2 shop_db=2",
+        ("POST", "/api/services/shop_db/scale", {"replicas": 2}),
+        docker={"Mode": {"Replicated": {"Replicas": 2}}},
+    ),
+    "guard's service removed": Row(
+        OPENED, "service rm shop_db shop_admin", ("DELETE", "/api/services/shop_admin")
+    ),
+    "guard's stack removed": Row(OPENED, "stack rm -d shop", ("DELETE", "/api/stacks/shop")),
+    "data left": Row(
+        "stays in volume shop_data",
+        "stack deploy -d",
+        ("POST", "/api/compose/deploy", {"stack": "shop", "files": {"compose.yml": json.dumps(shop("new"))}}),
+        docker={"TaskTemplate": {"ContainerSpec": {"Image": service()["image"]}}},
+        prepare=rename_volume,
+    ),
+    "password replaced": Row(
+        "may need the old value of PASSWORD",
+        "stack env set shop PASSWORD=second",
+        ("POST", "/api/stacks/shop/variables/PASSWORD", {"value": "second"}),
+    ),
+    "job stopped": Row(
+        "shop_dump is working on",
+        f"volume move -d shop_data {OTHER.id}",
+        ("POST", "/api/volumes/shop_data/move", TO_OTHER),
+        prepare=run_job,
+    ),
+    "older password restored": Row(
+        "was written with another value of PASSWORD",
+        "volume restore -d shop_data",
+        ("POST", "/api/volumes/shop_data/restore", {"node": HOME.id}),
+        prepare=change_password,
+    ),
+    "cut-off writer": Row(
+        "may still be writing to its own copy",
+        f"volume update --node {OTHER.id} shop_data",
+        ("POST", "/api/volumes/shop_data/fail-over", TO_OTHER),
+        prepare=lose_home,
+    ),
+    "last node drained": Row(
+        "no other node is available",
+        f"node update --availability drain {HOME.id}",
+        ("POST", f"/api/nodes/{HOME.id}/availability", {"availability": "drain"}),
+        prepare=pause_other,
+        roles=("admin",),
+    ),
+}
+
+
+@pytest.fixture
+def cluster(tmp_path_factory, project, monkeypatch):
+    """Returns a context manager for a cluster with both stacks, in which all clients then have the `role`."""
+    caller = SimpleNamespace(peer=Peer("admin"))
+    monkeypatch.setattr("tests.unit.cli_manager.identify_local", lambda _: caller.peer)
+    monkeypatch.setattr("cli.output.domains.WAIT", 0.0)
+
+    def set_up(manager, role, prepare):
+        manager("network", "create", "--driver", "overlay", "--ingress", "ingress")
+        pause_other(manager, project)
+        write(project, {"web": service(**{"x-pyswarm": {"domains": ["a.test"]}})}, name="site")
+        manager("stack", "deploy", "-d")
+        manager("stack", "env", "set", "shop", "PASSWORD=first", "RESTIC=RESTIC_PASSWORD=x")
+        write(project, **shop())
+        manager("stack", "deploy", "-q")
+        manager("node", "update", "--availability", "active", OTHER.id)
+        if prepare:
+            prepare(manager, project)
+        if role == "operator":
+            ann = api.SaveUserRequest(name="ann", grants=(Grant(role="operator", stack="shop"),), create=True)
+            caller.peer = Peer("user", call(manager, manager.control.save_user(ann, caller.peer)).id)
+
+    @asynccontextmanager
+    async def running(role="admin", prepare=None):
+        async with web_client_over(
+            tmp_path_factory.mktemp("m"), Cluster(id="c" * 25), HOME, OTHER, live=True
+        ) as ui:
+            with agents(ui.manager):
+                await asyncio.to_thread(set_up, ui.manager, role, prepare)
+            async with Client.local(ui.manager.run_dir / "pyswarm.sock") as client:
+                yield SimpleNamespace(ui=ui, manager=ui.manager, client=client)
+
+    return running
+
+
+def desired(manager):
+    """Return everything that a row may change."""
+    rest = manager.objects(lambda view: ([node.spec for node in view.nodes()], view.stack("shop").variables))
+    return specs(manager), volume(manager).node_id, volume(manager).move, rest
+
+
+async def run(world, row, *flags, **options):
+    return (await asyncio.to_thread(world.manager, *row.cli.split(), *flags, **options)).stderr
+
+
+async def in_terminal(world, row, monkeypatch):
+    terminal, before = SimpleNamespace(isatty=lambda: True), desired(world.manager)
+    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    assert row.text in await run(world, row, input="n\n", code=130)
+    assert desired(world.manager) == before
+    shown = await run(world, row, input="y\n")
+    assert shown.count("Are you sure") == 1
+    return shown
+
+
+async def with_older_leader(world, row, monkeypatch):
+    async def unknown(*_):
+        raise UnknownRequest
+
+    monkeypatch.setattr(Client, "check_risks", unknown)
+    monkeypatch.setattr("manager.changes.risks.table.require_accepted", lambda *_: None)
+    return await in_terminal(world, row, monkeypatch)
+
+
+async def with_yes(world, row, monkeypatch):
+    terminal = SimpleNamespace(isatty=lambda: True)
+    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    shown = await run(world, row, "--yes")
+    assert shown.count(row.text) == 1
+    return shown
+
+
+async def in_browser(world, row, monkeypatch):
+    (method, path, *body), before = row.web, desired(world.manager)
+    risks = (await world.ui(method, f"{path}?accepted=another", *body, status=409))["risks"]
+    assert desired(world.manager) == before
+    await world.ui(method, f"{path}?{'&'.join('accepted=' + risk['id'] for risk in risks)}", *body)
+    return str(risks)
+
+
+async def with_docker(world, row, monkeypatch):
+    config = NodeConfig(node_id=HOME.id, cluster_id="c" * 25, run_dir=str(world.manager.run_dir))
+    async with TestClient(TestServer(application(Backend(world.client, config, SystemClock())))) as http:
+        rest = Rest(world.manager, http)
+        found = await rest("GET", "/services/shop_db")
+        networks = {"Networks": found["Spec"]["TaskTemplate"]["Networks"]}
+        spec = found["Spec"] | row.docker
+        spec["TaskTemplate"] = spec["TaskTemplate"] | networks
+        answer = await rest("POST", f"/services/shop_db/update?version={found['Version']['Index']}", spec)
+    return str(answer["Warnings"])
+
+
+def list_cases():
+    for name, row in ROWS.items():
+        cases = [(with_yes, "admin"), (with_older_leader, "admin")]
+        clients = [in_terminal, in_browser, with_docker] if row.docker else [in_terminal, in_browser]
+        cases += [(client, role) for client in clients for role in row.roles]
+        for client, role in cases:
+            yield pytest.param(row, client, role, id=f"{name}-{client.__name__}-{role}")
+
+
+@pytest.mark.parametrize(("row", "client", "role"), list(list_cases()))
+async def test_the_user_learns_the_risk_and_can_make_the_change(cluster, monkeypatch, row, client, role):
+    async with cluster(role, row.prepare) as world:
+        before = desired(world.manager)
+        shown = await client(world, row, monkeypatch)
+        assert row.text in shown
+        assert "site_web" not in shown
+        assert desired(world.manager) != before
+
+
+async def test_only_a_request_with_a_list_is_stopped(cluster):
+    async with cluster() as world:
+        manager, before = world.manager, desired(world.manager)
+        removal = api.RemoveRequest(kind="service", ref="shop_admin")
+        with pytest.raises(Unconfirmed, match=OPENED):
+            call(manager, manager.control.remove(replace(removal, accepted_risks=()), Peer("admin")))
+        assert desired(manager) == before
+        (risk,) = call(manager, manager.control.remove(removal, Peer("admin"))).risks
+        assert OPENED in risk.text
+
+
+async def test_a_risk_that_arises_after_the_check_is_asked_about_before_the_change(cluster):
+    async with cluster() as world:
+        asked = []
+        asking = Asking(world.client.check_risks, lambda risks: asked.append((risks, desired(world.manager))))
+        client = world.client.with_consent(Consent(warn=pytest.fail, asking=asking))
+        db = await client.get(Service, "shop_db")
+        await client.expect([update_request(db, db.spec)])
+        before = desired(world.manager)
+        await client.update(db, with_replicas(db.spec, 2))
+        (((risk,), when_asked),) = asked
+        assert risk.argument("volume") == "shop_data"
+        assert when_asked == before
+        assert desired(world.manager) != before
+        assert risk_id(replace(risk, text="reworded")) == risk_id(risk)
+
+
+async def test_a_deploy_that_waits_for_pre_deploy_is_stopped_too(cluster):
+    async with cluster() as world:
+        db = specs(world.manager)["shop_db"]
+        migrated = replace(with_replicas(db, 2), pre_deploy=("migrate",))
+        with pytest.raises(Unconfirmed, match="several tasks"):
+            await world.client.deploy(
+                api.DeployRequest(stack="shop", services=(migrated,), accepted_risks=())
+            )
+
+
+async def test_an_operator_is_not_told_the_name_of_another_teams_job(cluster):
+    def run_foreign_job(manager, project):
+        command = (
+            "service create -d --name audit --mode replicated-job -e HANG=1 --mount src=shop_data,dst=/d"
+        )
+        manager(*command.split(), service()["image"])
+        (task,) = manager.wait_for(
+            lambda view: [t for t in view.tasks() if t.service_name == "audit"] or None
+        )
+        manager.report(task, TaskStatus(state=TaskState.RUNNING))
+
+    async with cluster("operator", run_foreign_job) as world:
+        move = api.UpdateRequest(kind="volume", id="shop_data", node=OTHER.id, move=True)
+        (risk,) = await world.client.check_risks([move])
+        assert "(hidden) is working on" in risk.text
+        assert "audit" not in repr(risk)
