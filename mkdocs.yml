@@ -98,6 +98,7 @@ nav:
           - reference/domains.md
           - reference/traefik-labels.md
           - reference/releases.md
+          - reference/risks.md
           - reference/volumes.md
           - reference/backups.md
           - reference/builds.md
@@ -155,3 +156,4 @@ nav:
           - adr/0190-history.md
           - adr/0200-sign-in.md
           - adr/0210-previews.md
+          - adr/0220-risks.md
