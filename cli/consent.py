@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
     from pyswarm.objects import Reason
 
-_ACCEPTS_ALL = "pyswarm.accepts_all_risks"
+_ACCEPTS_ALL = "accepts_all_risks"
 """The key in click's `Context.meta` under which `skips_question` stores its flag."""
 
 

@@ -34,8 +34,9 @@ from pyswarm.specs import Driver, Mount, ServiceSpec, with_container
 
 async def create(call: Call) -> web.Response:
     body = as_object(await call.body(), "body")
+    client, risks = call.collecting_warnings()
     id = await create_container(
-        call.client,
+        client,
         body,
         name=call.text("name"),
         node=call.backend.config.node_id,
@@ -43,7 +44,7 @@ async def create(call: Call) -> web.Response:
         on_volume=lambda name: publish(call, "volume", "create", name, {"driver": "local"}),
     )
     warnings = validation.warnings(as_object(body.get("HostConfig"), "HostConfig"))
-    return json_response({"Id": id, "Warnings": [*warnings, *call.warnings]}, 201)
+    return json_response({"Id": id, "Warnings": [*warnings, *risks]}, 201)
 
 
 async def create_container(

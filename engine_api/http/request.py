@@ -9,7 +9,7 @@ import json
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, cast
 
@@ -56,8 +56,6 @@ class Call:
 
     request: web.Request
     backend: Backend
-    warnings: list[str] = field(default_factory=list[str])
-    """The risks of the changes that `client` has made, for the responses that have `Warnings`."""
 
     @property
     def client(self) -> Client:
@@ -66,10 +64,16 @@ class Call:
         if CLIENT not in self.request:
             sender = caller(self.request)
             backend_client = self.backend.client
-            client = _client_for(backend_client, sender) if sender is not None else backend_client
-            consent = Consent(warn=lambda risks: self.warnings.extend(risk.text for risk in risks))
-            self.request[CLIENT] = client.with_consent(consent)
+            self.request[CLIENT] = (
+                _client_for(backend_client, sender) if sender is not None else backend_client
+            )
         return self.request[CLIENT]
+
+    def collecting_warnings(self) -> tuple[Client, list[str]]:
+        """Return a client, and a list that gets the risks of its changes, for a response that has `Warnings`."""
+        warnings: list[str] = []
+        consent = Consent(warn=lambda risks: warnings.extend(risk.text for risk in risks))
+        return self.client.with_consent(consent), warnings
 
     async def require(self, role: PersonRole, action: str, stack: str = "") -> None:
         """Raise PermissionDenied unless the caller has the role for the stack ("" for the whole cluster). Use this for

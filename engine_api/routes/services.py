@@ -89,8 +89,9 @@ async def create(call: Call) -> web.Response:
     spec = _with_auth(structs.service_spec(await call.body()), call.registry_auth())
     if not spec.name:
         spec = replace(spec, name=random_name(RandomIds()))
-    created = await call.client.create(spec)
-    return json_response({"ID": created.id, "Warnings": call.warnings or None}, 201)
+    client, warnings = call.collecting_warnings()
+    created = await client.create(spec)
+    return json_response({"ID": created.id, "Warnings": warnings or None}, 201)
 
 
 async def update(call: Call) -> web.Response:
@@ -98,16 +99,17 @@ async def update(call: Call) -> web.Response:
     service = _reject_standalone(await call.current(Service))
     rollback = as_choice(call.text("rollback"), "rollback", ("none", "previous"), "none")
     login = as_choice(call.text("registryAuthFrom"), "registryAuthFrom", ("spec", "previous-spec"), "spec")
+    client, warnings = call.collecting_warnings()
     if rollback == "previous":
-        await call.client.rollback(service)
-        return json_response({"Warnings": call.warnings or None})
+        await client.rollback(service)
+        return json_response({"Warnings": warnings or None})
     spec = structs.service_spec(await call.body(), service.spec)
     spec = _with_auth(replace(spec, name=spec.name or service.spec.name), call.registry_auth())
     same_image = spec.task.container.image == service.spec.task.container.image
-    await call.client.update(
+    await client.update(
         service, spec, resolve_image="never" if same_image else "always", previous_login=login != "spec"
     )
-    return json_response({"Warnings": call.warnings or None})
+    return json_response({"Warnings": warnings or None})
 
 
 def _with_auth(spec: ServiceSpec, auth: str) -> ServiceSpec:

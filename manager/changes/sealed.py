@@ -1,4 +1,4 @@
-"""Opens what a stack's records hold in sealed form: its variables, and the content of its revisions."""
+"""Handles what a stack's records hold in sealed form: its variables, and the content of its revisions."""
 
 from __future__ import annotations
 

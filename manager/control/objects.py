@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TypeVar
+from typing import Generic, TypeVar
 
 from manager import one_offs, query
 from manager.auth import reserved_hosts, reserved_secrets
@@ -53,6 +53,23 @@ from pyswarm.workloads import RUN, workload_of
 
 T = TypeVar("T")
 _CREATED: tuple[Kind, ...] = ("service", "network", "volume", "secret", "config")
+
+
+@dataclass
+class _Recorded(Generic[T]):
+    """A change to one object. If that is a service of a stack, a revision is added to the stack's history."""
+
+    authorized: Callable[[Transaction], T]
+    factory: ObjectFactory
+    risks: tuple[Reason, ...] = ()
+    """Set once the change has run. They are not in its result, which the controller replaces with the stored object."""
+
+    def __call__(self, tx: Transaction) -> T:
+        result = self.authorized(tx)
+        claim_bundles(tx)
+        edits.record_changes(tx, self.factory)
+        self.risks = tx.risks
+        return result
 
 
 @dataclass(frozen=True)
@@ -102,22 +119,8 @@ class ObjectService:
 
         return await self.controller.read_latest(found)
 
-    def _recorded(
-        self, peer: Peer, request: Write, mutation: Callable[[Transaction], T]
-    ) -> Callable[[Transaction], tuple[T, tuple[Reason, ...]]]:
-        """Wrap `mutation`, a change to one object, so that it is checked against the caller's permissions and recorded.
-
-        If it changes a service that belongs to a stack, a revision is added to that stack's history. The wrapped
-        change also returns its risks.
-        """
-
-        def recorded(tx: Transaction) -> tuple[T, tuple[Reason, ...]]:
-            result = self.permissions.authorized(peer, mutation, request.accepted_risks)(tx)
-            claim_bundles(tx)
-            edits.record_changes(tx, self.factory)
-            return result, tx.risks
-
-        return recorded
+    def _recorded(self, peer: Peer, request: Write, mutation: Callable[[Transaction], T]) -> _Recorded[T]:
+        return _Recorded(self.permissions.authorized(peer, mutation, request.accepted_risks), self.factory)
 
     async def create(self, request: CreateRequest, peer: Peer) -> ObjectBox:
         spec = request.spec
@@ -127,8 +130,8 @@ class ObjectService:
             spec = replace(spec, service=pinned[0])
         request = replace(request, spec=spec)
         mutation = self._recorded(peer, request, lambda tx: self.stage_create(tx, request, peer))
-        created, risks = await when_free(self.controller, self.clock, mutation)
-        return replace(box(created), risks=risks)
+        created = await when_free(self.controller, self.clock, mutation)
+        return replace(box(created), risks=mutation.risks)
 
     def stage_create(self, tx: Transaction, request: CreateRequest, peer: Peer) -> Object:
         spec, id = request.spec, _id_for(request.idempotency_key)
@@ -161,16 +164,15 @@ class ObjectService:
             spec = replace(spec, service=pinned[0])
         request = replace(request, spec=spec)
         mutation = self._recorded(peer, request, lambda tx: self.stage_update(tx, request, peer))
-        if request.rollback:
-            mutation = await self.inventory.guarded(mutation)
-        updated, risks = await self.controller.submit(mutation)
+        guarded = await self.inventory.guarded(mutation) if request.rollback else mutation
+        updated = await self.controller.submit(guarded)
         if isinstance(updated, Cluster):
             try:
                 self.manager.apply_autolock(await self.controller.read(cluster_of))
             except OSError as error:
                 if not updated.spec.autolock:  # otherwise the client must go on to fetch the new key
                     raise Fatal(f"updated, but the leader still needs its unlock key: {error}") from None
-        return replace(box(updated), risks=risks)
+        return replace(box(updated), risks=mutation.risks)
 
     def stage_update(self, tx: Transaction, request: UpdateRequest, peer: Peer) -> Object:
         access = self.permissions.access(tx.view, peer)
@@ -264,8 +266,8 @@ class ObjectService:
 
     async def remove(self, request: RemoveRequest, peer: Peer) -> RisksResponse:
         mutation = self._recorded(peer, request, lambda tx: self.stage_remove(tx, request))
-        _, risks = await self.controller.submit(mutation)
-        return RisksResponse(risks=risks)
+        await self.controller.submit(mutation)
+        return RisksResponse(risks=mutation.risks)
 
     def stage_remove(self, tx: Transaction, request: RemoveRequest) -> None:
         kind = query.kind_named(request.kind)

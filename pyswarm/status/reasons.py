@@ -8,7 +8,7 @@ To add a kind of reason, add a member to `Code` and its text to `pyswarm.status.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from pyswarm.objects import (

@@ -14,6 +14,7 @@ from compose.convert import StackSpecs
 from deployer.previews.conversion import _with_own_images
 from manager.auth.rbac import Access
 from manager.bundles.shares import OverShare, check_share
+from manager.changes.sealed import pack
 from manager.image_lookup import marked_as_built
 from manager.notifications.watcher import _report_deploys
 from manager.releases import content as contents
@@ -501,9 +502,11 @@ def test_a_rollback_to_an_older_releases_revision_protects_the_previews_again(ma
         write(project, {"web": service(environment=[f"V={version}"])}, name="blog", **top)
         manager("deploy")
 
-    pack = contents.pack
     with monkeypatch.context() as old:
-        old.setattr(contents, "pack", lambda factory, content: pack(factory, replace(content, previews=None)))
+        old.setattr(
+            "manager.releases.history.pack",
+            lambda factory, content: pack(factory, replace(content, previews=None)),
+        )
         deploy(1, allow=["192.0.2.0/24"])
     deploy(2)
     manager("stack", "rollback", "blog")

@@ -12,6 +12,8 @@ from manager import query
 from manager.changes import stacks
 from manager.changes.factory import ObjectFactory
 from manager.changes.nodes import volumes_held_by
+from manager.changes.risks.services import find_left_data
+from manager.changes.risks.staged import Staged
 from manager.changes.volume_copy import copy_volume
 from manager.dispatcher.records import report
 from manager.notifications import problems
@@ -62,7 +64,12 @@ class Shop(Stage):
         names = {m.source for spec in services for m in spec.task.container.mounts if m.type == "volume"}
         volumes = tuple(VolumeSpec(name=name, labels=SHOP) for name in sorted(names - {""}))
         request = DeployRequest(stack="shop", services=services, volumes=volumes, prune=True)
-        return list(self.apply(stacks.deploy, ObjectFactory(None, bytes, bytes), request).left_data)
+
+        def deploy(tx):
+            stacks.deploy(tx, ObjectFactory(None, bytes, bytes), request)
+            return list(find_left_data(Staged(tx, None, "shop")))
+
+        return self.apply(deploy)
 
     def copy(self, source, target):
         return self.apply(copy_volume, query.find(self.view, "volume", source), target, lambda _: True)
