@@ -14,6 +14,7 @@ from functools import partial
 from unittest.mock import patch
 
 from cli.app import App
+from cli.consent import with_consent
 from cli.main import run
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.sync_grpc import NotUnderstood
@@ -44,7 +45,7 @@ class _App(App):
         if synchronous:
             raise NotUnderstood("the command has to use the event loop")
         async with self._terminal.cluster.client(self._peer) as client:
-            yield client
+            yield with_consent(client)
 
 
 @dataclass
