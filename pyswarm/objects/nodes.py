@@ -96,6 +96,8 @@ class NodeDescription(Message):
     """The MTU of the interface that carries overlay traffic; 0 if unknown."""
     missing_controllers: tuple[str, ...] = ()
     """The cgroup controllers that the node lacks, by their cgroup v2 names. It ignores the limits that need them."""
+    reboot_required: bool = False
+    """Whether the machine asks for a reboot, with the file `/run/reboot-required`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

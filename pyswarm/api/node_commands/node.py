@@ -1,4 +1,4 @@
-"""Node commands for the node itself: diagnostics, settings and the reverse proxy's access log."""
+"""Node commands for the node itself: diagnostics, settings, reboots and the reverse proxy's access log."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import field
 from typing import Any, NotRequired, TypedDict
 
-from pyswarm.api.node_commands.request import NodeRequest, Struct
+from pyswarm.api.node_commands.request import NodeRequest, Nothing, Struct
 from pyswarm.message import dataclass
 
 
@@ -98,6 +98,20 @@ class ChangeSettings(NodeRequest[Settings]):
     verb = "node.settings"
     changes: Mapping[str, Any] = field(default_factory=dict[str, Any])
     """A subset of the fields of `Settings`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Reboot(NodeRequest[Nothing]):
+    """Begin a clean reboot of the machine. Raises Conflict if pyswarm would not start again by itself.
+
+    The shutdown can overtake the answer. The reboot is over when the node has another `NodeStatus.boot_id`."""
+
+    verb = "node.reboot"
+    boot_id: str = ""
+    """The `NodeStatus.boot_id` of the boot that is to end. In any other boot, the command does nothing, so it is safe
+    to repeat."""
+    dry: bool = False
+    """Only check whether the machine could be rebooted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
