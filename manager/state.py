@@ -38,7 +38,7 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
-from pyswarm.rules.tasks import slot_key
+from pyswarm.rules.tasks import live, slot_key
 from pyswarm.specs import VERSION_OF_LABEL, ClusterSpec, FileReference, TaskSpec, domain_secrets
 from pyswarm.stack_kinds import StackKind, classify_stack
 from pyswarm.stack_names import previewed_name, stack_of
@@ -141,6 +141,9 @@ class Tables:
         self.tasks_by_service = self._index(Task, lambda task: (task.service_id,))
         self.tasks_by_node = self._index(Task, lambda task: (task.node_id,) if task.node_id else ())
         self.tasks_by_slot = self._index(Task, lambda task: (slot_key(task),))
+        self.leaving_tasks = self._index(
+            Task, lambda t: (t.service_id,) if t.leaving_since and live(t) else ()
+        )
         self.tasks_by_network = self._index(Task, lambda task: [a.network_id for a in task.networks])
         self.tasks_by_file = self._index(Task, lambda task: _files(task.spec))
         self.services_by_network = self._index(Service, lambda s: [n.target for n in s.spec.task.networks])
@@ -319,6 +322,9 @@ class View:
 
     def tasks_of_node(self, node_id: str) -> list[Task]:
         return self._tables.tasks_by_node.get(node_id)
+
+    def has_leaving_tasks(self, service_id: str) -> bool:
+        return self._tables.leaving_tasks.has(service_id)
 
     def tasks_of_slot(self, task: Task) -> list[Task]:
         """Return all tasks, live or finished, that belong to the same slot (replica) as this task. See `slot_key`."""

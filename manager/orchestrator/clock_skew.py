@@ -116,6 +116,7 @@ def _task(task: Task, shift: _Shift) -> Task:
         task,
         status=status,
         failing_since=shift(task.failing_since),
+        leaving_since=shift(task.leaving_since),
         not_before=shift(task.not_before),
         window_start=shift(task.window_start),
     )

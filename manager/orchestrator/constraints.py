@@ -3,6 +3,8 @@
 An evicted task gets the desired state SHUTDOWN, and its service then creates a replacement. Tasks on a node that was
 removed, or has been down for a day, become ORPHANED: no further status is expected for them.
 
+A drained node's serving replicas are only marked here, and `drain` replaces them in turns.
+
 Each node is reconciled separately. When a service's constraints change, all nodes that have its tasks are checked."""
 
 from __future__ import annotations
@@ -11,7 +13,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
-from manager.orchestrator.drain import start_replacements
+from manager.orchestrator.drain import mark_leaving
 from manager.orchestrator.volume_migration import move_with_tasks
 from manager.scheduler.filters import same_for_placement
 from manager.scheduler.volume_affinity import Homes
@@ -56,7 +58,7 @@ class ConstraintEnforcer:
                 for id in _nodes_affected_by(view, before, after if isinstance(after, Volume) else None)
             ]
         if isinstance(after, Volume) and after.node_id:
-            return [("node", id) for id in _earlier_reader_nodes(view, after)]
+            return [("node", id) for id in (after.node_id, *_earlier_reader_nodes(view, after))]
         if isinstance(before, Task) and live(before) and not _live(after):
             return [("node", t.node_id) for t in view.tasks_of_slot(before) if _on_drained_node(view, t)]
         if isinstance(after, Task) and _newly_assigned(before, after):
@@ -79,19 +81,21 @@ class ConstraintEnforcer:
                 _orphan(plan, tasks, now, Code.NODE_REMOVED)
             elif node.status.state == NodeState.DOWN:
                 _evict_from_down_node(plan, key, node, tasks, now)
-            elif node.empties:
-                if node.status.state == NodeState.READY:  # drained, and not shutting down
-                    exempt = [t for t in tasks if not FOLLOWS_AVAILABILITY.holds(t)]
-                    _shut_down(plan, misplaced(view, node, exempt, now))
-                    tasks = [t for t in tasks if FOLLOWS_AVAILABILITY.holds(t)]
-                kept_running = start_replacements(plan, view, key, node, tasks, now)
-                kept_running |= move_with_tasks(
-                    plan, view, node, [t for t in tasks if t.id not in kept_running], now
-                )
-                _shut_down(plan, (t for t in tasks if live(t) and t.id not in kept_running))
             else:
-                _shut_down(plan, misplaced(view, node, tasks, now))
+                _evict_from_live_node(plan, view, node, mark_leaving(plan, view, node, tasks, now), now)
         return plan
+
+
+def _evict_from_live_node(plan: Plan, view: View, node: Node, tasks: list[Task], now: float) -> None:
+    if not node.empties:
+        _shut_down(plan, misplaced(view, node, tasks, now))
+        return
+    if node.status.state == NodeState.READY:  # drained, and not shutting down
+        exempt = [task for task in tasks if not FOLLOWS_AVAILABILITY.holds(task)]
+        _shut_down(plan, misplaced(view, node, exempt, now))
+        tasks = [task for task in tasks if FOLLOWS_AVAILABILITY.holds(task)]
+    kept_running = move_with_tasks(plan, view, node, tasks, now)
+    _shut_down(plan, (task for task in tasks if live(task) and task.id not in kept_running))
 
 
 def _constraints_changed(before: Service, after: Service) -> bool:

@@ -1,105 +1,214 @@
-"""Moves tasks to other nodes with zero downtime during a node drain.
+"""Moves a service's replicas off the nodes that they must leave, as a rolling update to the same spec.
 
-This applies to services with the update order `start-first`, which allows two tasks of one replica to run at the same
-time. The replacement task is started on another node first (marked with `rollout="moving"`), and the old task is
-stopped once the replacement runs (see `slots.settle`). The old task is stopped anyway if the replacement fits on no
-node, fails, or is not running in time. The tasks of other services are stopped immediately, as in
-Swarm."""
+`ConstraintEnforcer` marks such a replica with `Task.leaving_since`. `advance` then replaces it with the steps of
+`replacement`, by the `order`, `parallelism` and `delay` of the service's `update_config`. It differs from an update in
+three ways:
+
+- There is no other spec to return to, so it writes no `update_status`, and a failure neither pauses nor rolls back.
+- A replica that is down for any reason uses up a turn, as in a disruption budget.
+- The node must end up empty. A replica that fits on no other node is stopped in its turn, and all the rest are stopped
+  when none has moved for the `progress_deadline`.
+
+Replicas with volumes follow their data instead: see `volume_migration`."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import replace
 
-from manager.orchestrator.slots import ServiceContext, Slot, create, group, release, update_settings
-from manager.scheduler.volume_affinity import exclusive_volume
-from manager.state import Key, Plan, View
-from pyswarm.diagnosis.convergence.progress import DEADLINE
-from pyswarm.objects import Node, Service, Task, TaskState
-from pyswarm.rules.tasks import SELF_ENDED, age_order, live, running, slot_key
+from manager.orchestrator import replacement
+from manager.orchestrator.capacity import CapacityCheck
+from manager.orchestrator.slots import ROLLED_OUT, ServiceContext, Slot, settle, update_settings
+from manager.orchestrator.volume_users import local_volumes
+from manager.scheduler.volume_affinity import Homes
+from manager.state import Plan, View
+from pyswarm.objects import Node, NodeState, Service, Task, TaskState
+from pyswarm.rules import restarts
+from pyswarm.rules.tasks import SELF_ENDED, ended_at, fits_nowhere, live, running, running_since, updating
+from pyswarm.workloads import FOLLOWS_AVAILABILITY
 
-START_TIMEOUT = 60.0
-"""Seconds within which the task that replaces a drained node's task must reach RUNNING."""
-CHECK_PERIOD = 1.0
-"""Seconds between checks on replacement tasks that are starting."""
-
-
-def start_replacements(
-    plan: Plan, view: View, key: Key, node: Node, tasks: Iterable[Task], now: float
-) -> set[str]:
-    """Start replacements for those tasks of a drained node that can move without downtime (start-first). Returns the
-    ids of the old tasks, which keep running for now."""
-    kept_running: set[str] = set()
-    for task in sorted(tasks, key=age_order):
-        service = view.get(Service, task.service_id)
-        if service is None or not running(task) or not live(task) or not _allows_overlap(view, service):
-            continue
-        slot = group(view.tasks_in_slot(slot_key(task)))[slot_key(task)]
-        if _may_stay(slot, task, node, now - _start_timeout(service)):
-            kept_running.add(task.id)
-            if not _successors(slot, task, node):
-                _create_successor(plan, view, service, _as_drained(slot, node), now)
-    if kept_running:
-        plan.wake_at(key, now + CHECK_PERIOD)
-    return kept_running
+RETRY_DELAY = 10.0
+"""Seconds between a replacement's failure and the next attempt, while the old task serves."""
+CHECK_PERIOD = 5.0
+"""Seconds between checks for room, which no event announces."""
 
 
-def _allows_overlap(view: View, service: Service) -> bool:
-    """Return whether the service allows a task and its replacement to run at the same time (update order
-    `start-first`)."""
-    return (
-        service.spec.mode.kind == "replicated"
-        and update_settings(service).order == "start-first"
-        and not exclusive_volume(view, service)
-        and not service.pending_delete
-    )
+def must_leave(view: View, node: Node, task: Task) -> bool:
+    """Return whether the task is a serving replica that `advance` has to take off its node."""
+    service = view.get(Service, task.service_id)
+    if not node.empties or service is None or service.pending_delete:
+        return False
+    is_replica = service.spec.mode.kind == "replicated" and FOLLOWS_AVAILABILITY.holds(task)
+    is_serving = live(task) and running(task)
+    return is_replica and is_serving and _is_replaced(service, task) and not _has_volumes(view, task)
 
 
-def _successors(slot: Slot, task: Task, node: Node) -> list[Task]:
-    return [t for t in slot.live if t.id != task.id and t.node_id != node.id]
+def _has_volumes(view: View, task: Task) -> bool:
+    return bool(local_volumes(view, task) or Homes(view).of(task))
 
 
-def _start_timeout(service: Service) -> float:
-    """A service with a domain gets as long as in an update, so that a slow start loses no request."""
-    if not service.routes:
-        return START_TIMEOUT
-    return max(START_TIMEOUT, update_settings(service).progress_deadline or DEADLINE)
+def _is_replaced(service: Service, task: Task) -> bool:
+    """As in Swarm, a task with the restart condition `none` only stops, unless its updates start first."""
+    stopped = replace(task, status=replace(task.status, state=TaskState.SHUTDOWN))
+    return update_settings(service).order == "start-first" or restarts.should_restart(stopped, service)
 
 
-def _may_stay(slot: Slot, task: Task, node: Node, cutoff: float) -> bool:
-    """Replacement tasks that were created by the time `cutoff` have used up their timeout."""
-    successors = _successors(slot, task, node)
-    if successors:
-        return any(_still_starting(successor, cutoff) for successor in successors)
-    failed = (t for t in slot.tasks if t.rollout == "moving" and t.status.state in SELF_ENDED)
-    return all(t.meta.created_at <= cutoff for t in failed)
+def mark_leaving(plan: Plan, view: View, node: Node, tasks: Sequence[Task], now: float) -> list[Task]:
+    """Mark the node's tasks that `must_leave`, take back the marks that no longer hold, and return the other tasks."""
+    others: list[Task] = []
+    for task in tasks:
+        if must_leave(view, node, task):
+            if not task.leaving_since:
+                plan.put(replace(task, leaving_since=now))
+        elif task.leaving_since and live(task):
+            others.append(_call_off(plan, view, task))
+        else:
+            others.append(task)
+    return others
 
 
-def _still_starting(successor: Task, cutoff: float) -> bool:
-    """Return whether a replacement task is not running yet but may still start in time. Returns False if the scheduler
-    has found no node for it."""
-    lost = not successor.node_id and successor.status.err
-    return not running(successor) and not lost and successor.meta.created_at > cutoff
+def _call_off(plan: Plan, view: View, task: Task) -> Task:
+    for successor in view.tasks_of_slot(task):
+        if successor.rollout == "moving" and live(successor) and not running(successor):
+            plan.put(replace(successor, desired_state=TaskState.REMOVE))
+    staying = replace(task, leaving_since=0.0)
+    plan.put(staying)
+    return staying
 
 
-def _as_drained(slot: Slot, node: Node) -> Slot:
-    """Return a copy of the slot (one replica's tasks) as it will be once the drain of `node` has taken effect.
+def advance(context: ServiceContext, slots: Sequence[Slot]) -> None:
+    """Take the next steps for the service's leaving replicas. Call this after `update.advance`."""
+    leaving = [slot for slot in slots if _leaving_tasks(slot)]
+    if not leaving:
+        return
+    context.wake_at(context.service_key, context.now + CHECK_PERIOD)
+    capacity, progressed_at = CapacityCheck(context), _last_progress(slots)
+    stops = count_allowed_stops(context, slots)
+    waiting: list[Slot] = []
+    for slot in leaving:
+        successor = _successor(slot)
+        if _is_overdue(context, slot, progressed_at):
+            _give_up(context, slot)
+        elif _has_no_room(capacity, slot, successor):
+            if stops > 0:  # it takes no turn, since no replacement will start that others could wait for
+                _give_up(context, slot)
+        elif successor is None:
+            waiting.append(slot)
+        elif running(successor) and context.canary is not None:  # otherwise `settle` stops the old task
+            _stop(context, slot)
+        elif stops > 0 and _is_ours(context, successor) and replacement.is_ready(context, slot, successor):
+            replacement.stop_for(context, slot, successor, _leaving_tasks(slot))
+            stops -= 1
+    _begin_next(context, slots, waiting)
 
-    The drain is about to stop the tasks that are still starting on `node`, so the copy gives them the desired state
-    SHUTDOWN. The caller plans the replacement task from this copy, which makes the replacement wait until they have
-    stopped.
-    """
-    tasks = [
-        replace(t, desired_state=TaskState.SHUTDOWN)
-        if live(t) and t.node_id == node.id and not running(t)
-        else t
-        for t in slot.tasks
-    ]
-    return replace(slot, tasks=tasks)
+
+def count_allowed_stops(context: ServiceContext, slots: Sequence[Slot]) -> int:
+    """Return how many of the service's running replicas may be stopped now."""
+    unavailable = sum(_is_down(slot) or _is_in_delay(context, slot) for slot in slots)
+    return replacement.count_turns(update_settings(context.service), len(slots), unavailable)
 
 
-def _create_successor(plan: Plan, view: View, service: Service, slot: Slot, now: float) -> None:
-    context = ServiceContext(view, service, now)
-    create(context, slot, "moving")
-    release(context, slot)
-    context.write_to(plan)
+def patience(service: Service) -> float:
+    """Return the seconds without progress after which a drain stops waiting. Unlike an update, it always does."""
+    return update_settings(service).progress_deadline or replacement.PROGRESS_DEADLINE
+
+
+def _begin_next(context: ServiceContext, slots: Sequence[Slot], waiting: Sequence[Slot]) -> None:
+    """Create the replacements whose turn has come."""
+    in_flight = sum(_is_in_flight(context, slot) for slot in slots)
+    turns = replacement.count_turns(update_settings(context.service), len(slots), in_flight)
+    if _is_updating(context) or context.waiting_for:
+        turns = 0
+    due = [slot for slot in waiting if not _has_just_failed(context, slot)]
+    for position, slot in enumerate(due[: replacement.MAX_REPLACED]):
+        if position < turns or _is_shutting_down(context, slot):
+            replacement.begin(context, slot, context.moves_start_first, "moving")
+
+
+def _leaving_tasks(slot: Slot) -> list[Task]:
+    return [task for task in slot.live if task.leaving_since]
+
+
+def _successor(slot: Slot) -> Task | None:
+    return next((task for task in reversed(slot.live) if not task.leaving_since), None)
+
+
+def _has_no_room(capacity: CapacityCheck, slot: Slot, successor: Task | None) -> bool:
+    if successor is None:
+        return capacity.reason_while_running(slot) is not None
+    if not fits_nowhere(successor):
+        return False
+    lacks_address = successor.status.state == TaskState.NEW
+    # The check ignores tasks that are stopping, so the successor waits for their resources.
+    return lacks_address or capacity.reason_while_running(slot) is not None
+
+
+def _is_updating(context: ServiceContext) -> bool:
+    """An update replaces the replicas itself, and has the turns. A canary phase replaces none, and may last."""
+    return updating(context.service) and context.canary is None
+
+
+def _is_ours(context: ServiceContext, successor: Task) -> bool:
+    return successor.rollout == "moving" or not _is_updating(context)
+
+
+def _is_in_flight(context: ServiceContext, slot: Slot) -> bool:
+    if _leaving_tasks(slot):
+        return _successor(slot) is not None or _has_just_failed(context, slot)
+    # Starting first takes no replica away, so one that is down need not hold that up.
+    return _is_in_delay(context, slot) or (_is_down(slot) and not context.moves_start_first)
+
+
+def _is_down(slot: Slot) -> bool:
+    """Return whether the replica does not run, but is expected to."""
+    return not slot.runs and any(not fits_nowhere(task) for task in slot.live)
+
+
+def _is_in_delay(context: ServiceContext, slot: Slot) -> bool:
+    moved_at = max((running_since(task) for task in slot.live if task.rollout == "moving"), default=0.0)
+    return bool(moved_at) and _is_before(context, moved_at + update_settings(context.service).delay)
+
+
+def _has_just_failed(context: ServiceContext, slot: Slot) -> bool:
+    last = slot.tasks[-1]
+    return last.status.state in SELF_ENDED and _is_before(context, ended_at(last) + RETRY_DELAY)
+
+
+def _is_shutting_down(context: ServiceContext, slot: Slot) -> bool:
+    """A machine that shuts down stops its containers without waiting for their turns."""
+    nodes = (context.view.node(task.node_id) for task in _leaving_tasks(slot))
+    return any(node and node.status.state == NodeState.DISCONNECTED for node in nodes)
+
+
+def _last_progress(slots: Sequence[Slot]) -> float:
+    """Return when a planned replacement last began to run. Restarts do not count, or a crash loop would be progress."""
+    planned = (task for slot in slots for task in slot.tasks if task.rollout in ("moving", *ROLLED_OUT))
+    return max(map(running_since, planned), default=0.0)
+
+
+def _is_overdue(context: ServiceContext, slot: Slot, progressed_at: float) -> bool:
+    marked_at = min(task.leaving_since for task in _leaving_tasks(slot))
+    since = max(marked_at, progressed_at + update_settings(context.service).delay)
+    return not _is_before(context, since + patience(context.service))
+
+
+def _is_before(context: ServiceContext, moment: float) -> bool:
+    """Return whether the moment is still to come, and if so, have the service reconciled then."""
+    if context.now < moment:
+        context.wake_at(context.service_key, moment)
+    return context.now < moment
+
+
+def _give_up(context: ServiceContext, slot: Slot) -> None:
+    """Stop the replica without a replacement, if its node has to become empty."""
+    nodes = (context.view.node(task.node_id) for task in _leaving_tasks(slot))
+    if any(node is None or node.empties for node in nodes):
+        _stop(context, slot)
+
+
+def _stop(context: ServiceContext, slot: Slot) -> None:
+    if (successor := _successor(slot)) and successor.desired_state == TaskState.READY:
+        replacement.stop_for(context, slot, successor, _leaving_tasks(slot))
+    for task in _leaving_tasks(slot):
+        context.set_desired_state(slot, task, TaskState.SHUTDOWN)
+    settle(context, slot)

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from manager.orchestrator import update
+from manager.orchestrator import drain, update
 from manager.orchestrator.scale_down import slots_to_remove
 from manager.orchestrator.slots import ServiceContext, Slot, fill, group, settle
 from manager.orchestrator.tasks import has_only_replica
@@ -17,7 +17,7 @@ transactions bounded."""
 
 
 def reconcile(context: ServiceContext) -> None:
-    """Add or remove slots to match the replica count, reconcile each slot's tasks, and advance any update."""
+    """Add or remove slots to match the replica count, reconcile each slot's tasks, and advance any update or drain."""
     every = group(context.view.tasks_of_service(context.service.id))
     slots = {key: slot for key, slot in every.items() if slot.tasks}
     excess = len(slots) - context.service.replicas
@@ -33,6 +33,7 @@ def reconcile(context: ServiceContext) -> None:
     for slot in new_slots(context, every, -excess):
         fill(context, slot)
     update.advance(context, list(slots.values()))
+    drain.advance(context, list(slots.values()))
 
 
 def _update_only_replica(context: ServiceContext, slot: Slot) -> None:

@@ -148,12 +148,13 @@ def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
     if service is None or service.pending_delete:
         ended = before is not None and holds_resources(before) and not (after and holds_resources(after))
         return _successors(view, task.service_id) if ended and task.spec.container.mounts else []
+    is_rolling = updating(service) or view.has_leaving_tasks(service.id)
     if before is not None and after is not None and not _moved(before, after):
-        return [("service", service.id)] if updating(service) and _became_unschedulable(before, after) else []
+        return [("service", service.id)] if is_rolling and _became_unschedulable(before, after) else []
     keys = _dependents(view, service)
     # A task was deleted without having been marked for removal, and left its slot empty.
     slot_emptied = after is None and task.desired_state != TaskState.REMOVE and not view.tasks_of_slot(task)
-    if updating(service) or held_up(service) or is_job(service) or slot_emptied:
+    if is_rolling or held_up(service) or is_job(service) or slot_emptied:
         keys.append(("service", service.id))
     elif before is not None:
         keys.append(("slot", slot_key(task)))
@@ -164,6 +165,7 @@ def _moved(before: Task, after: Task) -> bool:
     return (
         before.status.state != after.status.state
         or before.desired_state != after.desired_state
+        or before.leaving_since != after.leaving_since
         or before.status.health != after.status.health
         or before.status.preflight != after.status.preflight
         or before.status.written_volumes != after.status.written_volumes

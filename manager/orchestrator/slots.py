@@ -136,6 +136,11 @@ class ServiceContext:
         ) and not self.exclusive_volume
 
     @property
+    def moves_start_first(self) -> bool:
+        """Like `starts_first`, for a drain. It follows `update_config` after a rollback too."""
+        return update_settings(self.service).order == "start-first" and not self.exclusive_volume
+
+    @property
     def canary(self) -> Canary | None:
         """The service's canary settings while its update is in the canary phase, otherwise None."""
         return canary.current(self.service)
@@ -418,7 +423,7 @@ def release(context: ServiceContext, slot: Slot) -> None:
             continue
         start = max(task.not_before, _stop_deadline(context, slot, task))
         if start <= context.now and not context.waiting_for and blocked_by(context, slot, task):
-            start = _NEVER  # `update` stops the old task once this one is prepared
+            start = _NEVER  # `update` or `drain` stops the old task once this one is prepared
         if start > context.now:
             if start < _NEVER:
                 context.wake_at(("slot", slot.key), start)
@@ -484,8 +489,10 @@ def _follow_shared_volumes(context: ServiceContext, slot: Slot) -> None:
 
 
 def blocked_by(context: ServiceContext, slot: Slot, task: Task) -> list[Task]:
-    """Return the outdated running tasks that a stop-first update has to stop before `task` may start."""
-    if context.starts_first or task.rollout == "moving" or not context.clean(task):
+    """Return the running tasks that a stop-first update or drain has to stop before `task` may start."""
+    if task.rollout == "moving":
+        return [] if context.moves_start_first else [old for old in slot.live if old.leaving_since]
+    if context.starts_first or not context.clean(task):
         return []
     return [old for old in slot.live if running(old) and not context.clean(old)]
 

@@ -36,7 +36,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from enum import Enum, auto
 
-from manager.orchestrator import preflight
+from manager.orchestrator import preflight, replacement
 from manager.orchestrator.autoscale import carried_status
 from manager.orchestrator.capacity import CapacityCheck
 from manager.orchestrator.slots import (
@@ -44,13 +44,10 @@ from manager.orchestrator.slots import (
     ServiceContext,
     Slot,
     blocked_by,
-    create,
-    create_successor,
     failed_rollout,
     is_failed_attempt,
     monitor_period,
     probation_end,
-    release,
     rollout_config,
 )
 from manager.routing.previews import read_routed_specs
@@ -87,11 +84,7 @@ from pyswarm.status.reasons import (
     with_update_reason,
 )
 from pyswarm.validation.constraints import takes_new_tasks
-from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
-PROGRESS_DEADLINE = 600.0
-MAX_REPLACED = 125
-"""The most tasks of a service that one pass of the control loop replaces. The rest follow in the next."""
 MAX_SKIPPED_SLOTS = 100
 """The maximum number of slots (replicas) that an update skips in one pass because their new task fits on no node.
 Checking all of them would slow down a large cluster."""
@@ -285,7 +278,7 @@ def _can_resume(
     all_running = True
     for slot in all_slots:
         if task := _in_flight(context, slot, status):
-            if _ready_to_switch(context, slot, task):
+            if replacement.is_ready(context, slot, task):
                 return True
             all_running &= running(task)
     if not all_running:
@@ -446,7 +439,7 @@ def _drained_at(context: ServiceContext, slots: Sequence[Slot], late: Sequence[T
 def _deadline(context: ServiceContext) -> float:
     """Return the seconds without progress after which the update fails; 0 means never."""
     configured = rollout_config(context.service).progress_deadline
-    return PROGRESS_DEADLINE if configured is None else configured
+    return replacement.PROGRESS_DEADLINE if configured is None else configured
 
 
 def _past_deadline(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> bool:
@@ -542,8 +535,7 @@ def _start_next(
 ) -> Reason | None:
     """Replace the tasks of the next slots (replicas), up to the update's parallelism. If no task could be replaced,
     return the reason."""
-    parallelism = rollout_config(context.service).parallelism
-    free_slots = len(todo) if parallelism == 0 else max(0, parallelism - in_flight)
+    free_slots = replacement.count_turns(rollout_config(context.service), len(todo), in_flight)
     if free_slots >= len(todo) and any(slot.runs for slot in todo) and _on_probation(context, slots):
         free_slots = len(todo) - 1
     _record_exclusive_volume(context)
@@ -553,13 +545,13 @@ def _start_next(
     for slot in _unschedulable_last(ordered, capacity) if start_first else ordered:
         if started == free_slots:
             break
-        if started == MAX_REPLACED:
+        if started == replacement.MAX_REPLACED:
             context.wake_at(context.service_key, context.now)
             break
         if found := _obstacle(context, capacity, slot, start_first):
             obstacle = obstacle or found
             continue
-        _replace(context, slot, start_first)
+        replacement.begin(context, slot, start_first)
         started += 1
     _record_obstacle(context, obstacle)
     return None if started else obstacle
@@ -623,37 +615,6 @@ def _most_broken_first(slot: Slot) -> tuple[bool, int, str]:
     return slot.runs, slot.number, slot.key
 
 
-def _replace(context: ServiceContext, slot: Slot, start_first: bool) -> None:
-    """Add a task of the current spec to the slot (replica), and stop the slot's old tasks.
-
-    A running old task is not stopped yet in two cases: the update is start-first, or the new task can be prepared
-    before the old one stops.
-    """
-    if not slot.live:
-        new = create_successor(context, slot)
-        context.put(slot, replace(new, rollout="filling", not_before=0.0))
-    else:
-        new = create(context, slot, "replacing" if slot.runs else "filling")
-        keep_running = start_first or _prepares_early(context)
-        for task in slot.live:
-            if task.id != new.id and not (keep_running and running(task)):
-                context.set_desired_state(slot, task, TaskState.SHUTDOWN)
-    release(context, slot)
-
-
-def _prepares_early(context: ServiceContext) -> bool:
-    """Return whether a new task can be prepared while the old one runs. That is impossible if both use the same
-    writable layer, as happens when a standalone container is restarted."""
-    return not KEEPS_WRITABLE_LAYER.holds(context.service.spec)
-
-
-def _ready_to_switch(context: ServiceContext, slot: Slot, task: Task) -> bool:
-    """Return whether the new task is ready to start, and only waits for the slot's old task to stop."""
-    prepared = task.desired_state == task.status.state == TaskState.READY
-    due = task.not_before <= context.now and not context.waiting_for
-    return prepared and due and bool(blocked_by(context, slot, task))
-
-
 def _irreplaceable(context: ServiceContext, slot: Slot, task: Task) -> bool:
     """Return whether there would be no node for a retry if the update's new task `task` failed.
 
@@ -674,8 +635,8 @@ def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
     reports that it is waiting for a node.
     """
     for slot in slots:
-        task = next((each for each in slot.live if _ready_to_switch(context, slot, each)), None)
-        if task is None:
+        task = next((each for each in slot.live if replacement.is_ready(context, slot, each)), None)
+        if task is None or task.rollout == "moving":  # a drain has turns of its own
             continue
         if _irreplaceable(context, slot, task):
             context.set_desired_state(slot, task, TaskState.SHUTDOWN)
@@ -685,11 +646,7 @@ def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
 
 def _stop_for(context: ServiceContext, slot: Slot, successor: Task, old: Sequence[Task]) -> None:
     _record_exclusive_volume(context)  # an anonymous volume may have been written since the update began
-    for task in old:
-        context.set_desired_state(slot, task, TaskState.SHUTDOWN)
-    # The old task's stop timeout starts now, however long the successor has been waiting.
-    context.put(slot, replace(successor, not_before=max(successor.not_before, context.now)))
-    release(context, slot)
+    replacement.stop_for(context, slot, successor, old)
 
 
 def _record_exclusive_volume(context: ServiceContext) -> None:

@@ -208,6 +208,8 @@ class Task(Message):
     """The routes that led to the task when it was last up to date. It keeps their ports and protocols."""
     only_replica: bool = False
     """Whether its service has one replica now. Set only where `workloads.OUTLIVES_SLOW_CHECKS` holds."""
+    leaving_since: float = 0.0
+    """Since when the task has to leave its node. It serves until its turn comes: see `manager.orchestrator.drain`."""
 
     @property
     def short_id(self) -> str:

@@ -28,6 +28,9 @@ from pyswarm.specs import Mount, PortConfig, UpdateConfig
 STOP_TIMEOUT = 60.0
 """The seconds after which a replacement may start although its predecessor has not been reported as stopped."""
 
+DRAIN_DEADLINE = 600.0
+"""The seconds without progress after which a drain stops waiting, unless the service has a `progress_deadline`."""
+
 MOVED_LABEL = "moved"
 """A volume label: the node that a user last assigned it to (empty for any node), then `@` and the time."""
 
@@ -215,7 +218,8 @@ def check_step(
             require(
                 not any(wanted(t) for t in tasks), f"tasks of the missing service {service_id} are wanted"
             )
-    _check_no_tasks_on_unusable_nodes(after)
+    _check_no_tasks_on_unusable_nodes(after, now)
+    _check_drains(before, after, changed, now)
     _check_unique_allocations(after)
     _check_updates(before, after, changed)
     _check_no_stop_without_successor(before, after, changed)
@@ -487,7 +491,7 @@ def _completed_though_replaced(task: Task) -> bool:
     return task.job_iteration is not None and task.status.state == TaskState.COMPLETE and not wanted(task)
 
 
-def _check_no_tasks_on_unusable_nodes(world: World) -> None:
+def _check_no_tasks_on_unusable_nodes(world: World, now: float) -> None:
     for task in world.tasks.values():
         if not live(task) or not task.node_id or not task.service_id:
             continue
@@ -495,7 +499,7 @@ def _check_no_tasks_on_unusable_nodes(world: World) -> None:
         require(node is not None, "wanted on a node that is gone: {}", task)
         assert node is not None
         if task.status.state >= TaskState.ASSIGNED:
-            drained = node.spec.availability == "drain" and not _moves_away(task, world)
+            drained = node.spec.availability == "drain" and not _waits_for_turn(task, world, now)
             drained = drained and not _waits_for_copy(task, world)
             require(not drained, "wanted on a drained node: {}", task)
             require(node.status.state != NodeState.DOWN, "wanted on a node that is down: {}", task)
@@ -507,12 +511,68 @@ def _waits_for_copy(task: Task, world: World) -> bool:
     return any(v.spec.name in names and v.move is not None for v in world.volumes.values())
 
 
-def _moves_away(task: Task, world: World) -> bool:
-    """Whether a start-first service's task stays until its successor elsewhere runs."""
+def _waits_for_turn(task: Task, world: World, now: float) -> bool:
+    """Whether a serving replica stays until it is replaced, which it may do only until the drain's deadline."""
     service = world.services.get(task.service_id)
-    order = _or_defaults(service.spec.update).order if service is not None else ""
-    siblings = (t for t in world.tasks.values() if slot_of(t) == slot_of(task) and t.id != task.id)
-    return order == "start-first" and any(live(t) and t.node_id != task.node_id for t in siblings)
+    if service is None or not (task.leaving_since and running(task)):
+        return False
+    started = (
+        t.meta.updated_at for t in world.by_service()[service.id] if t.rollout and t.status.running_since
+    )
+    config = _or_defaults(service.spec.update)
+    progressed_at = max(task.leaving_since, max(started, default=0.0) + config.delay)
+    return now <= progressed_at + (config.progress_deadline or DRAIN_DEADLINE) + STOP_TIMEOUT
+
+
+def _check_drains(
+    before: World, after: World, changed: Mapping[str, tuple[Object | None, Object | None]], now: float
+) -> None:
+    """While there is room, and until its deadline, a drain never takes a service below what its `update_config` allows.
+    `_check_updates` says the same of updates."""
+    for old, new in changed.values():
+        if not (
+            isinstance(old, Task) and isinstance(new, Task) and _is_stopped_by_drain(old, new, before, after)
+        ):
+            continue
+        service, siblings = after.services[new.service_id], after.by_service()[new.service_id]
+        config = _or_defaults(service.spec.update)
+        serving = {slot_of(t) for t in siblings if live(t) and running(t)}
+        is_overdue = old.leaving_since and now >= old.leaving_since + (
+            config.progress_deadline or DRAIN_DEADLINE
+        )
+        if slot_of(new) in serving or is_overdue or not _nodes_with_room(service, old, before, after):
+            continue
+        successors = [t for t in siblings if live(t) and slot_of(t) == slot_of(new)]
+        require(
+            any(t.status.state >= TaskState.READY for t in successors),
+            "a drain stopped {} before its successor was prepared",
+            old,
+        )
+        if any(t.rollout != "moving" for t in successors):
+            continue  # a step of an update or a rollback, which has its own settings
+        require(config.order != "start-first", "a drain stopped {} first, against its order", old)
+        down = {
+            slot_of(t) for t in siblings if live(t) and t.id in before.tasks and before.tasks[t.id].node_id
+        } - serving
+        require(
+            not config.parallelism or len(down) <= config.parallelism,
+            f"a drain left {len(down)} replicas of {service.spec.name} down, and {config.parallelism} may be",
+        )
+
+
+def _is_stopped_by_drain(old: Task, new: Task, before: World, after: World) -> bool:
+    """Whether this commit tells a drained node's serving replica without volumes to stop, and a replacement is due."""
+    service, node = after.services.get(new.service_id), after.nodes.get(new.node_id)
+    if service is None or node is None or service.id not in before.services:
+        return False
+    is_stopped = live(old) and running(new) and running(old) and new.desired_state == TaskState.SHUTDOWN
+    is_drained = node.spec.availability == "drain" and node.status.state == NodeState.READY
+    spec = service.spec
+    is_replaced = (
+        spec.mode.kind == "replicated" and not spec.stopped and spec.task.restart.condition != "none"
+    )
+    has_volumes = _volume_names(new) or _has_exclusive_volume(service, after)
+    return is_stopped and is_drained and is_replaced and not (has_volumes or new.held)
 
 
 def _check_unique_allocations(world: World) -> None:

@@ -19,10 +19,12 @@ from manager.orchestrator import (
     capacity,
     constraints,
     cron,
+    drain,
     global_,
     jobs_state,
     preflight,
     reaper,
+    replacement,
     replicated,
     services,
     slots,
@@ -104,9 +106,9 @@ def _keep_slot_as_history(context: slots.ServiceContext, slot: slots.Slot) -> No
         context.set_desired_state(slot, task, TaskState.SHUTDOWN)
 
 
-def _replace_at_once(context: slots.ServiceContext, slot: slots.Slot, start_first: bool) -> None:
+def _replace_at_once(context: slots.ServiceContext, slot: slots.Slot, start_first: bool, rollout="") -> None:
     """Replace a task as a start-first update would, but without keeping the old task."""
-    del start_first
+    del start_first, rollout
     new = slots.create(context, slot)
     for task in slot.live:
         if task.id != new.id:
@@ -160,20 +162,23 @@ MUTANTS: dict[str, Bug] = {
     "a successor does not wait for its predecessor to stop": _set(slots, "_stop_deadline", _always(0.0)),
     "timers are lost": _set(slots.ServiceContext, "wake_at", _always(None)),
     "tasks stay on nodes that are down": _set(constraints, "_evict_from_down_node", _always([])),
+    "a drain stops all replicas together": _set(drain, "must_leave", _always(False)),
+    "a drain ignores the replicas that are down": _set(drain, "_is_down", _always(False)),
+    "a drain has no deadline": _set(drain, "_is_overdue", _always(False)),
     "tasks stay on drained nodes": _set(constraints, "_shut_down", _always([])),
     "scaling down shuts down, but does not remove": _set(
         slots.ServiceContext, "remove", _keep_slot_as_history
     ),
     "slot numbers in use are given again": _set(replicated, "new_slots", _remove_too_many),
     "an update ignores its parallelism": _set(update, "_in_flight", _always(None)),
-    "start-first stops the old task at once": _set(update, "_replace", _replace_at_once),
+    "start-first stops the old task at once": _set(replacement, "begin", _replace_at_once),
     "start-first falls back to stop-first for a shared volume": _set(slots, "exclusive_volume", _any_volume),
     "start-first falls back to stop-first although a node has room": _both(
         _set(update, "_unplaced_successor", _starting_successor),
         _set(update, "CapacityCheck", _NoRoomForTwo),
     ),
     "stop-first stops the old task before the new one has its image": _set(
-        update, "_prepares_early", _always(False)
+        replacement, "_prepares_early", _always(False)
     ),
     "an update makes room before the new task has its image": _set(preflight, "passed", _always(True)),
     "an update does not see its failures": _both(

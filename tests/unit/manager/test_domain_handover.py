@@ -10,9 +10,8 @@ from cli.output import domains as output
 from manager.certificates import status
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.notifications import problems
-from manager.orchestrator import drain
 from manager.orchestrator.handover import HandoverReconciler
-from manager.state import Plan
+from manager.orchestrator.slots import ServiceContext
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import (
     Cluster,
@@ -278,10 +277,8 @@ def test_a_drain_during_a_move_keeps_the_serving_task():
     cell.rounds.put(
         replace(web, spec=routed(web.spec), previous_spec=previous, outgoing_routes=web.spec.domains)
     )
-    view, tasks = cell.rounds.view, cell.rounds.tasks(web)
-    assert drain.start_replacements(Plan(), view, ("node", "a"), view.node("a"), tasks, rounds.NOW) == {
-        tasks[0].id
-    }
+    view = cell.rounds.view
+    assert ServiceContext(view, view.service_named("web"), rounds.NOW).moves_start_first
 
 
 @pytest.mark.parametrize("option", [{}, {"protocol": "https"}, {"rate_limit": "1/s"}])
