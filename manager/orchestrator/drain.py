@@ -122,7 +122,7 @@ def _begin_next(context: ServiceContext, slots: Sequence[Slot], waiting: Sequenc
     due = [slot for slot in waiting if not _has_just_failed(context, slot)]
     for position, slot in enumerate(due[: replacement.MAX_REPLACED]):
         if position < turns or _is_shutting_down(context, slot):
-            replacement.begin(context, slot, context.moves_start_first, "moving")
+            replacement.begin_move(context, slot)
 
 
 def _leaving_tasks(slot: Slot) -> list[Task]:

@@ -1,13 +1,13 @@
 """The steps that replace one replica's task by plan. Rolling updates (`update`) and drains (`drain`) both take them.
 
-`begin` creates the new task, which is placed and prepared while the old one serves. With start-first it then starts,
-and `slots.settle` stops the old task once the new one runs. With stop-first it waits until `stop_for`."""
+`begin` or `begin_move` creates the new task, which is placed and prepared while the old one serves. With start-first
+it then starts, and `slots.settle` stops the old task once the new one runs. With stop-first it waits until
+`stop_for`."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Literal
 
 from manager.orchestrator.slots import ServiceContext, Slot, blocked_by, create, create_successor, release
 from pyswarm.objects import Task, TaskState
@@ -25,12 +25,7 @@ def count_turns(config: UpdateConfig, replicas: int, in_flight: int) -> int:
     return replicas if config.parallelism == 0 else max(0, config.parallelism - in_flight)
 
 
-def begin(
-    context: ServiceContext,
-    slot: Slot,
-    start_first: bool,
-    rollout: Literal["replacing", "moving"] = "replacing",
-) -> None:
+def begin(context: ServiceContext, slot: Slot, start_first: bool) -> None:
     """Add a task of the current spec to the slot (replica), and stop the slot's old tasks.
 
     A running old task is not stopped yet in two cases: the order is start-first, or the new task can be prepared
@@ -40,12 +35,18 @@ def begin(
         new = create_successor(context, slot)
         context.put(slot, replace(new, rollout="filling", not_before=0.0))
     else:
-        new = create(context, slot, rollout if slot.runs else "filling")
+        new = create(context, slot, "replacing" if slot.runs else "filling")
         keep_running = start_first or _prepares_early(context)
         for task in slot.live:
             if task.id != new.id and not (keep_running and running(task)):
                 context.set_desired_state(slot, task, TaskState.SHUTDOWN)
     release(context, slot)
+
+
+def begin_move(context: ServiceContext, slot: Slot) -> None:
+    """Add a task that takes over on another node. The spec stays the same, so its restart counters carry over."""
+    new = create_successor(context, slot)
+    context.put(slot, replace(new, rollout="moving", not_before=0.0))
 
 
 def _prepares_early(context: ServiceContext) -> bool:

@@ -106,9 +106,9 @@ def _keep_slot_as_history(context: slots.ServiceContext, slot: slots.Slot) -> No
         context.set_desired_state(slot, task, TaskState.SHUTDOWN)
 
 
-def _replace_at_once(context: slots.ServiceContext, slot: slots.Slot, start_first: bool, rollout="") -> None:
+def _replace_at_once(context: slots.ServiceContext, slot: slots.Slot, start_first: bool) -> None:
     """Replace a task as a start-first update would, but without keeping the old task."""
-    del start_first, rollout
+    del start_first
     new = slots.create(context, slot)
     for task in slot.live:
         if task.id != new.id:
