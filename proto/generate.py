@@ -68,6 +68,7 @@ FILES = {
         api.backups,
         api.previews,
         api.risks,
+        api.drains,
     ),
 }
 HEADER = """// {title}

@@ -772,6 +772,10 @@ class Client:
         """Start getting a new certificate for a host, regardless of its renewal time and back-off."""
         await self._stub.unary(methods.RENEW_CERTIFICATE, api.RenewCertificateRequest(host=host))
 
+    async def confirm_routes(self) -> tuple[str, ...]:
+        """Wait briefly until all ready nodes use the current routes, and return the ids of those that do not yet."""
+        return (await self._stub.unary(methods.CONFIRM_ROUTES, api.Empty())).unconfirmed
+
     async def dns(self) -> api.DnsResponse:
         """Return the DNS provider's settings, the nodes' addresses, and the records of the domains."""
         return await self._stub.unary(methods.DNS, api.Empty())

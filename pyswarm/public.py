@@ -33,7 +33,7 @@ NAMES: Mapping[str, str] = {
     "pyswarm.operations.restarting.restart_service": "Begin to replace a service's tasks",
     "pyswarm.operations.restarting.restart_services": "Do so for several services, and skip jobs",
     "pyswarm.operations.draining.drain_node": "Begin to drain a node",
-    "pyswarm.operations.draining.wait_until_drained": "Wait until its tasks, volumes and DNS records have left",
+    "pyswarm.operations.draining.wait_until_drained": "Wait until it can be switched off",
     "pyswarm.operations.upgrades.cluster.upgrade_cluster": "Upgrade the cluster node by node",
     "pyswarm.operations.upgrades.rolling.UpgradeFailed": "Raised when an upgraded node does not become healthy",
     "pyswarm.client.Client": "A connection to a manager",

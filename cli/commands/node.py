@@ -143,7 +143,7 @@ async def ps(
 @click.option(
     "--wait",
     is_flag=True,
-    help="Wait until the drain is complete. Exit with code 1 if a volume that a service needs cannot move.",
+    help="Wait until the node's services serve elsewhere. Exit with code 1 if a replacement or a volume's move fails.",
 )
 @click.option("--role", type=click.Choice(("worker", "manager")), help="Role of the node.")
 @click.option("--label-add", multiple=True, help="Add or update a node label (key=value).")
@@ -210,8 +210,9 @@ async def _wait_for_drain(client: Client, drained: Node) -> None:
     from cli.output.status_line import StatusLine
     from pyswarm.operations.draining import wait_until_drained
 
-    status = StatusLine(sys.stderr, current_app().clock)
-    for warning in await show_drain(partial(wait_until_drained, client, drained), status):
+    clock = current_app().clock
+    status = StatusLine(sys.stderr, clock)
+    for warning in await show_drain(partial(wait_until_drained, client, drained, clock=clock), status):
         show_warning(warning)
 
 

@@ -6,7 +6,15 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from cli.output.status_line import StatusLine
 from pyswarm.api import Withdrawal
-from pyswarm.operations.events import DrainEvent, LeavingDns, MovingVolumes, OnDrainEvent, StoppingTasks
+from pyswarm.operations.events import (
+    ApplyingRoutes,
+    DrainEvent,
+    LeavingDns,
+    MovingVolumes,
+    OnDrainEvent,
+    StartingReplacements,
+    StoppingTasks,
+)
 from pyswarm.risks.held_volumes import move_progress
 
 
@@ -24,6 +32,13 @@ def _step(event: DrainEvent) -> str:
             return move_progress(held)
         case StoppingTasks(tasks):
             return f"Stopping the tasks of {', '.join(sorted({task.service_name for task in tasks}))}"
+        case StartingReplacements(replacements):
+            first, *others = replacements
+            more = f" and {len(others)} more" if others else ""
+            cause = f": {first.cause}" if first.cause else ""
+            return f"Waiting for {first.replica}{more} to serve on another node{cause}"
+        case ApplyingRoutes(hostnames):
+            return f"Waiting for {', '.join(hostnames)} to apply the new routes"
         case LeavingDns(withdrawal):
             return _dns_step(withdrawal)
 

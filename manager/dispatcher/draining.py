@@ -54,21 +54,26 @@ class ConnectionDraining:
                 self._draining.pop(before.id, None)
         if not leaving:
             return deltas
-        self._number += 1
+        number = self.next_number()
         absent = set(disconnected)
         tables = {node_id: _tables(delta) for node_id, delta in deltas.items()}
         for task in leaving:
             senders = {node_id for node_id, changed in tables.items() if _concerns(changed, task)} | absent
-            self._draining[task.id] = _Drain(task.node_id, self._number, senders - {task.node_id})
+            self._draining[task.id] = _Drain(task.node_id, number, senders - {task.node_id})
         must_acknowledge = {node_id for task in leaving for node_id in self._draining[task.id].waiting}
         notices = {
-            node_id: replace(delta, acknowledge=self._number) if node_id in must_acknowledge else delta
+            node_id: replace(delta, acknowledge=number) if node_id in must_acknowledge else delta
             for node_id, delta in deltas.items()
         }
         for node_id, released in self._released().items():
             if node_id in notices:
                 notices[node_id] = replace(notices[node_id], released=released)
         return notices
+
+    def next_number(self) -> int:
+        """Return a new number for nodes to acknowledge."""
+        self._number += 1
+        return self._number
 
     def applied(self, node_id: str, number: int) -> Mapping[str, tuple[str, ...]]:
         """Record a node's acknowledgement that it has applied all routing updates up to the sequence number `number`.

@@ -111,6 +111,8 @@ MAX_HEARTBEAT_RATE = 100
 grows, so that a thousand nodes each send one every 10 seconds."""
 SINGLE_NODE_PERIOD = 10.0
 """The least number of seconds between heartbeats in a single-node cluster, which has nowhere to fail over to."""
+CONFIRM_TIMEOUT, CONFIRM_INTERVAL = 5.0, 0.05
+"""Seconds for which `confirm_routes` waits, and between its checks."""
 QUEUE_SIZE = 1_000
 """The maximum number of assignment updates buffered for a node. Beyond that, its stream is closed and it reconnects to
 get its complete assignments."""
@@ -140,6 +142,8 @@ class Session:
     heartbeats: int = 0
     rivals: dict[str, int] = field(default_factory=dict[str, int])
     """The other boot ids that claim this node, each with the value of `heartbeats` when it first did."""
+    applied: int = 0
+    """The last `Assignments.acknowledge` that the agent has sent back."""
 
     def end(self) -> None:
         self.messages.put_nowait(None)
@@ -540,6 +544,27 @@ class Dispatcher:
         ).items():
             self._send(node_id, delta)
 
+    async def confirm_routes(self) -> tuple[str, ...]:
+        """Ask the ready nodes to confirm that they use the proxy and network tables of all commits so far. Returns the
+        ids of those that have not done so within `CONFIRM_TIMEOUT`."""
+        number = self._draining.next_number()
+
+        def ask(view: View) -> list[str]:
+            ready = sorted(node.id for node in view.nodes() if view.is_ready(node.id))
+            for node_id in ready:  # a node applies its messages in order
+                self._send(node_id, Assignments(complete=False, acknowledge=number))
+            return ready
+
+        def has_confirmed(node_id: str) -> bool:
+            return node_id in self._sessions and self._sessions[node_id].applied >= number
+
+        waiting = await self._controller.read(ask)
+        deadline = self._clock.monotonic() + CONFIRM_TIMEOUT
+        while self._streams.keys() & waiting and self._clock.monotonic() < deadline:
+            await asyncio.sleep(CONFIRM_INTERVAL)
+            waiting = [node_id for node_id in waiting if not has_confirmed(node_id)]
+        return tuple(waiting)
+
     def _send(self, node_id: str, delta: Assignments) -> None:
         deltas = self._streams.get(node_id)
         if deltas is None:
@@ -561,6 +586,7 @@ class Dispatcher:
         if request.proxy is not None:
             self.proxies[peer.node_id] = replace(request.proxy, node_id=peer.node_id)
         if request.applied:
+            self._sessions[peer.node_id].applied = request.applied
             for node_id, released in self._draining.applied(peer.node_id, request.applied).items():
                 self._send(node_id, Assignments(complete=False, released=released))
         if (description := request.description) is not None:

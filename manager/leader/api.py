@@ -10,6 +10,7 @@ from manager.control.certificates import DomainService
 from manager.control.cluster import ClusterService
 from manager.control.deploys import DeployService
 from manager.control.dns import DnsService
+from manager.control.drains import DrainService
 from manager.control.git import GitService
 from manager.control.notifications import ChannelService
 from manager.control.objects import ObjectService
@@ -59,6 +60,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     channels = ChannelService(controller, factory)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
     domains = DomainService(controller, clock, dispatcher.proxies, factory.seal)
+    drains = DrainService(dispatcher)
     dns = DnsService(controller, clock, permissions, factory)
     sso = SsoService(controller, clock, permissions, factory)
     users = UserService(controller, clock, factory.seal, factory.unseal)
@@ -119,6 +121,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.DOMAINS, domains.domains),
         bind(methods.DOMAIN_CA, domains.domain_ca),
         bind(methods.RENEW_CERTIFICATE, domains.renew_certificate),
+        bind(methods.CONFIRM_ROUTES, drains.confirm_routes),
         bind(methods.DNS, dns.status),
         bind(methods.SET_UP_DNS, dns.set_up),
         bind(methods.TAKE_OVER_DNS_NAME, dns.take_over),

@@ -62,9 +62,10 @@ class NetworkSync:
 
         Returns False if the wait times out."""
         stopping = any(task.desired_state > TaskState.COMPLETE for task in assignments.tasks)
-        if assignments.proxy is None or not (stopping or assignments.acknowledge):
-            return True
-        return await self._context.proxy.settled()
+        # An acknowledgement also covers the tables of earlier messages, which the proxy may still be applying.
+        if assignments.acknowledge or (stopping and assignments.proxy is not None):
+            return await self._context.proxy.settled()
+        return True
 
     async def reconnect(self) -> None:
         """Update the interfaces of running standalone containers whose networks have changed."""

@@ -12,6 +12,7 @@ from pyswarm.api.control import *
 from pyswarm.api.dispatcher import *
 from pyswarm.api.dns import *
 from pyswarm.api.domains import *
+from pyswarm.api.drains import *
 from pyswarm.api.git import *
 from pyswarm.api.history import *
 from pyswarm.api.membership import *

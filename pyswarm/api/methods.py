@@ -58,6 +58,7 @@ from pyswarm.api.dispatcher import (
 )
 from pyswarm.api.dns import DnsResponse, SetUpDnsRequest, TakeOverDnsNameRequest, Withdrawal
 from pyswarm.api.domains import DomainCAResponse, DomainsResponse, RenewCertificateRequest
+from pyswarm.api.drains import ConfirmRoutesResponse
 from pyswarm.api.git import (
     ChangeGitRequest,
     ConnectGitRequest,
@@ -371,6 +372,7 @@ DOMAIN_CA = _once("DomainCA", Empty, DomainCAResponse, "viewer", leaves=work.not
 RENEW_CERTIFICATE = _once(
     "RenewCertificate", RenewCertificateRequest, Empty, "operator", leaves=work.certificate_renewal
 )
+CONFIRM_ROUTES = _repeatable("ConfirmRoutes", Empty, ConfirmRoutesResponse, "admin")
 DNS = _repeatable("Dns", Empty, DnsResponse, "viewer")
 SET_UP_DNS = _once("SetUpDns", SetUpDnsRequest, DnsResponse, "admin", leaves=work.dns_change)
 TAKE_OVER_DNS_NAME = _once("TakeOverDnsName", TakeOverDnsNameRequest, Empty, "admin", leaves=work.dns_change)

@@ -3,16 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pyswarm.api import Withdrawal
+from pyswarm.api import HeldVolumesResponse, Withdrawal
+from pyswarm.clock import Clock, SystemClock
+from pyswarm.diagnosis.convergence.replacements import Replacement, ReplacementState, ReplacementWatch
 from pyswarm.diagnosis.dns import withdrawal
-from pyswarm.errors import Conflict
+from pyswarm.errors import Conflict, PermissionDenied, UnknownRequest
 from pyswarm.objects import Node, NodeState
 from pyswarm.operations.dns_withdrawal import wait_until_withdrawn
-from pyswarm.operations.events import DrainEvent, MovingVolumes, OnDrainEvent, StoppingTasks, ignore
+from pyswarm.operations.events import (
+    ApplyingRoutes,
+    MovingVolumes,
+    OnDrainEvent,
+    StartingReplacements,
+    StoppingTasks,
+    ignore,
+)
 from pyswarm.risks.data_loss import drain_notices
 from pyswarm.risks.held_volumes import held_volumes, move_progress, move_remedy, refusal, tasks_to_drain
 from pyswarm.specs import NodeSpec
@@ -21,6 +31,13 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 POLL_INTERVAL = 0.5
+ROUTES_TIMEOUT = 30.0
+"""Seconds after which a node that does not confirm its routes is only named."""
+_PROBLEMS = {
+    ReplacementState.BLOCKED: "cannot start on another node",
+    ReplacementState.WAS_BROKEN: "was not awaited, because it did not work before the drain",
+    ReplacementState.FAILED: "does not work on its new node",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,37 +65,81 @@ async def drain_node(
     )
 
 
-async def wait_until_drained(client: Client, node: Node, on_event: OnDrainEvent = ignore) -> Sequence[str]:
-    """Wait until the node's tasks have stopped, the volumes that services need have moved, and DNS no longer leads to
-    it. Returns a warning if DNS may still do so.
+async def wait_until_drained(
+    client: Client, node: Node, on_event: OnDrainEvent = ignore, *, clock: Clock | None = None
+) -> Sequence[str]:
+    """Wait until the machine can be switched off: its tasks and needed volumes have left, their replacements serve, the
+    other nodes route to them, and DNS no longer leads to it. Returns warnings about what could not be waited for.
 
-    Raises Conflict if such a volume stays on the node, or if the drain is cancelled."""
-    while step := await _current_step(client, node.id):
-        on_event(step)
-        await asyncio.sleep(POLL_INTERVAL)
+    Raises Conflict if such a volume stays on the node, if a replacement fails, or if the drain is cancelled."""
+    clock = clock or SystemClock()
+    replacements = await _wait_until_replaced(client, node.id, on_event, clock)
+    warnings = [_describe(replacement) for replacement in replacements if replacement.state in _PROBLEMS]
+    if any(replacement.state is ReplacementState.FAILED for replacement in replacements):
+        advice = f"{node.hostname_or_id} stays drained, and `pyswarm why` has the details"
+        raise Conflict("\n".join((*warnings, advice)))
+    # An older leader has no such checks (`Feature.DRAIN_CHECKS`), and a viewer may follow a drain without them.
+    with contextlib.suppress(UnknownRequest, PermissionDenied):
+        if replacements:
+            warnings += await _wait_for_routes(client, node.id, on_event, clock)
 
     async def dns_progress() -> Withdrawal:
         state = await client.dns()
         return withdrawal(node.id, state.addresses, state.names, state.now)
 
-    return await wait_until_withdrawn(dns_progress, on_event)
+    return [*warnings, *await wait_until_withdrawn(dns_progress, on_event)]
 
 
-async def _current_step(client: Client, node_id: str) -> DrainEvent | None:
-    """Return what the drain is doing, or None once it is complete."""
-    # Tasks are read before volumes: a task's end can start the move of its volume, which must not be missed.
-    tasks, node = await client.tasks(), await client.get(Node, node_id)
-    held = held_volumes(node, await client.nodes(), await client.volumes(), await client.services(), tasks)
-    if not held.drained:
-        raise Conflict(f"the drain was cancelled: {held.hostname} was set to {node.spec.availability}")
-    if move_progress(held):
-        return MovingVolumes(held)
-    if remaining := tasks_to_drain(node, tasks):
-        return StoppingTasks(remaining)
-    if held.volumes:
-        down = node.status.state == NodeState.DOWN
-        remedy = (
-            f"{held.hostname} is down: the drain continues when it returns" if down else move_remedy(held)
-        )
-        raise refusal(held, held.volumes, remedy)
-    return None
+async def _wait_until_replaced(
+    client: Client, node_id: str, on_event: OnDrainEvent, clock: Clock
+) -> list[Replacement]:
+    """Wait until the node is empty, and no replacement is starting any more."""
+    watch = ReplacementWatch(node_id)
+    while True:
+        # Tasks are read before volumes: a task's end can start the move of its volume, which must not be missed.
+        tasks, node, services = await client.tasks(), await client.get(Node, node_id), await client.services()
+        held = held_volumes(node, await client.nodes(), await client.volumes(), services, tasks)
+        if not held.drained:
+            raise Conflict(f"the drain was cancelled: {held.hostname} was set to {node.spec.availability}")
+        replacements = watch.assess(services, tasks, clock.now())
+        starting = [
+            replacement for replacement in replacements if replacement.state is ReplacementState.STARTING
+        ]
+        remaining = tasks_to_drain(node, tasks)
+        if move_progress(held):
+            on_event(MovingVolumes(held))
+        elif held.volumes and not remaining:
+            raise _explain_held_volumes(node, held)
+        elif starting:
+            on_event(StartingReplacements(starting))
+        elif remaining:
+            on_event(StoppingTasks(remaining))
+        else:
+            return replacements
+        await asyncio.sleep(POLL_INTERVAL)
+
+
+async def _wait_for_routes(client: Client, node_id: str, on_event: OnDrainEvent, clock: Clock) -> list[str]:
+    deadline = clock.monotonic() + ROUTES_TIMEOUT
+    unconfirmed = set(await client.confirm_routes()) - {node_id}
+    while unconfirmed:
+        hostnames = sorted(node.hostname_or_id for node in await client.nodes() if node.id in unconfirmed)
+        if clock.monotonic() >= deadline:
+            return [
+                f"{name} may not route to the moved services: see `pyswarm why {name}`" for name in hostnames
+            ]
+        on_event(ApplyingRoutes(hostnames))
+        await asyncio.sleep(POLL_INTERVAL)
+        unconfirmed.intersection_update(await client.confirm_routes())
+    return []
+
+
+def _explain_held_volumes(node: Node, held: HeldVolumesResponse) -> Conflict:
+    if node.status.state == NodeState.DOWN:
+        return refusal(held, held.volumes, f"{held.hostname} is down: the drain continues when it returns")
+    return refusal(held, held.volumes, move_remedy(held))
+
+
+def _describe(replacement: Replacement) -> str:
+    problem = f"{replacement.replica} {_PROBLEMS[replacement.state]}"
+    return f"{problem}: {replacement.cause}" if replacement.cause else problem

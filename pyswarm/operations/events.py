@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from pyswarm.api import HeldVolumesResponse, Withdrawal
+from pyswarm.diagnosis.convergence.replacements import Replacement
 from pyswarm.objects import Node, Service, Task
 
 
@@ -52,6 +53,17 @@ class StoppingTasks:
 
 
 @dataclass(frozen=True, slots=True)
+class StartingReplacements:
+    replacements: Sequence[Replacement]
+
+
+@dataclass(frozen=True, slots=True)
+class ApplyingRoutes:
+    hostnames: Sequence[str]
+    """The nodes that may not route to the replacements yet."""
+
+
+@dataclass(frozen=True, slots=True)
 class LeavingDns:
     withdrawal: Withdrawal
 
@@ -69,7 +81,7 @@ class RestartBegun:
 
 
 UpgradeEvent = UpgradePlanned | NodeUpgrading | NodeUpgraded
-DrainEvent = MovingVolumes | StoppingTasks | LeavingDns
+DrainEvent = MovingVolumes | StoppingTasks | StartingReplacements | ApplyingRoutes | LeavingDns
 RestartEvent = RestartSkipped | RestartBegun
 OnUpgradeEvent = Callable[[UpgradeEvent], object]
 OnDrainEvent = Callable[[DrainEvent], object]

@@ -1913,3 +1913,9 @@ class RisksResponse(_message.Message):
     RISKS_FIELD_NUMBER: _ClassVar[int]
     risks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
     def __init__(self, risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
+
+class ConfirmRoutesResponse(_message.Message):
+    __slots__ = ("unconfirmed",)
+    UNCONFIRMED_FIELD_NUMBER: _ClassVar[int]
+    unconfirmed: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, unconfirmed: _Optional[_Iterable[str]] = ...) -> None: ...

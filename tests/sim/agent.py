@@ -255,6 +255,12 @@ class Agent:
                 raise Unavailable("the stream broke")
             expected += 1
             self.apply(message)
+            # Only `confirm_routes` is answered: simulated containers stop without draining their connections.
+            number = message.acknowledge
+            if number and message == Assignments(
+                complete=False, sequence=message.sequence, acknowledge=number
+            ):
+                await dispatcher.update_status(UpdateStatusRequest(session_id=session, applied=number), peer)
 
     async def _report(self, dispatcher: Dispatcher, session: str, peer: Peer) -> None:
         while True:

@@ -162,6 +162,7 @@ RPCS = (
     Rpc("+ + 0 + + - -", "Control.Domains"),
     Rpc("+ + + + + - -", "Control.DomainCA"),
     Rpc("- + ? + + - -", "Control.RenewCertificate", api.RenewCertificateRequest(host="shop.test")),
+    Rpc("- - - - + - -", "Control.ConfirmRoutes"),
     Rpc("+ + + + + - -", "Control.Dns"),
     Rpc("- - - - + - -", "Control.SetUpDns", api.SetUpDnsRequest()),
     Rpc("- - - - ? - -", "Control.TakeOverDnsName", api.TakeOverDnsNameRequest(host="shop.test")),

@@ -400,6 +400,23 @@ async def test_a_stopping_task_is_released_when_other_nodes_no_longer_send_to_it
         await other.aclose()
 
 
+async def test_routes_count_as_applied_only_on_the_nodes_that_confirm_them() -> None:
+    async with leading(objects=[node("n1"), node("n2"), node("never-ready")]) as leader:
+        sessions = [await register(leader, id) for id in ("n1", "n2")]
+        stream = await assignments(leader, sessions[0][0], "n1")
+        await anext(stream)
+
+        async def acknowledge() -> None:
+            number = (await anext(stream)).acknowledge
+            request = UpdateStatusRequest(session_id=sessions[0][0].session_id, applied=number)
+            await leader.dispatcher.update_status(request, peer("n1"))
+
+        unconfirmed, _ = await asyncio.gather(leader.dispatcher.confirm_routes(), acknowledge())
+        assert unconfirmed == ("n2",)
+        await stream.aclose()
+        assert await leader.dispatcher.confirm_routes() == ("n1", "n2")
+
+
 async def test_a_node_gets_only_its_own_tasks_secrets_decrypted() -> None:
     mine, other = (
         Secret(id=i, spec=SecretSpec(name=i, data=b"sealed:" + i.encode())) for i in ("mine", "other")

@@ -1,0 +1,11 @@
+"""Messages with which a client learns whether a drained node can be switched off."""
+
+from __future__ import annotations
+
+from pyswarm.message import Message, dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ConfirmRoutesResponse(Message):
+    unconfirmed: tuple[str, ...] = ()
+    """The ids of the ready nodes that did not confirm in time that they use the current proxy and network tables."""

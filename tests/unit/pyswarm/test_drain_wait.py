@@ -1,0 +1,82 @@
+"""A drain is complete when the replicas that have left the node serve elsewhere."""
+
+from __future__ import annotations
+
+import pytest
+
+from pyswarm.diagnosis.convergence.replacements import ReplacementWatch
+from pyswarm.operations import draining
+from tests.unit.cli_manager import CliManager
+from tests.unit.manager.orchestrator.staged_volumes import staged
+
+WEB = "create web image=a:1"
+PINNED = "create db image=a:1 constraint=node.id==n1"
+
+
+def drained(*services):
+    return staged("node n1", *services, "node n2", "tick 1m", "availability n1 drain")
+
+
+def states(stage, watch=None):
+    replacements = (watch or ReplacementWatch("n1")).assess(
+        stage.view.services(), stage.view.tasks(), stage.now
+    )
+    return {replacement.replica: replacement.state.name for replacement in replacements}
+
+
+def test_a_replacement_serves_once_it_has_run_for_the_monitor_period():
+    stage = drained(WEB, "create agent image=a:1 mode=global")
+    assert states(stage) == {"web.1": "STARTING"}
+    stage.tick(15)
+    assert states(stage) == {"web.1": "SERVING"}
+
+
+@pytest.mark.parametrize(
+    ("services", "expected"),
+    [
+        (["create web image=hang"], {"web.1": "WAS_BROKEN"}),
+        (["create web image=crash"], {"web.1": "WAS_BROKEN"}),
+        ([PINNED], {"db.1": "BLOCKED"}),
+    ],
+)
+def test_a_replica_that_cannot_serve_is_not_awaited(services, expected):
+    stage = drained(*services)
+    stage.tick(15)
+    assert states(stage) == expected
+
+
+def test_a_crash_loop_fails_at_the_deadline_although_the_old_task_is_forgotten():
+    stage, watch = drained(WEB), ReplacementWatch("n1")
+    states(stage, watch)
+    for line in ("cluster history=0", "freeze", "fail web.1", "tick 9m"):
+        stage.do(line)
+    assert not stage.view.tasks_of_node("n1")
+    assert states(stage, watch) == {"web.1": "STARTING"}
+    stage.do("tick 2m")
+    assert states(stage, watch) == {"web.1": "FAILED"}
+
+
+def test_a_failure_long_after_the_move_is_not_the_drains():
+    stage = drained(WEB)
+    for line in ("tick 1h", "freeze", "fail web.1"):
+        stage.do(line)
+    assert states(stage) == {"web.1": "SERVING"}
+
+
+def test_wait_names_stranded_replicas_and_nodes_without_the_routes(tmp_path, monkeypatch):
+    monkeypatch.setattr(draining, "ROUTES_TIMEOUT", 0)
+    stage = drained(WEB, PINNED)
+    stage.tick(15)
+    with CliManager(tmp_path, objects=list(stage.view.objects())) as manager:
+        warnings = manager("node", "update", "--wait", "n1").stderr
+    assert "db.1 cannot start on another node: no suitable node" in warnings
+    assert "n2 may not route to the moved services" in warnings
+
+
+def test_wait_fails_with_the_cause_of_a_failed_replacement(tmp_path):
+    stage = drained(WEB)
+    stage.do("fail web.1")
+    (cause,) = {task.status.err for task in stage.view.tasks()} - {""}
+    with CliManager(tmp_path, objects=list(stage.view.objects())) as manager:
+        error = manager("node", "update", "--wait", "n1", code=1).stderr
+    assert f"web.1 does not work on its new node: {cause}" in error
