@@ -15,6 +15,7 @@ from node_agent.interfaces import Paths
 from node_agent.manager_connection import ManagerConnection
 from node_agent.network.manager import NetworkManager
 from node_agent.node_settings import NodeSettings
+from node_agent.power import Power
 from node_agent.reserve import Reserve
 from node_agent.runtime import cdi
 from node_agent.runtime.oci import Conmon
@@ -31,6 +32,7 @@ WIREGUARD_PERIOD = 60.0
 MACHINE_PERIOD = 60.0
 SUBNETS_PERIOD = 10.0
 HEALTH_PERIOD = 10.0
+REBOOT_REQUIRED_PERIOD = 10.0
 WIREGUARD_KEY_LIFETIME = 12 * 3600.0
 """Seconds after which the WireGuard key is replaced. Swarm's keys for encrypted networks have the same lifetime."""
 
@@ -58,6 +60,7 @@ class DescriptionMonitor:
         health: HealthMonitor,
         stalls: StallDetector,
         reserve: Reserve,
+        power: Power,
         clock: Clock,
     ) -> None:
         self._description = initial
@@ -69,6 +72,7 @@ class DescriptionMonitor:
         self._health = health
         self._stalls = stalls
         self._reserve = reserve
+        self._power = power
         self._clock = clock
         self._volumes = paths.state / "volumes"
         self._has_reflinks = disk.has_reflinks(self._volumes)
@@ -114,6 +118,7 @@ class DescriptionMonitor:
             preflight=True,
             project_files=True,
             volume_reflinks=self._has_reflinks,
+            reboot_required=self._power.is_reboot_required(),
         )
 
     async def renew_wireguard_key(self) -> None:
@@ -158,6 +163,13 @@ class DescriptionMonitor:
                     subnets_differ(reported.subnets, subnets) or reported.mtu != mtu
                 ):
                     self.reports.update()
+
+    async def follow_reboot_required(self) -> None:
+        while True:
+            await asyncio.sleep(in_step(REBOOT_REQUIRED_PERIOD))
+            reported = self.reports.reported
+            if reported is not None and reported.reboot_required != self._power.is_reboot_required():
+                self.reports.update()
 
     async def follow_health(self) -> None:
         """Report this machine's health findings when they appear or go away."""

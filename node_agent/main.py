@@ -42,6 +42,7 @@ from node_agent.logs.log_files import Logs
 from node_agent.manager_connection import ManagerConnection
 from node_agent.network.manager import NetworkManager
 from node_agent.node_settings import NodeSettings
+from node_agent.power import power_of
 from node_agent.proxy.service import Proxy
 from node_agent.reserve import Reserve
 from node_agent.runtime import cdi, memory
@@ -67,7 +68,7 @@ from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_isolated
 from pyswarm.errors import Fatal
-from pyswarm.host import clones, daemons, heap, nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host import clones, heap, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
     keep_threads_at_fork,
     lacking,
@@ -126,6 +127,7 @@ class Agent:
         self._connection = ManagerConnection(self._clock)
 
         # The machine.
+        self._power = power_of(config)
         self._stalls = StallDetector(self._paths.state, self._clock)
         self._runtime = Conmon(
             self._paths,
@@ -228,6 +230,7 @@ class Agent:
             health=self._health,
             stalls=self._stalls,
             reserve=self._reserve,
+            power=self._power,
             clock=self._clock,
         )
         self._cluster_settings = ClusterSettings(self._settings, self._network)
@@ -288,7 +291,7 @@ class Agent:
                 async with asyncio.TaskGroup() as group:
                     work = [group.create_task(restart_on_resource_error(part)) for part in parts]
                     await stop.wait()
-                    if await asyncio.to_thread(daemons.is_shutting_down):
+                    if await asyncio.to_thread(self._power.is_shutting_down):
                         log.info("the machine is shutting down: stopping its containers")
                         await shutdown.stop_containers(self._worker, session, self._proxy)
                     else:
@@ -400,6 +403,7 @@ class Agent:
             self._description.follow_machine,
             self._description.follow_subnets,
             self._description.follow_health,
+            self._description.follow_reboot_required,
             lambda: reconnect_on_trust_change(
                 self._connection, self._description.reports, lambda: self._config
             ),

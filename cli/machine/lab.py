@@ -265,8 +265,12 @@ class Machine:
         if self.daemons():
             raise Conflict(f"machine {self.name} is already running")
         self.clear()
-        (self.directory / "boot_id").write_text(os.urandom(16).hex())
         call("ip", "link", "set", self.link, "up")
+        self.boot()
+
+    def boot(self) -> None:
+        """Give the cleared machine a new boot id, and start its daemons if it is a node."""
+        (self.directory / "boot_id").write_text(os.urandom(16).hex())
         if not (self.state / "node.json").exists():
             return
         program = [*self._interpreter, "-c", _START, str(self.state)]
@@ -372,12 +376,14 @@ class Lab:
     def load(cls, name: str, directory: Path | None = None) -> Lab:
         """Return the lab with this name. Raises NotFound."""
         _check_name(name)
-        directory = _lab_directory(name, directory)
         try:
-            raw = json.loads((directory / "lab.json").read_text())
+            return cls.read(_lab_directory(name, directory))
         except FileNotFoundError:
             raise NoSuchObject("lab", name, ": create one with `pyswarm lab up`") from None
-        return cls(directory=directory, **raw)
+
+    @classmethod
+    def read(cls, directory: Path) -> Lab:
+        return cls(directory=directory, **json.loads((directory / "lab.json").read_text()))
 
     @classmethod
     def up(

@@ -13,6 +13,7 @@ from node_agent.commands.node import NodeCommands
 from node_agent.commands.paths import PathCommands
 from node_agent.commands.previews import PreviewCommands
 from node_agent.commands.proxy import ProxyCommands
+from node_agent.commands.reboot import RebootCommands
 from node_agent.commands.run import Commands
 from node_agent.commands.volumes import VolumeCommands
 from node_agent.container_operations import Containers
@@ -84,6 +85,7 @@ def node_commands(
             lambda request: [*map(as_struct, stalls.findings), *health.examine(request)],
         ).handlers(),
         NodeCommands(settings.current, settings.save, network).handlers(),
+        RebootCommands(lambda: settings.current).handlers(),
         ProxyCommands(paths.access_log).handlers(),
         ContainerCommands(
             storage,

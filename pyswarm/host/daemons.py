@@ -68,8 +68,8 @@ def start(config: NodeConfig) -> None:
         durable.write(UNIT_DIR / name, text.encode(), 0o644)
     if NEEDRESTART.parent.is_dir():
         durable.write(NEEDRESTART, _NEEDRESTART_EXEMPTION, 0o644)
-    _systemctl("daemon-reload")
-    _systemctl("enable", "--now", *names)
+    systemctl("daemon-reload")
+    systemctl("enable", "--now", *names)
     durable.sync_all(UNIT_DIR.glob("*.wants"))
 
 
@@ -124,18 +124,24 @@ WantedBy=multi-user.target
 """
 
 
-def _systemctl(*arguments: str) -> None:
+def systemctl(*arguments: str) -> str:
+    """Run systemctl and return its output. Raises Fatal with its error if it fails."""
     result = subprocess.run(["systemctl", *arguments], capture_output=True, text=True, check=False)
     if result.returncode:
         raise Fatal(f"systemctl {' '.join(arguments)} failed: {result.stderr.strip()}")
+    return result.stdout
+
+
+def unit_property(unit: str, name: str) -> str:
+    return systemctl("show", "--value", "--property", name, unit).strip()
 
 
 def _remove_units(names: Sequence[str]) -> None:
     if names:
-        _systemctl("disable", "--now", *names)
+        systemctl("disable", "--now", *names)
     for name in names:
         (UNIT_DIR / name).unlink(missing_ok=True)
-    _systemctl("daemon-reload")
+    systemctl("daemon-reload")
 
 
 def stop(config: NodeConfig) -> None:

@@ -11,7 +11,7 @@ def test_a_demoted_manager_stops_before_the_agent_that_waits_for_it(tmp_path, mo
         (tmp_path / name).touch()
     monkeypatch.setattr(daemons, "UNIT_DIR", tmp_path)
     monkeypatch.setattr(daemons, "NEEDRESTART", tmp_path / "needrestart")
-    monkeypatch.setattr(daemons, "_systemctl", lambda *arguments: calls.append(arguments))
+    monkeypatch.setattr(daemons, "systemctl", lambda *arguments: calls.append(arguments))
 
     daemons.stop(SimpleNamespace(service_manager="systemd", role="worker", state_dir="/s", run_dir="/r"))
 

@@ -25,6 +25,7 @@ from node_agent.commands.node import NodeCommands
 from node_agent.commands.paths import PathCommands
 from node_agent.commands.previews import PreviewCommands
 from node_agent.commands.proxy import ProxyCommands
+from node_agent.commands.reboot import RebootCommands
 from node_agent.commands.volumes import VolumeCommands
 from node_agent.sandbox.builds import SandboxedBuilds
 from pyswarm.api import node_commands
@@ -132,6 +133,7 @@ def test_each_command_has_exactly_one_handler() -> None:
         ProxyCommands(Path()),
         ContainerCommands(*[nothing] * 6),
         NodeCommands(config, nothing, nothing),
+        RebootCommands(nothing),
     )
     assert sorted(each.verb for room in handlers for each in room.handlers()) == [
         each.verb for each in REQUESTS
