@@ -313,6 +313,7 @@ class Agent:
             self._clock,
             freezer=freezer,
             peers=self._peers,
+            memory=self._paths.run / "volume-moves",
             trash=self._storage.trash,
         )
         await freezer.recover()

@@ -37,6 +37,8 @@ INODES = 128
 PERIOD = 5.0
 DELETIONS = (ask.RemoveImages, ask.PruneImages, ask.RemoveVolume, ask.PruneVolumes, ask.DeleteTrash)
 """The node commands that free space, but may need some first."""
+BORROWERS = (*DELETIONS, ask.SettleVolume)
+"""A replicated volume that has left a full disk also needs space, to mark its old data as a replica."""
 
 
 class ReserveFiles:
@@ -124,14 +126,14 @@ class Reserve:
                 self._record.unlink()
 
     def lend_to(self, handlers: Handlers) -> Handlers:
-        """Return the handlers, changed so that deletions borrow the reserve."""
+        """Return the handlers, changed so that those of `BORROWERS` borrow the reserve."""
 
         async def borrowing(handler: Handler, request: Any, exchange: Exchange) -> Any:  # Any: as in Handler
             async with self.lent():
                 return await handler(request, exchange)
 
         return {
-            request: partial(borrowing, handler) if request in DELETIONS else handler
+            request: partial(borrowing, handler) if request in BORROWERS else handler
             for request, handler in handlers.items()
         }
 

@@ -10,8 +10,19 @@ from pyswarm.clock import SystemClock
 
 
 def volume_moves(
-    root: Path, *, freezer: VolumeFreezer | None = None, peers: PeerTransfers | None = None
+    root: Path,
+    *,
+    freezer: VolumeFreezer | None = None,
+    peers: PeerTransfers | None = None,
+    memory: Path | None = None,
 ) -> VolumeMoves:
     """A collaborator that the test does not pass fails on any use."""
     unused = Mock(spec=())
-    return VolumeMoves(root, lambda name: (), SystemClock(), freezer=freezer or unused, peers=peers or unused)
+    return VolumeMoves(
+        root,
+        lambda name: (),
+        SystemClock(),
+        freezer=freezer or unused,
+        peers=peers or unused,
+        memory=memory or root.with_name(f"{root.name}-memory"),
+    )

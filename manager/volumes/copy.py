@@ -141,7 +141,16 @@ def copy_between(view: View, broker: LogBroker, volume: Volume, target: str) -> 
     blocks = all(supports(view.node(id), Feature.BLOCK_TRANSFER) for id in (volume.node_id, target))
     address = transfer_address(view, volume.node_id, target)
     compress = supports(view.node(target), Feature.COMPRESSION)
-    return Copy(broker, volume.spec.name, volume.node_id, target, address, blocks=blocks, compress=compress)
+    return Copy(
+        broker,
+        volume.spec.name,
+        volume.node_id,
+        target,
+        address,
+        blocks=blocks,
+        compress=compress,
+        moving=volume.move is not None,
+    )
 
 
 class Copy:
@@ -157,14 +166,17 @@ class Copy:
         *,
         blocks: bool = False,
         compress: bool = False,
+        moving: bool = False,
     ) -> None:
         """Set up a copy of the volume `name` from the node `source` to the node `target`.
 
         `at` is the address at which the source reaches the target. Set `blocks` if both nodes support sending just the
-        changed blocks of a large file, and `compress` if the target unpacks compressed chunks.
+        changed blocks of a large file, and `compress` if the target unpacks compressed chunks. Set `moving` if the
+        volume is leaving the source.
         """
         self._blocks = blocks
         self._compress = compress
+        self._moving = moving
         self.name = name
         self._at = at
         self._broker = broker
@@ -228,6 +240,7 @@ class Copy:
             blocks=self._blocks,
             staged=staged,
             compress=self._compress,
+            moving=self._moving,
         )
         receive = ReceiveVolume(
             name=self.name, number=number, since=since, source=self.source, blocks=self._blocks

@@ -94,6 +94,7 @@ class VolumeCommands:
         (row,) = await self._storage.copies.rows([request.name])
         # The managers know that no task uses the volume, but a task that just exited may still be cleaning up here.
         await self._removal(use.tasks)
+        await self._moves.release_memory(request.name)
         if request.moved:
             await asyncio.to_thread(
                 self._storage.uses.discard, request.name, "moved to another node", redundant=True
@@ -155,6 +156,7 @@ class VolumeCommands:
             to=to,
             blocks=request.blocks,
             staged=request.staged,
+            moving=request.moving,
         )
         async with aclosing(sent) as pieces:
             await exchange.send_pieces(pieces, compress=request.compress)

@@ -209,7 +209,7 @@ class VolumeSender:
     def __init__(self, data: Path, notes: Path, *, blocks: bool = False) -> None:
         """Create the sender. `data` is the directory with the volume's content.
 
-        `notes` is a directory on the same file system for records of past transfers.
+        `notes` is a directory for records of past transfers. For snapshots, it must be on the same file system.
         """
         self._data = data
         self._notes = notes

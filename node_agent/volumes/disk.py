@@ -15,6 +15,7 @@ from node_agent.volumes.programs import shell
 from node_agent.volumes.trash import Trash
 from pyswarm.docker.human import decimal_size
 from pyswarm.errors import NoSpace
+from pyswarm.host import full_disk
 
 RESERVE_SHARE = 0.05
 MAX_RESERVE = 1 << 30
@@ -25,6 +26,12 @@ def reserve(directory: Path) -> int:
     backups must leave that much space free."""
     disk = os.statvfs(directory)
     return min(int(disk.f_blocks * disk.f_frsize * RESERVE_SHARE), MAX_RESERVE)
+
+
+def is_nearly_full(directory: Path) -> bool:
+    """Return whether no more than the space that is reserved for services is left, or no inodes."""
+    disk = os.statvfs(directory)
+    return disk.f_bavail * disk.f_frsize <= reserve(directory) or full_disk.is_full(directory)
 
 
 def require_space(directory: Path, need: int, purpose: str) -> None:

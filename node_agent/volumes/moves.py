@@ -2,7 +2,7 @@
 
 Besides `_data`, a volume's directory may contain:
 
-    sent       records of the transfers that this node sent
+    sent       records of the transfers that this node sent; a move off a full disk keeps them in memory instead
     arriving   the incoming copy
     received   the number of the last transfer that arrived completely
     copied     the snapshot time of `_data`; exists only while `_data` is a replica that no task here has written to
@@ -52,7 +52,7 @@ from pyswarm.clock import Clock, RandomIds
 from pyswarm.concurrency import run_concurrently, unbroken, until_first
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.host import durable
+from pyswarm.host import durable, full_disk
 from pyswarm.objects import Generation
 from pyswarm.rules.generations import from_json, may_overwrite, to_json
 
@@ -70,13 +70,15 @@ class VolumeMoves:
         *,
         freezer: VolumeFreezer,
         peers: PeerTransfers,
+        memory: Path,
         trash: Trash | None = None,
     ) -> None:
         """Set up transfers for the volumes in the directory `root`.
 
         `users` takes a volume's name, and returns the tasks on this node that use it. `freezer` pauses them for
-        snapshots, and `peers` makes direct connections to other nodes."""
+        snapshots, and `peers` makes direct connections to other nodes. `memory` is a directory on a tmpfs."""
         self._root = root
+        self._memory = memory
         self._store = VolumeStore(root)
         self.backups = VolumeBackups(root, trash)
         self._trash = trash
@@ -108,7 +110,7 @@ class VolumeMoves:
             each for each in self._root.glob("*/arriving") if not (each.parent / RECEIVED).exists()
         )
         scratch = ("*/sent/*.work", "*/sent/still", "*/sent/still.tar", ".*.backup")
-        for path in [*partial_copies, *chain.from_iterable(map(self._root.glob, scratch))]:
+        for path in [self._memory, *partial_copies, *chain.from_iterable(map(self._root.glob, scratch))]:
             remove_tree(path)
 
     def data(self, name: str) -> Path:
@@ -117,6 +119,26 @@ class VolumeMoves:
 
     def _sender(self, name: str, *, blocks: bool) -> VolumeSender:
         return VolumeSender(self.data(name), self._root / name / "sent", blocks=blocks)
+
+    def _sender_for_move(self, name: str, since: str, *, blocks: bool) -> VolumeSender:
+        """Return a sender that keeps its records in memory if the disk has no room for them.
+
+        Borrowing the node's reserve instead would freeze all its containers for the whole copy."""
+        in_memory = VolumeSender(self.data(name), self._memory / name, blocks=blocks)
+        if (
+            since
+        ):  # records in another place cost a full copy, so they stay where they are while that is possible
+            needs_memory = in_memory.has_pass(since) or full_disk.is_full(self._root)
+        else:
+            needs_memory = disk.is_nearly_full(self._root)
+        if not needs_memory:
+            return self._sender(name, blocks=blocks)
+        self._memory.mkdir(mode=0o700, exist_ok=True)
+        return in_memory
+
+    async def release_memory(self, name: str) -> None:
+        """Delete the records that the volume's move, which has ended, kept in memory."""
+        await asyncio.to_thread(remove_tree, self._memory / check_name(name))
 
     @asynccontextmanager
     async def snapshot(
@@ -153,14 +175,18 @@ class VolumeMoves:
         to: Target | None = None,
         blocks: bool = False,
         staged: bool = False,
+        moving: bool = False,
     ) -> AsyncGenerator[Piece]:
         """Send a volume's data directly to the node `to`. If that node is unreachable, yield the data in chunks
         instead, for the manager to relay. `number` is the id of this transfer.
 
         With `staged`, the data comes from a snapshot that the method `snapshot` has already taken. With `freeze_hooks`,
         this call pauses the volume's containers and takes a snapshot itself. Otherwise the data is read from the live
-        volume. Raises NotFound if the volume is not on this node."""
-        sender = await in_thread(self._sender, name, blocks=blocks)
+        volume, which with `moving` also works on a full disk. Raises NotFound if the volume is not on this node."""
+        if moving:
+            sender = await in_thread(self._sender_for_move, name, since, blocks=blocks)
+        else:
+            sender = await in_thread(self._sender, name, blocks=blocks)
         if not staged:
             hold = None if freeze_hooks is None else self.hold({name: freeze_hooks})
             preparing = sender.prepare_pass(
@@ -315,6 +341,7 @@ class VolumeMoves:
         If the copy is a replica of a volume that stays on another node, `copied` is the time of its snapshot. The
         previous data may be saved as a separate volume; the result is that volume's name, or "". Raises Conflict while
         a task on this node uses the volume."""
+        await self.release_memory(name)  # the data that a move has left here may be turning into a replica
         async with self._receive_locks[name]:
             replacing = asyncio.to_thread(self._replace_data, {name: labels}, copied, {name: generation})
             return (await unbroken(replacing))[name]
@@ -454,6 +481,7 @@ class VolumeMoves:
 
     async def discard(self, name: str) -> None:
         """Delete the files of a failed move. A volume that was on this node before the move is kept."""
+        await self.release_memory(name)
         async with self._receive_locks[name]:
             await asyncio.to_thread(remove_tree, self._root / check_name(name) / "sent")
             await asyncio.to_thread(self._remove_incoming, name)

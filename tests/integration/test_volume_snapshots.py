@@ -296,7 +296,8 @@ from node_agent.volumes import moves
 from pyswarm.clock import SystemClock
 exchange = moves.mounts.exchange
 moves.mounts.exchange = lambda *paths: (exchange(*paths), os._exit(9))
-node = moves.VolumeMoves(pathlib.Path(sys.argv[1]), lambda name: (), SystemClock(), freezer=None, peers=None)
+root = pathlib.Path(sys.argv[1])
+node = moves.VolumeMoves(root, lambda name: (), SystemClock(), freezer=None, peers=None, memory=None)
 asyncio.run(node.settle_group({"data": {}, "wal": {}}, 2.0, {}))
 """
 
@@ -311,6 +312,35 @@ async def test_a_copy_that_does_not_fit_leaves_nothing_on_the_target(
     with pytest.raises(Invalid, match="reserved for services"):
         await home.send_to(other, "1")
     assert not list(other.root.iterdir())
+
+
+@pytest.mark.parametrize("full_from_the_start", [True, False])
+async def test_a_volume_moves_off_a_full_disk(
+    small_disk: Path, tmp_path: Path, full_from_the_start: bool
+) -> None:
+    home, other = Node(small_disk), Node(tmp_path / "other")
+    home.write(b"x" * MIB)
+    moves = volume_moves(home.root, memory=tmp_path / "memory")
+
+    async def send(number: str, since: str = "") -> None:
+        async with aclosing(moves.send("data", number, since, blocks=True, moving=True)) as pieces:
+            await other.moves.receive("data", number, since, pieces, blocks=True)
+
+    if not full_from_the_start:
+        await send("0")
+    with pytest.raises(OSError, match="No space left"), (small_disk / "junk").open("wb") as junk:
+        for offset in range(0, 32 * MIB, 1024):
+            os.posix_fallocate(junk.fileno(), offset, 1024)
+    if not full_from_the_start:
+        with pytest.raises(Conflict, match="a full copy is needed"):
+            await send("1", "0")
+    await send("1")
+    overwrite(moves.data("data") / "f", 0, b"last write")
+    await send("2", "1")
+    await other.moves.settle("data", {})
+    assert content(other.moves.data("data")) == content(moves.data("data"))
+    await moves.discard("data")
+    assert not list((tmp_path / "memory").iterdir())
 
 
 async def test_freezes_of_one_container_take_turns(tmp_path: Path) -> None:

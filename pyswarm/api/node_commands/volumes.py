@@ -114,6 +114,8 @@ class SendVolume(NodeRequest[Nothing]):
     (`number`)."""
     compress: bool = False
     """Whether the chunks that are returned to the caller may be compressed."""
+    moving: bool = False
+    """Whether the volume is leaving this node, which must be possible even if its disk is full."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
