@@ -105,6 +105,7 @@ def arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
     former_home = VolumeCopy(node_id=volume.node_id, at=now, generation=generation.id)
     return replace(
         moved,
+        moved_at=now,
         copies=(former_home, *moved.copies)[: max(volume.spec.copies - 1, 0)],
         other_data=volume.other_data,
     )
@@ -158,6 +159,7 @@ def with_generation(volume: Volume, generation: Generation, node_id: str) -> Vol
         move=None,
         trouble="",
         move_reason=None,
+        failed_targets=(),
         started_from=0.0,
         other_data=None,
         unchecked_nodes=tuple(id for id in volume.unchecked_nodes if id != node_id),

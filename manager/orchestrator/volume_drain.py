@@ -5,7 +5,8 @@
 - no other node could take the volume when the drain began.
 
 Each run of this reconciler checks all volumes. The volumes of running tasks are moved by
-`manager.orchestrator.volume_migration.move_with_tasks` instead."""
+`manager.orchestrator.volume_migration.move_with_tasks` instead, unless that has failed: this reconciler then tries
+again when another node becomes available."""
 
 from __future__ import annotations
 
@@ -53,6 +54,6 @@ class IdleVolumeDrain:
 
 
 def _busy(view: View, volume: Volume) -> bool:
-    """Whether the volume is moving, is in use, or has already failed to move during this drain."""
-    failed = volume.trouble and volume.stranded
-    return bool(volume.move is not None or failed or users(view, volume.spec.name, volume.node_id))
+    """Whether the volume is moving, or has tasks that the drain is about to move or stop."""
+    in_use = bool(users(view, volume.spec.name, volume.node_id))
+    return volume.move is not None or (in_use and not volume.is_stranded)

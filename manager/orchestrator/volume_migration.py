@@ -7,13 +7,14 @@ through these phases:
 
     copying    the data is copied while the services run; done by `manager.volumes.mover`
     copied     nearly all data has arrived; once the whole group is in this phase and the target node is ready, the
-               services are told to stop
+               services are told to stop in their turn (`manager.orchestrator.volume_turns`)
     stopping   waits until no container uses any of the volumes
     finishing  the remaining changes are copied and both copies are compared; done by `manager.volumes.mover`
     finished   once the whole group is in this phase, the home node changes and the services start there
 
 If anything fails before the home node changes, the move is aborted and the services resume on the old node. That can
-cost a restart, but never data.
+cost a restart, but never data. A drain then tries the next node. If none is left, the tasks that have not been stopped
+yet keep running on the drained node.
 
 The reconciler has three kinds of work key (`manager.state.Key`): `("move", group)` advances one group's move,
 `("node", id)` clears the recorded move failures of a node that is active again, and `("gather", service name)` brings
@@ -25,6 +26,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from manager.orchestrator import volume_copies
+from manager.orchestrator.volume_turns import may_stop_tasks
 from manager.orchestrator.volume_users import eligible_targets, local_volumes, move_group, users
 from manager.scheduler.filters import node_reason
 from manager.scheduler.volume_affinity import Homes
@@ -49,6 +51,8 @@ from pyswarm.status.reasons import reason, with_move_failure
 UNREACHABLE_TIMEOUT = 120.0
 """Seconds for which the source or target node may be unreachable before a volume move is aborted. The move is aborted
 immediately if waiting would keep services down."""
+TURN_CHECK_PERIOD = 0.5
+"""Seconds between the checks whether a copied volume's tasks may stop."""
 
 
 class VolumeMoves:
@@ -84,6 +88,7 @@ class VolumeMoves:
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan = Plan()
+        stopping: set[str] = set()
         for key in keys:
             if key[0] == "node":
                 _clear_move_failures(view, key[1], plan)
@@ -100,8 +105,13 @@ class VolumeMoves:
             if failure := _abandon_reason(view, volumes, plan, key, now):
                 for volume in volumes:
                     plan.put(_aborted(view, volume, failure, now))
-            else:
+            elif not _awaits_turn(view, volumes):
                 _advance(view, volumes, plan, now)
+            elif may_stop_tasks(view, volumes, stopping, now):
+                _enter_phase(plan, volumes, "stopping")
+                stopping.update(volume.spec.name for volume in volumes)
+            else:
+                plan.wake_at(key, now + TURN_CHECK_PERIOD)
         return plan
 
 
@@ -132,16 +142,29 @@ def _gather(view: View, task: Task, plan: Plan, now: float) -> None:
 
 def _aborted(view: View, volume: Volume, failure: Reason, now: float) -> Volume:
     home = view.get(Node, volume.node_id)
-    aborted = replace(without_move(volume), stranded=home is not None and home.empties)
-    return with_move_failure(aborted, failure if _retry_is_pointless(view, volume) else None, now)
+    drained = home is not None and home.spec.availability == "drain"
+    failed_targets = {*volume.failed_targets, *_targets_to_give_up(view, volume)} if drained else ()
+    aborted = replace(without_move(volume), stranded=drained, failed_targets=tuple(sorted(failed_targets)))
+    return with_move_failure(aborted, failure, now)
+
+
+def _targets_to_give_up(view: View, volume: Volume) -> list[str]:
+    """Return the ids of the nodes that a drain should not try after this aborted move."""
+    move = volume.move
+    assert move is not None, "it moves"
+    if move.snapshot or move.source:
+        # Any new move would erase the failure of this restore or copy before the user has seen it.
+        return [node.id for node in view.nodes()]
+    # A node that was only unreachable or drained gets another chance when it is back.
+    return [move.to] if move.error else []
 
 
 def _clear_move_failures(view: View, node_id: str, plan: Plan) -> None:
     """Clear the recorded move failures of the volumes on a node. The next time the node is drained, the moves are tried
     again."""
     for volume in view.volumes():
-        if volume.trouble and volume.node_id == node_id:
-            plan.put(with_move_failure(volume, None))
+        if volume.node_id == node_id and (volume.trouble or volume.failed_targets):
+            plan.put(with_move_failure(replace(volume, failed_targets=()), None))
 
 
 def with_new_move(volume: Volume, to: str, group: str, now: float) -> Volume:
@@ -197,16 +220,13 @@ def _blocked_by(view: View, volume: Volume, node: Node) -> bool:
     return stopped and home is not None and not node_reason((), home)
 
 
-def _retry_is_pointless(view: View, volume: Volume) -> bool:
-    """Return whether a volume move that is being aborted should not be tried again.
-
-    A retry helps in only one case: the volume is leaving a drained node, and the destination has become unusable. The
-    retry can then choose another destination."""
-    assert volume.move is not None, "it moves"
-    home = view.get(Node, volume.node_id)
-    drained = home is not None and home.spec.availability == "drain"
-    target_usable = view.is_ready(volume.move.to) and not _target_drained(view, volume)
-    return bool(volume.move.error or volume.move.snapshot) or not drained or target_usable
+def _awaits_turn(view: View, volumes: Sequence[Volume]) -> bool:
+    """Return whether these volumes are ready for the last pass of a move. A restore or `volume copy` takes no turn."""
+    moves = [volume.move for volume in volumes if volume.move is not None]
+    return all(
+        move.phase == "copied" and view.is_ready(move.to) and not (move.snapshot or move.source)
+        for move in moves
+    )
 
 
 def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> None:
@@ -248,28 +268,24 @@ def _enter_phase(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> Non
 
 
 def move_with_tasks(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: float) -> set[str]:
-    """Start moving the volumes of a drained node's tasks to other nodes. Returns the ids of the tasks that keep running
-    while their volumes are copied.
+    """Start moving the volumes of a drained node's tasks to other nodes. Returns the ids of the tasks that keep
+    running, because their volumes are being copied or have failed to move.
 
     If no other node can take both a task and its volumes, the task is stopped immediately. Its replacement task then
     stays pending."""
     kept_running: set[str] = set()
-    move_started: dict[str, bool] = {}
+    started: set[str] = set()
     for task in tasks:
         volumes = local_volumes(view, task)
         if not task.slot or not live(task) or not volumes:
             continue
-        moving = [move_started[v.id] if v.id in move_started else _copying(v) for v in volumes]
-        if not any(moving) and volumes[0].id not in move_started:
+        if volumes[0].id not in started:
             group = move_group(view, volumes[0])
-            held = any(v.move is not None or (v.trouble and v.stranded) for v in group)
-            to = "" if held else drain_target(view, group)
-            for volume in group:
-                move_started[volume.id] = bool(to)
-                if to:
+            if not any(volume.move for volume in group) and (to := drain_target(view, group)):
+                for volume in group:
                     plan.put(with_new_move(volume, to, volumes[0].id, now))
-            moving = [bool(to)]
-        if all(moving):
+                    started.add(volume.id)
+        if all(volume.id in started or _copying(volume) or volume.is_stranded for volume in volumes):
             kept_running.add(task.id)
     return kept_running
 
@@ -281,7 +297,15 @@ def _copying(volume: Volume) -> bool:
 def drain_target(view: View, volumes: Sequence[Volume]) -> str:
     """Choose the node to which the volumes of a drained node move. Returns "" if no node can take them.
 
-    A node that already has a replica of one of the volumes is preferred, because less data must be copied."""
-    eligible = [node.id for node in eligible_targets(view, volumes)]
-    copies = {copy.node_id for volume in volumes for copy in volume.copies}
-    return next((id for id in eligible if id in copies), eligible[0] if eligible else "")
+    A node that already has a replica of one of the volumes is preferred, because less data must be copied. One that
+    warns about its disk comes last. Whether the data fits shows before the first pass, which then fails at once."""
+    failed = {node_id for volume in volumes for node_id in volume.failed_targets}
+    with_replica = {copy.node_id for volume in volumes for copy in volume.copies}
+    candidates = [node for node in eligible_targets(view, volumes) if node.id not in failed]
+    if not candidates:
+        return ""
+    return min(candidates, key=lambda node: (node.id not in with_replica, _is_short_of_space(node))).id
+
+
+def _is_short_of_space(node: Node) -> bool:
+    return any(finding.check == "disk" for finding in node.description.findings)

@@ -11,7 +11,7 @@ import contextlib
 import logging
 import math
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import AsyncExitStack
+from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass, field, replace
 
 from manager.backup_series import destination_of, series_of
@@ -31,8 +31,9 @@ from pyswarm.backups.volume_rules import choose_group
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background, within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.objects import Node, Volume, VolumeMove
+from pyswarm.objects import Node, Task, Volume, VolumeMove
 from pyswarm.rules.generations import generation_of
+from pyswarm.rules.tasks import running
 
 log = logging.getLogger(__name__)
 
@@ -46,6 +47,9 @@ CLEANUP_WAIT = 60.0
 """Seconds that the cleanup after a move may hold up the volume's next move or replica."""
 RETRY_DELAY = 2.0
 """Seconds before an interrupted volume transfer is retried."""
+IMAGE_TIMEOUT = 600.0
+"""Seconds within which the target node must have fetched an image."""
+IMAGE_ATTEMPTS = 3
 
 
 @dataclass(slots=True)
@@ -128,10 +132,9 @@ class VolumeMover(VolumeWork):
         `move` is returned unchanged."""
         copy = await self._controller.read(lambda view: copy_between(view, self._broker, volume, move.to))
         try:
-            async with (
-                self._queued([volume], self._repository_lock(volume)) if move.snapshot else self._turns,
-                self._locks[volume.id],
-            ):
+            if move.phase == "copying":
+                await self._fetch_images(copy, move)
+            async with self._turn(volume, move), self._locks[volume.id]:
                 if move.phase == "copying":
                     return await self._copy_live(copy, volume, move)
                 return await self._copy_final(copy, volume, move)
@@ -142,6 +145,42 @@ class VolumeMover(VolumeWork):
         except PyswarmError as error:
             log.warning("volume %s cannot be moved: %s", copy.name, error)
             return replace(move, error=str(error) or type(error).__name__)
+
+    def _turn(self, volume: Volume, move: VolumeMove) -> AbstractAsyncContextManager[object]:
+        """Return the queue in which the move's current phase waits for other work."""
+        if move.snapshot:
+            return self._queued([volume], self._repository_lock(volume))
+        if move.phase == "finishing":  # the services are down, so it waits for no other copy
+            return contextlib.nullcontext()
+        return self._turns
+
+    async def _fetch_images(self, copy: Copy, move: VolumeMove) -> None:
+        """Bring the images of the volume's tasks to the target node. Raises Conflict if a running task would be
+        stopped for a replacement that cannot start."""
+        for task in await self._controller.read(lambda view: users(view, copy.name, copy.source)):
+            failure = await self._fetch_image(copy, task)
+            # A restore is wanted for its data. Its new task will report the missing image.
+            if failure is None or move.snapshot or not running(task):
+                continue
+            if not self._broker.connected(move.to):
+                raise Unavailable(failure)
+            host = await self._controller.read(lambda view: view.hostname(move.to))
+            raise Conflict(f"node {host} cannot get the image {task.spec.container.image}: {failure}")
+
+    async def _fetch_image(self, copy: Copy, task: Task) -> str | None:
+        """Make the target node fetch the task's image. Returns the cause if it cannot."""
+        failure = None
+        for attempt in range(IMAGE_ATTEMPTS):
+            await asyncio.sleep(attempt * RETRY_DELAY)
+            try:
+                in_time = await within(IMAGE_TIMEOUT, copy.prepare(task))
+            except Unavailable as error:
+                failure = str(error)
+            except PyswarmError as error:
+                return str(error)
+            else:
+                return None if in_time else f"it took more than {IMAGE_TIMEOUT / 60:g} minutes"
+        return failure
 
     @contextlib.asynccontextmanager
     async def _repository_lock(self, volume: Volume) -> AsyncGenerator[None]:
@@ -170,9 +209,6 @@ class VolumeMover(VolumeWork):
         The data is sent in passes, each with the changes since the previous one. Copying ends when a pass is short, or
         takes more than half as long as the previous one. If the move restores a backup, the backup is downloaded
         instead."""
-        for task in await self._controller.read(lambda view: users(view, copy.name, copy.source)):
-            with contextlib.suppress(PyswarmError):  # the new task will report the pull error
-                await copy.prepare(task)
         if move.snapshot:
             move = replace(move, backup=await self._choose_backup(volume, move))
             await self._fetch(copy, volume, move)

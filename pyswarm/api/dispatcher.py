@@ -208,6 +208,8 @@ class HeldVolume(Message):
     move_phase: str = ""
     move_error: str = ""
     """Why the drain failed to move the volume."""
+    staying_tasks: tuple[str, ...] = ()
+    """With `move_error`: the ids of the tasks that keep running on the node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -237,8 +237,7 @@ class Volume(Message):
     """After a failover: the Unix time at which the replica that became the volume's data was taken."""
     backups: VolumeBackups = field(default_factory=VolumeBackups)
     stranded: bool = False
-    """Whether the volume failed to move off its home node while that node was being drained. The move is not retried
-    until the node has been set to `active` again."""
+    """Whether the volume failed to move off its home node while that node was being drained. See `is_stranded`."""
     move_reason: Reason | None = None
     """Why the volume's last move or restore failed."""
     copy_reason: Reason | None = None
@@ -266,6 +265,15 @@ class Volume(Message):
     """The times of the last restores, copies and failovers, whose data another release may have written."""
     unchecked_epoch: int = 0
     """With `unchecked_nodes`: the epoch from which on their data may have gone its own way."""
+    failed_targets: tuple[str, ...] = ()
+    """The ids of the nodes that the home node's drain does not try again, until the home node has been `active`."""
+    moved_at: float = 0.0
+    """When the last move to another node was completed."""
+
+    @property
+    def is_stranded(self) -> bool:
+        """Return whether a drain has failed to move the volume, and is not trying again. Its tasks keep running."""
+        return self.stranded and bool(self.trouble)
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"

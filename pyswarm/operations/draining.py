@@ -105,7 +105,8 @@ async def _wait_until_replaced(
         starting = [
             replacement for replacement in replacements if replacement.state is ReplacementState.STARTING
         ]
-        remaining = tasks_to_drain(node, tasks)
+        staying = {task_id for volume in held.volumes for task_id in volume.staying_tasks}
+        remaining = [task for task in tasks_to_drain(node, tasks) if task.id not in staying]
         if move_progress(held):
             on_event(MovingVolumes(held))
         elif held.volumes and not remaining:

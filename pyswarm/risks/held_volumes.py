@@ -50,7 +50,7 @@ def held_volumes(
                 left_data.append(title(volume))
             continue
         move = volume.move if node.status.state != NodeState.DOWN else None
-        failed = is_home and volume.stranded and bool(volume.trouble)
+        failed = is_home and volume.is_stranded
         held.append(
             HeldVolume(
                 name=volume.spec.name,
@@ -62,6 +62,7 @@ def held_volumes(
                 move_to=others.get(move.to, "") if move else "",
                 move_phase=move.phase if move else "",
                 move_error=volume.trouble if failed else "",
+                staying_tasks=_staying_tasks(node, volume, tasks) if failed else (),
             )
         )
     return HeldVolumesResponse(
@@ -82,6 +83,14 @@ def tasks_to_drain(node: Node, tasks: Iterable[Task]) -> list[Task]:
         for task in tasks
         if task.node_id == node.id and holds_resources(task) and FOLLOWS_AVAILABILITY.holds(task)
     ]
+
+
+def _staying_tasks(node: Node, volume: Volume, tasks: Iterable[Task]) -> tuple[str, ...]:
+    return tuple(
+        task.id
+        for task in tasks_to_drain(node, tasks)
+        if wanted(task) and any(volume_name(task, mount) == volume.spec.name for mount in mounts_of(task))
+    )
 
 
 def _has_last_replica(node: Node, volume: Volume, others: Mapping[str, str]) -> bool:
@@ -148,6 +157,7 @@ def describe(volume: HeldVolume, hostname: str) -> str:
         text += "; its move is not complete"
     elif volume.move_error:
         text += f"; its move failed: {volume.move_error}"
+        text += f"; its tasks still run on {hostname}" if volume.staying_tasks else "; its tasks are stopped"
     return text
 
 
@@ -161,6 +171,11 @@ def move_remedy(held: HeldVolumesResponse) -> str:
         )
     if not held.drained:
         return f"Move the data first: run `{update} drain --wait {held.hostname}` on a manager"
+    if failed := next((volume for volume in held.volumes if volume.move_error), None):
+        return (
+            f"Fix the cause, then run `pyswarm volume move {failed.name} NODE` on a manager. "
+            f"To cancel the drain, run `{update} active {held.hostname}`"
+        )
     return (
         "The drain cannot move the data. `pyswarm why` shows the cause; fix it, or run "
         f"`pyswarm volume move {held.volumes[0].name} NODE` on a manager"

@@ -438,7 +438,7 @@ _DIGEST = re.compile(r"@?sha256:[0-9a-f]{64}")
 
 MOVE_STEPS: Mapping[str, str] = {
     "copying": "copying the data while the services run",
-    "copied": "copied; waiting for the services' other volumes to be copied",
+    "copied": "copied; waiting for other volumes, replicas or dependencies to move",
     "stopping": "stopping the services",
     "finishing": "finishing the copy while the services are stopped",
     "finished": "finished; starting the services",

@@ -1649,7 +1649,7 @@ class SocketPiece(_message.Message):
     def __init__(self, data: _Optional[bytes] = ..., task_id: _Optional[str] = ...) -> None: ...
 
 class HeldVolume(_message.Message):
-    __slots__ = ("name", "title", "services", "replica_on", "home_lost", "moving", "move_to", "move_phase", "move_error")
+    __slots__ = ("name", "title", "services", "replica_on", "home_lost", "moving", "move_to", "move_phase", "move_error", "staying_tasks")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TITLE_FIELD_NUMBER: _ClassVar[int]
     SERVICES_FIELD_NUMBER: _ClassVar[int]
@@ -1659,6 +1659,7 @@ class HeldVolume(_message.Message):
     MOVE_TO_FIELD_NUMBER: _ClassVar[int]
     MOVE_PHASE_FIELD_NUMBER: _ClassVar[int]
     MOVE_ERROR_FIELD_NUMBER: _ClassVar[int]
+    STAYING_TASKS_FIELD_NUMBER: _ClassVar[int]
     name: str
     title: str
     services: _containers.RepeatedScalarFieldContainer[str]
@@ -1668,7 +1669,8 @@ class HeldVolume(_message.Message):
     move_to: str
     move_phase: str
     move_error: str
-    def __init__(self, name: _Optional[str] = ..., title: _Optional[str] = ..., services: _Optional[_Iterable[str]] = ..., replica_on: _Optional[str] = ..., home_lost: _Optional[bool] = ..., moving: _Optional[bool] = ..., move_to: _Optional[str] = ..., move_phase: _Optional[str] = ..., move_error: _Optional[str] = ...) -> None: ...
+    staying_tasks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, name: _Optional[str] = ..., title: _Optional[str] = ..., services: _Optional[_Iterable[str]] = ..., replica_on: _Optional[str] = ..., home_lost: _Optional[bool] = ..., moving: _Optional[bool] = ..., move_to: _Optional[str] = ..., move_phase: _Optional[str] = ..., move_error: _Optional[str] = ..., staying_tasks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class HeldVolumesResponse(_message.Message):
     __slots__ = ("volumes", "hostname", "drained", "last_node", "left_data")

@@ -506,9 +506,11 @@ def _check_no_tasks_on_unusable_nodes(world: World, now: float) -> None:
 
 
 def _waits_for_copy(task: Task, world: World) -> bool:
-    """Whether the task stays until its volumes have been copied."""
+    """Whether the task stays until its volumes have been copied, or because the drain has failed to move them."""
     names = _volume_names(task)
-    return any(v.spec.name in names and v.move is not None for v in world.volumes.values())
+    volumes = [v for v in world.volumes.values() if v.spec.name in names]
+    at_home = [v for v in volumes if v.node_id == task.node_id]
+    return any(v.move is not None for v in volumes) or (bool(at_home) and all(v.is_stranded for v in at_home))
 
 
 def _waits_for_turn(task: Task, world: World, now: float) -> bool:

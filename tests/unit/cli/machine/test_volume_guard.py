@@ -59,14 +59,14 @@ async def test_leave_waits_until_the_volume_has_moved(flags):
 
 @pytest.mark.parametrize("lines", [DATABASE, REPLICATED])
 async def test_leave_refuses_if_the_move_fails(lines):
-    stage = staged(*lines, "freeze", "availability n1 drain")
+    stage = staged(*lines, "down n3", "freeze", "availability n1 drain")
     volume = stage.view.by_name(Volume, "data")
 
     def fail():
         stage._put(replace(volume, move=replace(volume.move, error="disk full")))
         stage.tick(1)
 
-    with pytest.raises(Conflict, match=r"its move failed: .*disk full"):
+    with pytest.raises(Conflict, match=r"its move failed: .*disk full; its tasks still run on n1"):
         await check(leader(stage, fail))
 
 

@@ -15,6 +15,7 @@ from manager.state import Changed, State
 from manager.volumes.copy import Copy, Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.replicator import VolumeReplicator
+from manager.volumes.work import MAX_CONCURRENT
 from pyswarm.api import AnswerMessage, Demand, NodeReply
 from pyswarm.api.node_commands import NodeRequest
 from pyswarm.clock import RandomIds, SystemClock
@@ -22,10 +23,13 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import (
     Cluster,
+    Meta,
+    MovePhase,
     Node,
     NodeDescription,
     NodeState,
     NodeStatus,
+    Object,
     Secret,
     Volume,
     VolumeCopy,
@@ -33,8 +37,11 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import STACK_LABEL, BackupSpec, ClusterSpec, DataBackupSpec, SecretSpec, VolumeSpec
 from tests.memory_store import MemoryStore
+from tests.unit.manager.orchestrator.staged_volumes import staged
 
 pytestmark = pytest.mark.virtual_time
+
+DONE = NodeReply(kind="result", text="{}")
 
 
 async def _agent(broker: LogBroker, node: str, reply: NodeReply, after: float) -> None:
@@ -405,3 +412,47 @@ async def test_a_restore_reads_other_stacks_backups_only_if_that_was_authorized(
         for record in records:
             await controller.submit(lambda tx, record=record: tx.put(record))
         assert [(await asked.get()).stack for _ in range(2)] == [stack, stack]
+
+
+async def _run_mover(objects: Sequence[Object], target_reply: NodeReply, after: float) -> VolumeMove:
+    """Run the mover on these objects, and return the move of the volume `data`. The nodes `slow-N` take a day."""
+    ids, clock = RandomIds(), SystemClock()
+    controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
+    mover = VolumeMover(controller, broker, clock, ids, Locks(asyncio.Lock), bytes)
+    agents = (
+        _agent(broker, "source", DONE, 0.1),
+        _agent(broker, "target", target_reply, after),
+        *(_agent(broker, f"slow-{number}", DONE, 86400) for number in range(2 * MAX_CONCURRENT)),
+    )
+    async with run_concurrently(controller.run(), *agents, mover.run()):
+        for obj in objects:
+            await controller.submit(lambda tx, obj=obj: tx.put(obj))
+            await asyncio.sleep(1)
+        await asyncio.sleep(10)
+        return await controller.read(lambda view: view.by_name(Volume, "data").move)
+
+
+def _moving(name: str, source: str, target: str, phase: MovePhase = "copying") -> Volume:
+    move = VolumeMove(to=target, group=name, phase=phase)
+    return Volume(id=name, spec=VolumeSpec(name=name), node_id=source, move=move)
+
+
+async def test_a_last_pass_does_not_wait_for_other_copies() -> None:
+    others = [_moving(f"v{n}", f"slow-{2 * n}", f"slow-{2 * n + 1}") for n in range(MAX_CONCURRENT)]
+    move = await _run_mover([*others, _moving("data", "source", "target", "finishing")], DONE, 0.1)
+    assert move.phase == "finished"
+
+
+@pytest.mark.parametrize(
+    ("error_class", "after", "cause"),
+    [("NotFound", 0.1, "refused"), ("Unavailable", 0.1, "refused"), ("NotFound", 86400, "took more than")],
+)
+async def test_a_move_fails_without_its_running_tasks_image(
+    error_class: str, after: float, cause: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("manager.volumes.mover.IMAGE_TIMEOUT", 5.0)
+    (task,) = staged("node source", "create db image=a:1 volume=data").view.tasks()
+    reply = NodeReply(kind="error", text="refused", error_class=error_class)
+    objects = [replace(task, meta=Meta()), _moving("data", "source", "target")]
+    move = await _run_mover(objects, reply, after)
+    assert move.phase == "copying" and "cannot get the image a:1" in move.error and cause in move.error
