@@ -157,3 +157,4 @@ nav:
           - adr/0200-sign-in.md
           - adr/0210-previews.md
           - adr/0220-risks.md
+          - adr/0230-drains.md

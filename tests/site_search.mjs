@@ -19,7 +19,7 @@ const QUERIES_BY_HIT = {
   "how-do-i/#set-an-environment-variable": ["env vars"],
   "how-do-i/#make-a-staging-copy": ["staging"],
   "how-do-i/#move-to-a-bigger-server": ["migrate to a new server"],
-  "how-do-i/#reboot-a-single-server-for-updates": ["reboot for updates"],
+  "how-do-i/#reboot-the-servers-for-updates": ["reboot for updates"],
   // The page must not hide the answers that it lacks.
   "guides/git/": ["deploy from git"],
   "guides/https/": ["https"],

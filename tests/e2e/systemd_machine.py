@@ -81,6 +81,10 @@ class SystemdMachine:
         self.run("systemctl", "--no-block", "poweroff")
         self.wait_until_off()
 
+    def has_shut_down(self) -> bool:
+        """Return whether `wait_until_off` would return at once."""
+        return self._unshare is not None and self._unshare.poll() is not None
+
     def wait_until_off(self) -> None:
         """Wait for the end of a shutdown. A reboot ends there too, until `boot` is called."""
         assert self._unshare is not None, "the machine is already off"

@@ -52,20 +52,9 @@ ROUTINES = (
         ),
     ),
     Routine("volume-move", servers.move_volume),
-    Routine(
-        "reboot",
-        servers.reboot_without_drain,
-        needs=["volume-move"],
-        known_fault=KnownFault("a shutdown moves the databases to other servers", ["step", "restarts"]),
-    ),
+    Routine("reboot", servers.reboot_without_drain, needs=["volume-move"]),
     Routine("drain", servers.drain_and_reboot),
-    Routine(
-        "reboot-all",
-        servers.reboot_all,
-        known_fault=KnownFault(
-            "each drain moves the databases, and ends before they serve", ["restarts", "requests"]
-        ),
-    ),
+    Routine("reboot-all", servers.reboot_all),
     Routine("named-volume", in_projects(data.name_anonymous_volume, ["blog", "shop"])),
     Routine(
         "failover-setting",

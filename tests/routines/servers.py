@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor, wait
 
 from pyswarm import __version__
 from tests.e2e.cluster import until
@@ -66,24 +67,34 @@ def move_volume(team: Team) -> None:
 def drain_and_reboot(team: Team) -> None:
     server = server_with_data(team.lab)
     team.may_restart_services_on(server)
-    _drain_and_reboot(team, server)
+    drain, activate = team.commands("Take a server out of use", {"server1": server})
+    team.run(drain)
+    if not team.lab.state().is_settled():
+        team.failed_steps.append("`drain --wait` ended before the moved services ran")
+    _reboot_by_hand(team, server)
+    team.run(activate)
 
 
 def reboot_all(team: Team) -> None:
+    lab = team.lab
     for project in team.projects:
-        # A stateless replica may be moved off each server in turn. A database should stop only once.
-        project.may_restart(*project.app.own_services, times=len(team.lab.servers))
+        # A stateless replica may be moved off each server, and back. A database should stop only once.
+        project.may_restart(*project.app.own_services, times=2 * len(lab.servers))
         project.may_restart(*project.app.records_need)
-    first = server_with_data(team.lab)
-    for server in (first, *(server for server in team.lab.servers if server != first)):
-        _drain_and_reboot(team, server)
-
-
-def _drain_and_reboot(team: Team, server: str) -> None:
-    drain, reboot, activate = team.commands("Reboot several servers", {"server1": server})
-    team.run(drain)
-    _reboot(team, server, reboot)
-    team.run(activate)
+    homes = _homes(lab)
+    (reboot,) = team.commands("Reboot the servers for updates")
+    rebooted: list[str] = []
+    with ThreadPoolExecutor() as pool:
+        command = pool.submit(team.run, reboot)
+        while wait([command], timeout=0.2).not_done:
+            for server in lab.servers:
+                if lab.machine(server).has_shut_down():  # the test stands in for the firmware
+                    lab.machine(server).wait_until_off()
+                    lab.power_on(server)
+                    rebooted.append(server)
+        command.result()
+    assert sorted(rebooted) == lab.servers
+    _check_homes(team, homes)
 
 
 def reboot_without_drain(team: Team) -> None:
@@ -92,18 +103,26 @@ def reboot_without_drain(team: Team) -> None:
     server = server_with_data(lab)
     team.may_restart_services_on(server)
     team.may_fail_any_request()
-    homes = {volume.id: volume.node_id for volume in lab.state().volumes}
-    (reboot,) = team.commands("Reboot a single server for updates", {"server1": server})
-    _reboot(team, server, reboot)
+    homes = _homes(lab)
+    _reboot_by_hand(team, server)
     until(lambda: lab.state().is_settled(), "all replicas run", DEADLINE)
-    for volume in lab.state().volumes:
-        if volume.node_id != homes.get(volume.id, volume.node_id):
-            team.failed_steps.append(f"the reboot moved {volume.spec.name}")
+    _check_homes(team, homes)
 
 
-def _reboot(team: Team, server: str, command: str) -> None:
+def _homes(lab: Lab) -> dict[str, str]:
+    return {volume.spec.name: volume.node_id for volume in lab.state().volumes}
+
+
+def _check_homes(team: Team, before: dict[str, str]) -> None:
+    for name, home in _homes(team.lab).items():
+        if home != before.get(name, home):
+            team.failed_steps.append(f"the reboot moved {name}")
+
+
+def _reboot_by_hand(team: Team, server: str) -> None:
     team.may_warn(OTHER_MANAGER)
-    assert team.attempt(command).code in (0, 255)  # 255 if the server closes the connection first
+    ended = team.attempt(f"ssh root@{server} systemctl reboot")
+    assert ended.code in (0, 255)  # 255 if the server closes the connection first
     team.lab.machine(server).wait_until_off()
     team.lab.power_on(server)
     team.lab.wait_until_ready(server)

@@ -48,7 +48,7 @@ GOOD_IMAGES = ("ok:1", "ok:2", "ok:3", "slow:1")
 BAD_IMAGES = ("crash:1", "late:1", "flaky:1", "missing:1", "stuck:1")
 
 
-def _update_config(rng: random.Random, rollback: bool = False) -> UpdateConfig:
+def random_update_config(rng: random.Random, rollback: bool = False) -> UpdateConfig:
     return UpdateConfig(
         parallelism=rng.choice((0, 1, 1, 2, 3)),
         delay=rng.choice((0.0, 0.0, 2.0, 8.0)),
@@ -147,8 +147,8 @@ def random_spec(rng: random.Random, name: str, networks: list[str]) -> ServiceSp
         name=name,
         task=task,
         mode=mode,
-        update=None if job else _update_config(rng),
-        rollback=None if job else _update_config(rng, rollback=True),
+        update=None if job else random_update_config(rng),
+        rollback=None if job else random_update_config(rng, rollback=True),
         endpoint=EndpointSpec(mode="vip", ports=ports),
         depends_on=depends,
         cron=cron,

@@ -164,7 +164,6 @@ MUTANTS: dict[str, Bug] = {
     "tasks stay on nodes that are down": _set(constraints, "_evict_from_down_node", _always([])),
     "a drain stops all replicas together": _set(drain, "must_leave", _always(False)),
     "a drain ignores the replicas that are down": _set(drain, "_is_down", _always(False)),
-    "a drain has no deadline": _set(drain, "_is_overdue", _always(False)),
     "tasks stay on drained nodes": _set(constraints, "_shut_down", _always([])),
     "scaling down shuts down, but does not remove": _set(
         slots.ServiceContext, "remove", _keep_slot_as_history
@@ -233,6 +232,8 @@ KNOWN_SEEDS: dict[str, int] = {
     "timers are lost": 0,
     "tasks stay on nodes that are down": 0,
     "tasks stay on drained nodes": 0,
+    "a drain stops all replicas together": 9_000_000,
+    "a drain ignores the replicas that are down": 9_000_005,
     "scaling down shuts down, but does not remove": 1,
     "slot numbers in use are given again": 2,
     "an update ignores its parallelism": 6,
