@@ -25,6 +25,7 @@ _TIMEOUT_EXTENSION = 60
 async def stop_containers(worker: Worker, session: Session, proxy: Proxy) -> None:
     """Ask the managers to reschedule this node's tasks, stop all containers and the proxy, and report that."""
     async with run_concurrently(_extend_stop_timeout()):
+        worker.begin_shutdown()
         await session.announce_shutdown()
         await worker.shut_down()
         await proxy.close()  # last, because it also serves the tasks on other nodes

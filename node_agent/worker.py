@@ -41,7 +41,7 @@ from pyswarm.objects import (
     Volume,
     terminal,
 )
-from pyswarm.rules.stopping import grace_period
+from pyswarm.rules.stopping import grace_period, stops_before
 
 _log = logging.getLogger(__name__)
 REMOVAL_TIMEOUT = 10.0
@@ -192,14 +192,27 @@ class Worker:
         """Return the volumes of this node's tasks, as sent by the managers."""
         return self._context.dependencies.volumes.values()
 
-    async def shut_down(self) -> None:
-        """Stop every container as its service specifies, for a machine shutdown. No task starts afterwards."""
+    def begin_shutdown(self) -> None:
+        """Start no more tasks, and leave all stops to `shut_down`, so that no manager can overtake its order."""
         self._shutting_down = True
-        for supervisor in self._supervisors.values():
-            supervisor.advance_to(TaskState.SHUTDOWN)
+
+    async def shut_down(self) -> None:
+        """Stop every container as its service specifies, each after those that depend on it."""
+        self.begin_shutdown()
+        tasks = self.tasks().values()
+        async with asyncio.TaskGroup() as group:
+            for task in tasks:
+                dependents = [self._supervisors[other.id] for other in tasks if stops_before(other, task)]
+                group.create_task(self._stop_after(self._supervisors[task.id], dependents))
+
+    async def _stop_after(self, supervisor: Supervisor, dependents: Sequence[Supervisor]) -> None:
+        for dependent in dependents:
+            if dependent.runner is not None:
+                await dependent.gone.wait()
+        if supervisor.advance_to(TaskState.SHUTDOWN):
             self._wake(supervisor)
-        running = [each.runner for each in self._supervisors.values() if each.runner]
-        await asyncio.gather(*running, return_exceptions=True)
+        if supervisor.runner is not None:
+            await asyncio.wait((supervisor.runner,))
 
     async def remove_all(self) -> None:
         """Stop and remove every task and the network, because the node is leaving its cluster."""
@@ -229,7 +242,8 @@ class Worker:
             self._supervisors[task.id] = self.leftovers.new_supervisor(task)
             self._context.records.save_task(task)
             return
-        if supervisor.advance_to(task.desired_state):
+        advanced = not self._shutting_down and supervisor.advance_to(task.desired_state)
+        if advanced or task.dependencies != supervisor.task.dependencies:
             self._context.records.save_task(task)
         supervisor.assigned.update(task)
 

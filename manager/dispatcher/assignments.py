@@ -217,6 +217,7 @@ def same_for_agent(one: Task, other: Task) -> bool:
         and one.service_labels == other.service_labels
         and one.preflight_for == other.preflight_for
         and one.only_replica == other.only_replica
+        and one.dependencies == other.dependencies
     )
 
 

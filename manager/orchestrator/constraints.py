@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
+from manager.orchestrator import shutdowns
 from manager.orchestrator.drain import mark_leaving
 from manager.orchestrator.volume_migration import move_with_tasks
 from manager.scheduler.filters import same_for_placement
@@ -59,6 +60,8 @@ class ConstraintEnforcer:
             ]
         if isinstance(after, Volume) and after.node_id:
             return [("node", id) for id in (after.node_id, *_earlier_reader_nodes(view, after))]
+        if isinstance(before, Task) and shutdowns.ends_a_wait(view, change):
+            return (("node", before.node_id),)
         if isinstance(before, Task) and live(before) and not _live(after):
             return [("node", t.node_id) for t in view.tasks_of_slot(before) if _on_drained_node(view, t)]
         if isinstance(after, Task) and _newly_assigned(before, after):
@@ -90,7 +93,13 @@ def _evict_from_live_node(plan: Plan, view: View, node: Node, tasks: list[Task],
     if not node.empties:
         _shut_down(plan, misplaced(view, node, tasks, now))
         return
-    if node.status.state == NodeState.READY:  # drained, and not shutting down
+    if node.status.state == NodeState.DISCONNECTED:
+        # No volume moves: the machine would be off before the copy ends, and usually it comes back.
+        _shut_down(
+            plan, (task for task in tasks if live(task) and not shutdowns.awaits_dependents(view, task))
+        )
+        return
+    if node.status.state == NodeState.READY:
         exempt = [task for task in tasks if not FOLLOWS_AVAILABILITY.holds(task)]
         _shut_down(plan, misplaced(view, node, exempt, now))
         tasks = [task for task in tasks if FOLLOWS_AVAILABILITY.holds(task)]

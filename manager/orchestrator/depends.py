@@ -37,6 +37,19 @@ _CONDITIONS = {
 }
 
 
+def dependency_ids(view: View, service: Service) -> tuple[str, ...]:
+    """Return `Task.dependencies` for the service's tasks."""
+    ids: set[str] = set()
+    pending = [service]
+    while pending:
+        for entry in pending.pop().spec.depends_on:
+            dependency = view.by_name(Service, entry.service)
+            if dependency is not None and dependency.id not in ids:
+                ids.add(dependency.id)
+                pending.append(dependency)
+    return tuple(sorted(ids - {service.id}))
+
+
 def unmet(view: View, service: Service) -> Reason | None:
     """Return a reason that lists the service's unmet `depends_on` conditions, or None if its tasks may start.
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from manager.orchestrator import replacement
+from manager.orchestrator import replacement, shutdowns
 from manager.orchestrator.capacity import CapacityCheck
 from manager.orchestrator.slots import ROLLED_OUT, ServiceContext, Slot, settle, update_settings
 from manager.orchestrator.volume_users import local_volumes
@@ -37,6 +37,8 @@ def must_leave(view: View, node: Node, task: Task) -> bool:
     """Return whether the task is a serving replica that `advance` has to take off its node."""
     service = view.get(Service, task.service_id)
     if not node.empties or service is None or service.pending_delete:
+        return False
+    if shutdowns.awaits_dependents(view, task):
         return False
     is_replica = service.spec.mode.kind == "replicated" and FOLLOWS_AVAILABILITY.holds(task)
     is_serving = live(task) and running(task)

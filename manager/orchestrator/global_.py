@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Container
 
-from manager.orchestrator import update
+from manager.orchestrator import shutdowns, update
 from manager.orchestrator.slots import ServiceContext, Slot, fill, group, release, settle, shut_down_exited
 from pyswarm.objects import Node, TaskState
 from pyswarm.validation.constraints import keeps_tasks, takes_new_tasks
@@ -37,7 +37,8 @@ def reconcile_node(context: ServiceContext, slot: Slot) -> bool:
         context.remove(slot)
         return False
     if not keeps_tasks(node, context.service):
-        context.shut_down(slot)
+        if not any(shutdowns.awaits_dependents(context.view, task) for task in slot.live):
+            context.shut_down(slot)
         return False
     if not takes_new_tasks(node, context.service):
         shut_down_exited(context, slot)

@@ -13,7 +13,7 @@ from typing import Literal
 
 from manager import replica_volumes, shared_volumes
 from manager.orchestrator import first_start
-from manager.orchestrator.depends import unmet
+from manager.orchestrator.depends import dependency_ids, unmet
 from manager.orchestrator.tasks import new_task, node_lost, paused
 from manager.scheduler.usage import Usage, volumes_of
 from manager.scheduler.volume_affinity import exclusive_volume
@@ -150,6 +150,10 @@ class ServiceContext:
         return unmet(self.view, self.service)
 
     @cached_property
+    def dependencies(self) -> tuple[str, ...]:
+        return dependency_ids(self.view, self.service)
+
+    @cached_property
     def never_ran(self) -> bool:
         """Whether the service is as it was created, and none of its tasks has reached RUNNING."""
         return self.service.previous_spec is None and all(
@@ -218,6 +222,7 @@ def settle(context: ServiceContext, slot: Slot) -> None:
     if context.service.spec.stopped:
         context.shut_down(slot)
         return
+    _update_dependencies(context, slot)
     _stop_surplus(context, slot)
     _return_to_volumes(context, slot)
     _follow_shared_volumes(context, slot)
@@ -238,6 +243,13 @@ def shut_down_exited(context: ServiceContext, slot: Slot) -> None:
             if is_job(context.service) and task.status.state == TaskState.COMPLETE:
                 continue
             context.set_desired_state(slot, task, TaskState.SHUTDOWN)
+
+
+def _update_dependencies(context: ServiceContext, slot: Slot) -> None:
+    """Keep `Task.dependencies` current, since a change of `depends_on` does not replace a task."""
+    for task in slot.live:
+        if task.dependencies != context.dependencies:
+            context.put(slot, replace(task, dependencies=context.dependencies))
 
 
 def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
@@ -409,6 +421,7 @@ def _blank(context: ServiceContext, slot: Slot) -> Task:
         iteration=iteration,
         earlier=slot.tasks,
         unproven=context.unproven,
+        dependencies=context.dependencies,
         first_start_deadline=first_start.deadline(context.service) if first else None,
     )
 

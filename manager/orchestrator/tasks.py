@@ -43,6 +43,7 @@ def new_task(
     unproven: bool = False,
     first_start_deadline: float | None = None,
     earlier: Sequence[Task] = (),
+    dependencies: tuple[str, ...] = (),
 ) -> Task:
     """Create a task of the service's current spec. Its desired state stays READY (prepared but not started) until
     `slots.release` lets it start. `earlier` are the slot's tasks, oldest first."""
@@ -53,6 +54,7 @@ def new_task(
         status=TaskStatus(state=TaskState.NEW, timestamp=now, message="created"),
         job_iteration=iteration,
         unproven=unproven,
+        dependencies=dependencies,
         only_replica=has_only_replica(service),
         first_start_deadline=first_start_deadline,
         replica_hostname=_replica_hostname(service, slot or node_id, earlier),

@@ -35,7 +35,7 @@ class SessionRequest(Message):
     API.)"""
     api_addr: str = ""
     going_down: bool = False
-    """Whether the node's machine is shutting down, so that its tasks must move elsewhere."""
+    """Whether the node's machine is shutting down, so that its tasks must be replaced."""
     running_tasks: tuple[str, ...] = ()
     """Ids of the tasks whose containers are running and have not been told to stop."""
     boot_id: str = ""

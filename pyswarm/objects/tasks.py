@@ -210,6 +210,8 @@ class Task(Message):
     """Whether its service has one replica now. Set only where `workloads.OUTLIVES_SLOW_CHECKS` holds."""
     leaving_since: float = 0.0
     """Since when the task has to leave its node. It serves until its turn comes: see `manager.orchestrator.drain`."""
+    dependencies: tuple[str, ...] = ()
+    """The ids of the services that its service depends on (`depends_on`), directly or through others."""
 
     @property
     def short_id(self) -> str:

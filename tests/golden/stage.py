@@ -464,6 +464,12 @@ class Stage:
             task = self._task(name)
             self._change(lambda tx, task=task: self._report(tx, task, TaskState.COMPLETE))
 
+    def do_stopped(self, names: list[str], options: Mapping[str, str]) -> None:
+        """`stopped SERVICE NODE`: a node that shuts down reports that it has stopped the service's task."""
+        service, node = names
+        [task] = (task for task in self.view.tasks_of_node(node) if task.service_name == service)
+        self._change(lambda tx: self._report(tx, task, TaskState.SHUTDOWN))
+
     def do_tick(self, names: list[str], options: Mapping[str, str]) -> None:
         self.tick(seconds(names[0]))
 

@@ -265,6 +265,37 @@ async def test_sigkill_comes_after_the_grace_period(bench: Bench) -> None:
         assert journal.index("kill t1 SIGTERM") < journal.index("kill t1 SIGKILL")
 
 
+def app_and_database(*needed_by_database: str) -> tuple[Task, Task]:
+    app = replace(task("app", "deaf", stop_grace_period=0.05), service_id="app", dependencies=("db",))
+    return app, replace(task("db"), service_id="db", dependencies=needed_by_database)
+
+
+@pytest.mark.parametrize("manager_stops_all", [False, True])
+async def test_a_shutdown_stops_an_app_before_its_database(bench: Bench, manager_stops_all: bool) -> None:
+    app, database = app_and_database()
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(app, dependencies=()), database))
+        await bench.reaches("app", S.RUNNING)
+        await bench.reaches("db", S.RUNNING)
+        await worker.apply(delta(app))
+    async with bench.agent() as worker:  # it knows the order only from its records
+        worker.begin_shutdown()
+        if manager_stops_all:
+            await worker.apply(full(*(replace(each, desired_state=S.SHUTDOWN) for each in (app, database))))
+        await worker.shut_down()
+    signals = [entry for entry in bench.machine.journal if entry.startswith("kill")]
+    assert signals == ["kill app SIGTERM", "kill app SIGKILL", "kill db SIGTERM"]
+
+
+async def test_a_dependency_cycle_does_not_hold_up_a_shutdown(bench: Bench) -> None:
+    async with bench.agent() as worker:
+        await worker.apply(full(*app_and_database("app")))
+        await bench.reaches("app", S.RUNNING)
+        await bench.reaches("db", S.RUNNING)
+        await asyncio.wait_for(worker.shut_down(), DEADLINE)
+    assert bench.last("app").state == bench.last("db").state == S.SHUTDOWN
+
+
 async def test_a_stop_cancels_a_pull(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task(image="slow")))
