@@ -233,6 +233,8 @@ def drain_notices(
             move, its = ("move", "their") if ", " in users else ("moves", "its")
             what = title(volume) if volume.owner or bound_path(volume) else f"{its} volume {name}"
             notices.append(f"{users} {move} to {hosts.get(volume.move.to, '?')}, with {what}")
+        elif users and volume.is_stranded:
+            notices.append(f"{title(volume)} stays on {host}, because its move failed: {volume.trouble}")
         elif users:
             notices.append(
                 f"{title(volume)} stays on {host}, and {users} cannot run, until another node can take them or you "

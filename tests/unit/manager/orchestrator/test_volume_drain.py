@@ -8,6 +8,7 @@ import pytest
 
 from manager.changes.volumes import move_volume
 from pyswarm.objects import Finding, TaskState, Volume
+from pyswarm.risks.data_loss import drain_notices
 from pyswarm.rules.tasks import live, running
 from tests.golden.stage import Stage
 from tests.unit.manager.orchestrator.staged_volumes import DATABASE, staged
@@ -122,6 +123,8 @@ def test_a_database_keeps_running_if_every_move_fails(remedy, target):
         stage.do(line)
     volume = stage.view.by_name(Volume, "data")
     assert running_on(stage) == ["n1"] and "No space left" in volume.trouble
+    (notice,) = drain_notices(stage.view.node("n1"), [], [volume], list(stage.view.services()), [])
+    assert "stays on n1, because its move failed" in notice
 
     if remedy == "move":
         stage._change(lambda tx: move_volume(tx, volume, "n3"))
