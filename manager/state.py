@@ -299,6 +299,11 @@ class View:
     def node(self, id: str) -> Node | None:
         return self.get(Node, id)
 
+    def is_expected_back(self, node_id: str) -> bool:
+        """Return whether the node is away for a planned reboot that is not overdue."""
+        node = self.node(node_id)
+        return node is not None and node.is_expected_back
+
     def is_ready(self, node_id: str) -> bool:
         """Return whether the node exists and is Ready."""
         node = self.get(Node, node_id)

@@ -62,6 +62,7 @@ FILES = {
         api.history,
         api.domains,
         api.dns,
+        api.reboots,
         api.dispatcher,
         api.membership,
         api.bundles,

@@ -715,6 +715,10 @@ class Client:
         """Pass on a git server's webhook. Raises PermissionDenied unless it is signed with the stack's key."""
         await self._stub.unary(methods.GIT_WEBHOOK, request)
 
+    async def reboot_nodes(self, request: api.RebootNodesRequest) -> None:
+        """Queue nodes for a reboot. Each node's `reboot` then shows its progress."""
+        await self._send_write(methods.REBOOT_NODES, request, timeout=120)
+
     async def join_tokens(self, rotate: api.RotateRequest | None = None) -> api.JoinTokensResponse:
         """Return the current join tokens, after rotating those that `rotate` selects."""
         return await self._stub.unary(methods.JOIN_TOKENS, rotate or api.RotateRequest())

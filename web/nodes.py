@@ -14,6 +14,7 @@ from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.operations.draining import drain_node
+from pyswarm.operations.rebooting import request_reboots
 from pyswarm.remote.node_client import ask
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.status.wording import advice
@@ -39,6 +40,11 @@ async def set_availability(call: Call) -> web.StreamResponse:
     node = await call.get_object(Node)
     await drain_node(call.client, node)
     return json_response({"id": node.id})
+
+
+async def reboot(call: Call) -> web.StreamResponse:
+    await request_reboots(call.client, [await call.get_object(Node)])
+    return json_response({})
 
 
 async def set_role(call: Call) -> web.StreamResponse:
@@ -139,6 +145,7 @@ def _join_commands_response(tokens: JoinTokensResponse) -> web.Response:
 
 ROUTES = (
     Route("POST", "/api/nodes/{id}/availability", set_availability, needs="admin"),
+    Route("POST", "/api/nodes/{id}/reboot", reboot, needs="admin"),
     Route("POST", "/api/nodes/{id}/role", set_role, needs="admin"),
     Route("POST", "/api/nodes/{id}/labels", set_labels, needs="admin"),
     Route("GET", "/api/nodes/{id}/removal", removal, needs="admin"),

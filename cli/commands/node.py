@@ -1,4 +1,4 @@
-"""`pyswarm node`: add, ls, inspect, ps, update, promote, demote, rm."""
+"""`pyswarm node`: add, ls, inspect, ps, update, reboot, promote, demote, rm."""
 
 from __future__ import annotations
 
@@ -47,7 +47,10 @@ if TYPE_CHECKING:
 
 @click.group(
     cls=LazyGroup,
-    entries={"add": Entry("cli.commands.node_add:add", "Install pyswarm on servers over SSH, and join them")},
+    entries={
+        "add": Entry("cli.commands.node_add:add", "Install pyswarm on servers over SSH, and join them"),
+        "reboot": Entry("cli.commands.node_reboot:reboot", "Reboot nodes one at a time, the leader last"),
+    },
     suggestions={
         **dict.fromkeys(("cordon", "pause"), "update --availability pause"),
         **dict.fromkeys(("uncordon", "activate"), "update --availability active"),

@@ -77,6 +77,8 @@ def check_request(view: View, request: object, visible: Callable[[Object], bool]
             _check_length("ids", request.services + request.tasks + request.nodes, MAX_NAMES)
         case api.StatsRequest(tasks=names) | api.FiguresRequest(services=names):
             _check_length("ids", names, MAX_NAMES)
+        case api.RebootNodesRequest():
+            _check_length("ids", request.node_ids, MAX_NAMES)
         case api.CheckRestoreRequest():
             _check_length("volumes", request.volumes, MAX_NAMES)
         case api.GenerateVariablesRequest():

@@ -10,6 +10,7 @@ from pyswarm.api import (
 )
 from pyswarm.objects import (
     Cluster,
+    Node,
     Object,
     RootCA,
     RootRotation,
@@ -51,6 +52,8 @@ def redacted(obj: Object) -> Object:
             previous = without_auth(previous) if previous is not None else None
             same = spec is obj.spec and previous is obj.previous_spec
             return obj if same else replace(obj, spec=spec, previous_spec=previous)
+        case Node() if obj.reboot:  # it lists the services of every stack
+            return replace(obj, reboot=replace(obj.reboot, excused=(), awaited=()))
         case Task():
             return replace(obj, spec=replace(obj.spec, registry_auth="")) if obj.spec.registry_auth else obj
         case _:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from functools import partial
 
+from manager.changes.reboots import stage_reboots
 from manager.changes.risks import table
 from manager.changes.risks.staged import Staged
 from manager.control.deploys import DeployService
@@ -69,4 +70,6 @@ class RiskService:
             self.deploys.stage_removal(tx, write.remove_stack, peer)
         elif write.rollback_stack:
             self.revisions.stage_rollback(tx, write.rollback_stack, peer)
+        elif write.reboot_nodes:
+            stage_reboots(tx, write.reboot_nodes)
         access.authorize(tx.view, tx.changes[mark:])

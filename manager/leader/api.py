@@ -16,6 +16,7 @@ from manager.control.notifications import ChannelService
 from manager.control.objects import ObjectService
 from manager.control.pinning import ImagePinning
 from manager.control.previews import PreviewService
+from manager.control.reboots import RebootService
 from manager.control.release_logs import ReleaseLogService
 from manager.control.revisions import RevisionService
 from manager.control.risks import RiskService
@@ -76,6 +77,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.CREATE, objects.create),
         bind(methods.UPDATE, objects.update),
         bind(methods.REMOVE, objects.remove),
+        bind(methods.REBOOT_NODES, RebootService(controller, permissions, parts.images.ask_node).reboot),
         bind(methods.DEPLOY, deploys.deploy),
         bind(methods.ABANDON_DEPLOY, deploys.abandon_deploy),
         bind(methods.REMOVE_STACK, deploys.remove_stack),

@@ -21,6 +21,7 @@ from manager.leader.parts import LeaderParts
 from manager.notifications.delivery import Delivery
 from manager.notifications.watcher import Watcher
 from manager.raft.liveness import responding_hosts
+from manager.reboot_sender import RebootSender
 from manager.releases.auto_update import ImageUpdater
 from manager.releases.preview_cleanup import PreviewCleanup
 from manager.volumes.copy import Locks
@@ -53,6 +54,7 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
         "heartbeats": dispatcher.watch_heartbeats,
         "image prefetch": ImagePrefetch(controller, broker).run,
         "machine probes": MachineProber(controller, responding_hosts, peers.reaches).run,
+        "reboots": RebootSender(controller, parts.images.ask_node, dispatcher.confirm_routes).run,
         "encryption switch": parts.data_path.run,
         "volume moves": VolumeMover(controller, broker, clock, parts.ids, locks, factory.unseal, waiting).run,
         "disk check": DiskCheck(controller, broker, clock, parts.ids, locks, factory.unseal).run,

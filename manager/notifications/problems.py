@@ -19,6 +19,7 @@ from pyswarm.contexts import context_expiry
 from pyswarm.diagnosis import dns, domains, explanations, health
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.diagnosis.peer_paths import PathMap
+from pyswarm.diagnosis.reboots import describe_reboot
 from pyswarm.objects import (
     DnsName,
     GitSource,
@@ -112,16 +113,22 @@ def find(
     known = Known({each.id: each for each in view.nodes()}, {each.id: each for each in view.services()})
     volumes = [with_settings(volume, view.cluster) for volume in view.volumes()]
     cluster = Snapshot(known=known, tasks=(), now=now, volumes=volumes)
+    outages = (
+        *(problem for service in view.services() for problem in _service_problems(view, service, cluster)),
+        *_volume_problems(cluster),
+        *_domain_problems(view, reports, cluster),
+    )
     found = (
         *(problem for node in view.nodes() for problem in _node_problems(view, node, cluster)),
-        *(problem for service in view.services() for problem in _service_problems(view, service, cluster)),
-        *_path_problems(PathMap.of_nodes(view.nodes(), paths)),
-        *_volume_problems(cluster),
+        *_excuse_reboots(view, outages),
+        *_failed_reboots(view),
+        *_path_problems(
+            PathMap.of_nodes((node for node in view.nodes() if not node.is_expected_back), paths)
+        ),
         *_cluster_backup_problems(view, state_backup, now),
         *_empty_starts(cluster),
         *_failovers(view, cluster),
         *_left_data(cluster),
-        *_domain_problems(view, reports, cluster),
         *_dns_problems(view),
         *_dns_stop(view),
         *_update_problems(view),
@@ -135,10 +142,33 @@ def _notice(topic: Topic, title: str, answer: Answer, stack: str = "") -> Notice
     return Notice(topic=topic, stack=stack, title=title, body=body_of(*answer.said, *answer.todo))
 
 
+def _excuse_reboots(view: View, outages: Sequence[Problem]) -> Iterator[Problem]:
+    """Hold back the notices about stacks that a rebooting node serves. An app often fails while its database pauses."""
+    stacks: set[str] = set()
+    for node in view.nodes():
+        if node.reboot and node.is_expected_back:
+            services = filter(None, (view.get(Service, service_id) for service_id in node.reboot.awaited))
+            stacks.update(map(stack_of, services))
+            for volume in view.volumes():
+                if node.id in (volume.node_id, *(copy.node_id for copy in volume.copies)):
+                    stacks.add(stack_of(volume))
+    for problem in outages:
+        yield Problem(problem.key) if problem.notice and problem.notice.stack in stacks else problem
+
+
+def _failed_reboots(view: View) -> Iterator[Problem]:
+    for node in view.nodes():
+        if node.reboot and node.reboot.phase == "failed":
+            title = f"The reboots have stopped at node {node.hostname_or_id}"
+            notice = Notice(topic="node", title=title, body=body_of(describe_reboot(node.reboot)), final=True)
+            yield Problem(f"node/{node.id}/reboot", notice)
+
+
 def _node_problems(view: View, node: Node, cluster: Snapshot) -> Iterator[Problem]:
     name, ready = node.description.hostname, node.status.state == NodeState.READY
     manager_lost = node.manager_status is not None and node.manager_status.reachability == "unreachable"
-    if node.status.state == NodeState.UNKNOWN:  # it has not yet connected to a new leader
+    # The state is unknown while the node has not yet connected to a new leader.
+    if node.status.state == NodeState.UNKNOWN or node.is_expected_back:
         yield Problem(f"node/{node.id}")
         yield Problem(f"node/{node.id}/paths")
     elif not ready or manager_lost:

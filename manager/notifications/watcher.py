@@ -119,6 +119,8 @@ class Watcher:
 
 def report_manager_return(tx: Transaction, node_id: str) -> None:
     """Queue a notification if the new leader is the only manager, because no other could report its outage."""
+    if tx.view.is_expected_back(node_id):
+        return
     if [node.id for node in tx.view.nodes() if node.manager_status is not None] == [node_id]:
         title = f"The manager on {tx.view.hostname(node_id)} is back"
         body = (

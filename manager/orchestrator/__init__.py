@@ -1,9 +1,9 @@
 """The reconcilers that decide which tasks run and when. Each is a pure function of a view of the cluster state.
 
 `reconcilers` lists them in the order in which they run in each iteration of the leader's control loop: clock
-correction; volumes; eviction from nodes; autoscaling; canaries; services; moving domains; cron; rebalancing; garbage
-collection; root CA rotation; and domains' certificates and DNS records. The allocator and the scheduler run after
-them."""
+correction; volumes; eviction from nodes; autoscaling; canaries; services; moving domains; cron; rebalancing; reboots;
+garbage collection; root CA rotation; and domains' certificates and DNS records. The allocator and the scheduler run
+after them."""
 
 from __future__ import annotations
 
@@ -22,6 +22,7 @@ from manager.orchestrator.left_data import LeftData
 from manager.orchestrator.preview_volumes import PreviewVolumes
 from manager.orchestrator.reaper import TaskReaper
 from manager.orchestrator.rebalance import Rebalancer
+from manager.orchestrator.reboots import RebootSequencer
 from manager.orchestrator.rotation import RootRotation
 from manager.orchestrator.services import ServiceOrchestrator
 from manager.orchestrator.task_routes import TaskRoutesReconciler
@@ -68,6 +69,7 @@ def reconcilers(
         TaskRoutesReconciler(),
         CronOrchestrator(),
         Rebalancer(),
+        RebootSequencer(),
         TaskReaper(),
         VersionCollector(),
         RootRotation(),

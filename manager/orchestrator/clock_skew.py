@@ -72,7 +72,8 @@ def shifted(obj: Object, shift: _Shift) -> Object:
     obj = replace(obj, meta=replace(obj.meta, created_at=shift(obj.meta.created_at)))
     match obj:
         case Node():
-            return replace(obj, status=replace(obj.status, since=shift(obj.status.since)))
+            reboot = obj.reboot and replace(obj.reboot, since=shift(obj.reboot.since), settled_at=0.0)
+            return replace(obj, status=replace(obj.status, since=shift(obj.status.since)), reboot=reboot)
         case Service():
             return _service(obj, shift)
         case Task():

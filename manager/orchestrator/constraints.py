@@ -27,6 +27,7 @@ from pyswarm.rules.tasks import (
     is_global,
     is_job,
     live,
+    running,
     wanted,
 )
 from pyswarm.rules.up_to_date import same_work
@@ -64,6 +65,8 @@ class ConstraintEnforcer:
             return (("node", before.node_id),)
         if isinstance(before, Task) and live(before) and not _live(after):
             return [("node", t.node_id) for t in view.tasks_of_slot(before) if _on_drained_node(view, t)]
+        if isinstance(after, Task) and _started_before_reboot(view, after):
+            return (("node", after.node_id),)
         if isinstance(after, Task) and _newly_assigned(before, after):
             node = view.get(Node, after.node_id)
             if node is None or node.status.state == NodeState.DOWN or node.empties:
@@ -156,6 +159,12 @@ def _on_drained_node(view: View, task: Task) -> bool:
     """
     node = view.get(Node, task.node_id) if live(task) else None
     return node is not None and node.empties
+
+
+def _started_before_reboot(view: View, task: Task) -> bool:
+    """A task that was still starting when its node's turn to reboot began has to move too, once it runs."""
+    node = view.node(task.node_id) if running(task) and not task.leaving_since else None
+    return node is not None and node.leaves_for_reboot
 
 
 def _newly_assigned(before: object, after: Task) -> bool:

@@ -15,7 +15,7 @@ STABLE, MAX_STABLE = 30.0, 1800.0
 """The seconds for which an address must work after its first failure, and after many."""
 FORGIVEN = 2 * 3600.0
 """Seconds without a failure after which the earlier ones no longer count."""
-WORKING = (Code.DNS_RECOVERING, Code.DNS_NODE_DRAINED, Code.DNS_NODE_LEAVING)
+WORKING = (Code.DNS_RECOVERING, Code.DNS_NODE_DRAINED, Code.DNS_NODE_LEAVING, Code.DNS_NODE_REBOOTING)
 """The reasons for which an address is left out although it answers."""
 _PROXY_FAILURES = (Code.PROXY_FAILED, Code.PROXY_NOT_INSTALLED, Code.PROXY_PORT_HELD)
 
@@ -28,6 +28,8 @@ def advanced(
     A missing report or result changes nothing: a new leader has none yet, and a proxy outlives its agent's restart."""
     if failure := _failure(node, report, answers):
         return _failed(address, failure, now)
+    if node.leaves_for_reboot:
+        return replace(address, reason=reason(Code.DNS_NODE_REBOOTING), returns_at=0.0)
     if node.empties or now < address.leaving_until:
         code = Code.DNS_NODE_DRAINED if node.empties else Code.DNS_NODE_LEAVING
         return replace(address, reason=reason(code), returns_at=0.0)

@@ -65,7 +65,13 @@ class DnsReconciler:
         found: dict[str, DnsAddress] = {}
         # Nodes can share an address: behind one router, or after a machine has left and joined again.
         for node in sorted(
-            view.nodes(), key=lambda each: (each.status.state == NodeState.DOWN, each.empties, each.id)
+            view.nodes(),
+            key=lambda each: (
+                each.status.state == NodeState.DOWN,
+                each.empties,
+                each.leaves_for_reboot,
+                each.id,
+            ),
         ):
             for ip, probed in dns_names.addresses_of(view, node, settings).items():
                 if ip not in found:

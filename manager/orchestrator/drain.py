@@ -35,8 +35,13 @@ CHECK_PERIOD = 5.0
 
 def must_leave(view: View, node: Node, task: Task) -> bool:
     """Return whether the task is a serving replica that `advance` has to take off its node."""
+    return (node.empties or node.leaves_for_reboot) and is_stateless_replica(view, task)
+
+
+def is_stateless_replica(view: View, task: Task) -> bool:
+    """Return whether the task is a serving replica that a task on another node could replace."""
     service = view.get(Service, task.service_id)
-    if not node.empties or service is None or service.pending_delete:
+    if service is None or service.pending_delete:
         return False
     if shutdowns.awaits_dependents(view, task):
         return False

@@ -8,6 +8,8 @@ A move is start-first: a second task is started for the same replica (marked wit
 is stopped once the new one runs (see `slots.settle`). If each replica has its own volumes, these are copied to the
 target node while the task runs, and the task is then restarted there (see `volume_migration`).
 
+After a planned reboot, the stateless services that the node ran are rebalanced whatever their setting.
+
 Each run of this reconciler considers the whole cluster.
 """
 
@@ -44,7 +46,7 @@ class Rebalancer:
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after, obj = change.before, change.after, change.obj
         if isinstance(obj, Node):
-            return (KEY,) if not same_for_placement(change) and _any_gentle(view) else ()
+            return (KEY,) if not same_for_placement(change) and (obj.reboot or _any_gentle(view)) else ()
         if isinstance(obj, Service):
             changed = not (isinstance(before, Service) and isinstance(after, Service)) or (
                 before.spec != after.spec or before.update_status != after.update_status
@@ -61,7 +63,7 @@ class Rebalancer:
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan = Plan()
-        services = sorted((s for s in view.services() if is_gentle(view, s)), key=lambda s: s.id)
+        services = _list_services(view)
         contexts = [_Balance(ServiceContext(view, service, now)) for service in services]
         quiet_at = max((n.status.since for n in view.nodes()), default=0.0) + QUIET_PERIOD
         for balance in contexts:
@@ -85,9 +87,38 @@ class Rebalancer:
 def is_gentle(view: View, service: Service) -> bool:
     """Return whether the service's healthy tasks may be moved to other nodes to even out the load (`rebalance:
     gentle`)."""
+    return (service.spec.rebalance or view.settings.rebalance) == "gentle" and _spreads(service)
+
+
+def has_moves_left(view: View, service: Service, now: float) -> bool:
+    """Return whether replicas of the service are moving back after a reboot, or are about to."""
+    if not _spreads_after_reboot(service):
+        return False
+    trial = _Balance(ServiceContext(view, service, now))
+    return bool(trial.moves_in_progress) or trial.move_one()
+
+
+def _list_services(view: View) -> list[Service]:
+    """Return the services to rebalance now."""
+    displaced: set[str] = set()
+    for node in view.nodes():
+        if node.reboot and node.reboot.phase == "spreading":
+            displaced.update(node.reboot.awaited)
+    services = (
+        service
+        for service in view.services()
+        if is_gentle(view, service) or (service.id in displaced and _spreads_after_reboot(service))
+    )
+    return sorted(services, key=lambda service: service.id)
+
+
+def _spreads_after_reboot(service: Service) -> bool:
+    return _spreads(service) and not service.spec.volumes_per_slot  # a reboot moves no data
+
+
+def _spreads(service: Service) -> bool:
     return (
-        (service.spec.rebalance or view.settings.rebalance) == "gentle"
-        and service.spec.mode.kind == "replicated"
+        service.spec.mode.kind == "replicated"
         and not service.pending_delete
         and service.spec.task.placement.strategy in ("", "spread")
     )

@@ -99,6 +99,7 @@ class VolumeFailover:
                 and after is not None
                 and before.status.state == after.status.state
                 and before.spec.availability == after.spec.availability
+                and before.is_expected_back == after.is_expected_back
             )
             return () if same else self.everything(view)
         if isinstance(obj, Task) and obj.status.reason and obj.status.reason.code == Code.VOLUME_DATA_MISSING:
@@ -141,12 +142,12 @@ class VolumeFailover:
 
 
 def _failover_time(view: View, volume: Volume, delay: float) -> float | None:
-    """Return from when on the volume may fail over, or None while its home node can serve it."""
+    """Return from when on the volume may fail over, or None while its home node can serve it or is rebooting."""
     home = view.node(volume.node_id)
     if home is None:  # a node that was removed by force may still be running
         return (volume.removed_home.down_since if volume.removed_home else 0.0) + delay
     if home.status.state == NodeState.DOWN:
-        return home.status.since + delay
+        return None if home.is_expected_back else home.status.since + delay
     # A failover has chosen a replica that was gone, so the next one takes over.
     group = consistency_group(view, volume) if volume.started_from else ()
     is_idle = not any(running(task) for member in group for task in users(view, member.spec.name, home.id))
@@ -239,6 +240,11 @@ def due(view: View, now: float) -> ReplicationPlan:
     result = ReplicationPlan()
     for group in groups(view, lambda volume: volume.spec.copies > 1):
         if _is_busy(view, group):
+            continue
+        if any(view.is_expected_back(copy.node_id) for volume in group for copy in volume.copies):
+            result.check_at(
+                now + STARTUP_POLL
+            )  # a reboot is no reason to build the replica anew on another node
             continue
         nodes = _replica_nodes(view, group)
         for volume in group:

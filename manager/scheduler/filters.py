@@ -84,6 +84,8 @@ class Static:
     """The cluster's encryption mode, if the task is on an overlay network in a cluster with several nodes."""
     inherited_volumes: bool = False
     """Whether the task has anonymous volumes that its replica keeps."""
+    avoids_reboots: bool = False
+    """Whether the task stays off a node that is about to reboot. One that is tied to its node runs until the end."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,24 +120,25 @@ def request_of(task: Task, view: View, homes: Homes | None = None) -> Request:
     some volumes.
     """
     reserved = task.spec.resources.reservations
+    tied_volumes, tied_paths = (homes or Homes(view)).of(task), required_nodes(view, task)
     return Request(
         service_id=task.service_id,
         spec_version=task.spec_version,
-        static=_static(task, view),
+        static=_static(task, view, has_data=bool(tied_volumes or tied_paths)),
         nano_cpus=reserved.nano_cpus,
         memory=reserved.memory,
         generic=_generic(reserved.generic),
         max_replicas=task.spec.placement.max_replicas,
         ports=host_ports(task.endpoint.ports),
-        volumes=(homes or Homes(view)).of(task),
-        paths=required_nodes(view, task),
+        volumes=tied_volumes,
+        paths=tied_paths,
         uses=volumes_of(task),
         stopping=_stopping(task, view),
         namespace_owners=_namespace_owners(task, view),
     )
 
 
-def _static(task: Task, view: View) -> Static:
+def _static(task: Task, view: View, *, has_data: bool) -> Static:
     constraints: tuple[Constraint, ...] = ()
     invalid = ""
     try:
@@ -160,6 +163,7 @@ def _static(task: Task, view: View) -> Static:
         any(map(is_project_mount, container.mounts)),
         view.encryption.send if shared else None,
         inherited_volumes=bool(task.inherited_volumes or task.status.written_volumes),
+        avoids_reboots=bool(task.slot) and FOLLOWS_AVAILABILITY.holds(task) and not has_data,
     )
 
 
@@ -235,8 +239,12 @@ def ready(static: Static, node: Node) -> Reason | None:
     inactive = _NOT_ACTIVE.get(node.spec.availability) if static.follows_availability else None
     if code := _NOT_READY.get(node.status.state) or inactive:
         return _refusal(code)
-    severe = (each.check for each in node.description.findings if each.severe)
-    return next((_refusal(Code.NODE_UNHEALTHY, check=check) for check in severe), None)
+    if node.reboot and static.avoids_reboots and node.leaves_for_reboot:
+        return _refusal(Code.NODE_REBOOTING)
+    for finding in node.description.findings:
+        if finding.severe:
+            return _refusal(Code.NODE_UNHEALTHY, check=finding.check)
+    return None
 
 
 def constraints(static: Static, node: Node) -> Reason | None:
@@ -350,6 +358,7 @@ def same_for_placement(change: Changed) -> bool:
         and before.status.addr == after.status.addr
         and (before.data_path_addr, before.addresses) == (after.data_path_addr, after.addresses)
         and before.role == after.role
+        and (before.reboot and before.reboot.phase) == (after.reboot and after.reboot.phase)
         and (before.description is after.description or before.description == after.description)
     )
 

@@ -292,6 +292,8 @@ class Scheduler:
             return False
         if any((volume := self._homes.record(name)) and volume.move for name, _ in request.volumes):
             return False
+        if any(view.is_expected_back(home) for _, home in request.volumes):
+            return False
         service = view.get(Service, task.service_id)
         if service is None:
             return False

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from pyswarm.api.control import DeployRequest, ObjectBox, UpdateRequest
 from pyswarm.api.git import ChangeGitRequest, ConnectGitRequest
+from pyswarm.api.reboots import RebootNodesRequest
 from pyswarm.api.releases import CancelReleaseRequest, RollbackStackRequest
 from pyswarm.objects import Service, VolumeMove
 
@@ -46,6 +47,11 @@ def certificate_renewal(request: object, response: object) -> LastingWork:
 
 def dns_change(request: object, response: object) -> LastingWork:
     return LastingWork("change", "see `pyswarm domain dns`")
+
+
+def reboot(request: RebootNodesRequest, response: object) -> LastingWork | None:
+    advice = "see `pyswarm status`, or stop it with `pyswarm node reboot --all --cancel`"
+    return None if request.cancel else LastingWork("reboot", advice)
 
 
 def deploy(request: DeployRequest, response: object) -> LastingWork | None:

@@ -83,6 +83,7 @@ from pyswarm.api.membership import (
 from pyswarm.api.notifications import AddChannelRequest, ChannelRequest, ChannelsResponse
 from pyswarm.api.paths import PathsRequest, PathsResponse
 from pyswarm.api.previews import AllowInPreviewsRequest, PreviewRequest, PreviewsResponse
+from pyswarm.api.reboots import RebootNodesRequest
 from pyswarm.api.releases import (
     AbandonDeployRequest,
     CancelReleaseRequest,
@@ -345,6 +346,7 @@ CHANGE_VARIABLES = _once(
 )
 CHECK_VARIABLES = _repeatable("CheckVariables", ChangeVariablesRequest, DataWarnings, "operator")
 CHECK_RESTORE = _repeatable("CheckRestore", CheckRestoreRequest, DataWarnings, "operator")
+REBOOT_NODES = _once("RebootNodes", RebootNodesRequest, RisksResponse, "admin", leaves=work.reboot)
 CHECK_RISKS = _repeatable("CheckRisks", CheckRisksRequest, RisksResponse, "operator")
 PREVIEWS = _repeatable("Previews", Empty, PreviewsResponse, "viewer")
 OPEN_PREVIEW = _once("OpenPreview", PreviewRequest, Preview, "operator", leaves=work.nothing)

@@ -9,6 +9,7 @@ from pyswarm.api.control import (
     RemoveStackRequest,
     UpdateRequest,
 )
+from pyswarm.api.reboots import RebootNodesRequest
 from pyswarm.api.releases import RollbackStackRequest
 from pyswarm.api.variables import ChangeVariablesRequest
 from pyswarm.message import Message, dataclass
@@ -22,6 +23,7 @@ Write = (
     | RemoveStackRequest
     | RollbackStackRequest
     | ChangeVariablesRequest
+    | RebootNodesRequest
 )
 """The requests that have `accepted_risks`."""
 
@@ -33,6 +35,7 @@ _FIELDS = {
     RemoveStackRequest: "remove_stack",
     RollbackStackRequest: "rollback_stack",
     ChangeVariablesRequest: "change_variables",
+    RebootNodesRequest: "reboot_nodes",
 }
 
 
@@ -47,6 +50,7 @@ class WriteBox(Message):
     remove_stack: RemoveStackRequest | None = None
     rollback_stack: RollbackStackRequest | None = None
     change_variables: ChangeVariablesRequest | None = None
+    reboot_nodes: RebootNodesRequest | None = None
 
     @classmethod
     def of(cls, write: Write) -> WriteBox:

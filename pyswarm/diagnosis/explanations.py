@@ -27,6 +27,7 @@ from pyswarm.diagnosis.convergence.progress import Progress, Verb
 from pyswarm.diagnosis.failed_releases import advice_for, failure_text, rollback_command
 from pyswarm.diagnosis.health import Health
 from pyswarm.diagnosis.peer_paths import PathMap
+from pyswarm.diagnosis.reboots import describe_reboot
 from pyswarm.diagnosis.schedule_summary import summarize_schedule
 from pyswarm.docker import human
 from pyswarm.docker.labels import KEPT_OF
@@ -457,7 +458,9 @@ def node(found: Node, cluster: Snapshot) -> Answer:
     ref = found.id if same_name > 1 else name
     sentences: list[str] = []
     todo: list[str] = []
-    if status.state != NodeState.READY:
+    if found.reboot and found.has_reboot_pending:
+        sentences.append(f"{describe_reboot(found.reboot)}.")
+    if status.state != NodeState.READY and not found.is_expected_back:
         why = f": {status.message}" if status.message else ""
         sentences.append(
             f"{status.state.name.capitalize()} for {_duration(cluster.now - status.since)}{why}."

@@ -11,6 +11,7 @@ from pyswarm.diagnosis import explanations, stacks
 from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.diagnosis.health import Level
+from pyswarm.diagnosis.reboots import describe_reboot
 from pyswarm.diagnosis.stacks import Problem, ServiceSummary, StackSummary, problem_of
 from pyswarm.docker import human
 from pyswarm.objects import Node, Task
@@ -44,10 +45,11 @@ def summarize_cluster(cluster: Snapshot, backups: Iterable[Protection], entrance
     services = tuple(_services_outside_stacks(cluster, entrance))
     stack_volumes = {v.name for stack in summaries for each in (stack, *stack.previews) for v in each.volumes}
     nodes = sorted(cluster.known.nodes.values(), key=lambda node: human.natural(node.hostname_or_id))
-    node_answers = (explanations.node(node, cluster) for node in nodes)
+    node_answers = (explanations.node(node, cluster) for node in nodes if not node.is_expected_back)
     problems = (
         *(problem_of(answer, "node") for answer in node_answers if not answer.well),
         *(_inactive_node(node) for node in nodes if node.spec.availability != "active" and not lost(node)),
+        *filter(None, map(_reboot_note, nodes)),
         # A volume's diagnosis already covers its backups.
         *(_backup_problem(backup) for backup in backups if backup.is_problem and backup.kind != "volume"),
         *(problem_of(answer, "domain") for answer in explanations.dns_provider(cluster)),
@@ -79,6 +81,18 @@ def _inactive_node(node: Node) -> Problem:
     name, cause = node.hostname_or_id, "Drained." if node.spec.availability == "drain" else "Paused."
     remedy = f"To use it again, run `pyswarm node update --availability active {name}`."
     return Problem(kind="node", about=name, level="healthy", cause=cause, remedy=remedy)
+
+
+def _reboot_note(node: Node) -> Problem | None:
+    """Return a note on a reboot that is planned, has failed or is needed. Real damage has its own problem."""
+    name = node.hostname_or_id
+    if node.reboot and node.reboot.phase not in ("done", "cancelled"):
+        level = "converging" if node.has_reboot_pending else "healthy"
+        return Problem(kind="node", about=name, level=level, cause=f"{describe_reboot(node.reboot)}.")
+    if node.description.reboot_required and not lost(node):
+        remedy = "Run `pyswarm node reboot --all --if-required`."
+        return Problem(kind="node", about=name, level="healthy", cause="Asks for a reboot.", remedy=remedy)
+    return None
 
 
 def _backup_problem(backup: Protection) -> Problem:

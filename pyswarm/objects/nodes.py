@@ -158,6 +158,36 @@ class NodeAddresses(Message):
     """The node's direct tunnel address, if that stands for the node in the network tables."""
 
 
+RebootPhase = Literal[
+    "queued", "leaving", "rebooting", "returning", "spreading", "done", "failed", "cancelled"
+]
+"""A node waits for its turn, leaves DNS and gives up its stateless replicas, reboots, starts its services again, and
+gets its share of the replicas back. The last three values are the outcomes."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeReboot(Message):
+    """A reboot that an administrator has asked for, and how far the leader has taken it."""
+
+    phase: RebootPhase = "queued"
+    since: float = 0.0
+    """The Unix time at which the phase began."""
+    reason: Reason | None = None
+    """What the phase waits for, or why the reboot has failed."""
+    settled_at: float = 0.0
+    """The Unix time since which the phase has had nothing to wait for; 0 while it has."""
+    boot_id: str = ""
+    """The node's boot id when its turn began."""
+    excused: tuple[str, ...] = ()
+    """The ids of the services that were already unhealthy at the time of the request."""
+    awaited: tuple[str, ...] = ()
+    """The ids of the other services that had a task on the node when its turn began."""
+
+    @property
+    def has_ended(self) -> bool:
+        return self.phase in ("done", "failed", "cancelled")
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Node(Message):
     id: str
@@ -186,6 +216,8 @@ class Node(Message):
     """The addresses that a router forwards to this node, as an administrator gave them."""
     learned_addrs: tuple[str, ...] = ()
     """Other addresses at which joining nodes say that they reached this manager."""
+    reboot: NodeReboot | None = None
+    """The node's part in the current or last series of planned reboots."""
 
     @property
     def hostname_or_id(self) -> str:
@@ -207,6 +239,20 @@ class Node(Message):
         """Return whether the node's tasks must move elsewhere, because the node is being drained or its machine is
         shutting down."""
         return self.spec.availability == "drain" or self.status.state == NodeState.DISCONNECTED
+
+    @property
+    def has_reboot_pending(self) -> bool:
+        return self.reboot is not None and not self.reboot.has_ended
+
+    @property
+    def leaves_for_reboot(self) -> bool:
+        """Return whether a planned reboot keeps visitors and stateless replicas off the node."""
+        return self.reboot is not None and self.reboot.phase in ("leaving", "rebooting")
+
+    @property
+    def is_expected_back(self) -> bool:
+        """Return whether a planned reboot explains why the node or its services are down."""
+        return self.reboot is not None and self.reboot.phase in ("rebooting", "returning")
 
     @property
     def leader_findings(self) -> tuple[Finding, ...]:

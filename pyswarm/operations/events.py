@@ -1,4 +1,4 @@
-"""The events with which upgrades, drains and restarts report their progress."""
+"""The events with which upgrades, drains, reboots and restarts report their progress."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from enum import Enum, auto
 
 from pyswarm.api import HeldVolumesResponse, Withdrawal
 from pyswarm.diagnosis.convergence.replacements import Replacement
-from pyswarm.objects import Node, Service, Task
+from pyswarm.objects import Node, NodeReboot, Service, Task
 
 
 class UpgradeStage(Enum):
@@ -80,11 +80,31 @@ class RestartBegun:
     service: Service
 
 
+@dataclass(frozen=True, slots=True)
+class NodeRebooting:
+    node: Node
+    reboot: NodeReboot
+
+
+@dataclass(frozen=True, slots=True)
+class ManagersAway:
+    """No manager answers during this node's turn."""
+
+    node: Node
+
+
+@dataclass(frozen=True, slots=True)
+class NodeRebooted:
+    node: Node
+
+
+RebootEvent = NodeRebooting | ManagersAway | NodeRebooted
 UpgradeEvent = UpgradePlanned | NodeUpgrading | NodeUpgraded
 DrainEvent = MovingVolumes | StoppingTasks | StartingReplacements | ApplyingRoutes | LeavingDns
 RestartEvent = RestartSkipped | RestartBegun
 OnUpgradeEvent = Callable[[UpgradeEvent], object]
 OnDrainEvent = Callable[[DrainEvent], object]
+OnRebootEvent = Callable[[RebootEvent], object]
 OnRestartEvent = Callable[[RestartEvent], object]
 
 

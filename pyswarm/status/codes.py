@@ -24,6 +24,7 @@ class Code(StrEnum):
     NODE_GONE = auto()
     NODE_PAUSED = auto()
     NODE_DRAINED = auto()
+    NODE_REBOOTING = auto()
     NODE_UNHEALTHY = auto()
     CONSTRAINT_INVALID = auto()
     CONSTRAINT_UNMET = auto()
@@ -264,6 +265,7 @@ class Code(StrEnum):
     DNS_NODE_DOWN = auto()
     DNS_NODE_DRAINED = auto()
     DNS_NODE_LEAVING = auto()
+    DNS_NODE_REBOOTING = auto()
     DNS_NO_ANSWER = auto()
     DNS_RECOVERING = auto()
 
@@ -275,3 +277,17 @@ class Code(StrEnum):
     LEFT_CLUSTER = auto()
     NOT_REJOINED = auto()
     MANAGER_UNREACHABLE = auto()
+
+    # Planned reboots
+    REBOOT_NODE_NOT_READY = auto()
+    REBOOT_UNSUPPORTED = auto()
+    REBOOT_WOULD_LOCK = auto()
+    REBOOT_ENDS_QUORUM = auto()
+    REBOOT_REFUSED = auto()
+    REBOOT_OVERDUE = auto()
+    REBOOT_AWAITS_MOVES = auto()
+    REBOOT_AWAITS_DNS = auto()
+    REBOOT_AWAITS_CACHES = auto()
+    REBOOT_AWAITS_NODE = auto()
+    REBOOT_AWAITS_MANAGER = auto()
+    REBOOT_AWAITS_SERVICES = auto()

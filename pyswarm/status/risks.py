@@ -27,6 +27,7 @@ class RiskCode(StrEnum):
     LAST_NODE_DRAINED = "last-node-drained"
     NODE_HAS_DATA = "node-has-data"
     RUN_MAY_OVERLAP = "run-may-overlap"
+    REBOOT_PAUSES_SERVICES = "reboot-pauses-services"
     SIGN_INS_END = "sign-ins-end"
     PROVIDER_CALLBACK_CHANGES = "provider-callback-changes"
     FROM_OLDER_LEADER = "from-older-leader"

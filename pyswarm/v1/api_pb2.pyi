@@ -1470,6 +1470,16 @@ class PlannedRecords(_message.Message):
     problem: str
     def __init__(self, host: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., action: _Optional[str] = ..., problem: _Optional[str] = ...) -> None: ...
 
+class RebootNodesRequest(_message.Message):
+    __slots__ = ("node_ids", "cancel", "accepted_risks")
+    NODE_IDS_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
+    node_ids: _containers.RepeatedScalarFieldContainer[str]
+    cancel: bool
+    accepted_risks: _objects_pb2.StringList
+    def __init__(self, node_ids: _Optional[_Iterable[str]] = ..., cancel: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
+
 class SessionRequest(_message.Message):
     __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down", "running_tasks", "boot_id", "clone", "moved_to", "local_addrs")
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
@@ -1887,7 +1897,7 @@ class AllowInPreviewsRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., kind: _Optional[str] = ..., name: _Optional[str] = ..., revoke: _Optional[bool] = ...) -> None: ...
 
 class WriteBox(_message.Message):
-    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables")
+    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes")
     CREATE_FIELD_NUMBER: _ClassVar[int]
     UPDATE_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
@@ -1895,6 +1905,7 @@ class WriteBox(_message.Message):
     REMOVE_STACK_FIELD_NUMBER: _ClassVar[int]
     ROLLBACK_STACK_FIELD_NUMBER: _ClassVar[int]
     CHANGE_VARIABLES_FIELD_NUMBER: _ClassVar[int]
+    REBOOT_NODES_FIELD_NUMBER: _ClassVar[int]
     create: CreateRequest
     update: UpdateRequest
     remove: RemoveRequest
@@ -1902,7 +1913,8 @@ class WriteBox(_message.Message):
     remove_stack: RemoveStackRequest
     rollback_stack: RollbackStackRequest
     change_variables: ChangeVariablesRequest
-    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ...) -> None: ...
+    reboot_nodes: RebootNodesRequest
+    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ..., reboot_nodes: _Optional[_Union[RebootNodesRequest, _Mapping]] = ...) -> None: ...
 
 class CheckRisksRequest(_message.Message):
     __slots__ = ("writes",)

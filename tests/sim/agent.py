@@ -99,6 +99,7 @@ class Agent:
     ) -> None:
         self.node_id = node_id
         self.description = description
+        self.boot_id = ""
         self._leader = leader
         self._serves = serves
         self._clock = clock
@@ -176,6 +177,7 @@ class Agent:
             description=self.description,
             addr=address,
             data_path_addr=address,
+            boot_id=self.boot_id,
             running_tasks=tuple(t.id for t in self.running() if t.desired_state < TaskState.SHUTDOWN),
         )
         messages = dispatcher.session(request, peer)

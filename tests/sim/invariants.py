@@ -568,7 +568,9 @@ def _is_stopped_by_drain(old: Task, new: Task, before: World, after: World) -> b
     if service is None or node is None or service.id not in before.services:
         return False
     is_stopped = live(old) and running(new) and running(old) and new.desired_state == TaskState.SHUTDOWN
-    is_drained = node.spec.availability == "drain" and node.status.state == NodeState.READY
+    is_drained = (
+        node.spec.availability == "drain" or node.leaves_for_reboot
+    ) and node.status.state == NodeState.READY
     spec = service.spec
     is_replaced = (
         spec.mode.kind == "replicated" and not spec.stopped and spec.task.restart.condition != "none"
@@ -640,6 +642,7 @@ def _check_updates(
             for t in tasks
             if schedulable(after, t.node_id)
             and schedulable(before, t.node_id)
+            and not (t.leaving_since and after.nodes[t.node_id].leaves_for_reboot)  # checked as a drain
             and meets_constraints(service.spec.task.placement.constraints, after.nodes[t.node_id])
             and not _node_stopped_matching(previous, t.node_id, before, after)
             and not (set(_own_volumes(t, after).values()) - {t.node_id, ""})

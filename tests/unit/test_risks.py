@@ -12,7 +12,7 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from engine_api.app import application
 from engine_api.http.request import Backend
-from pyswarm import api
+from pyswarm import __version__, api
 from pyswarm.client import Client, update_request
 from pyswarm.clock import SystemClock
 from pyswarm.consent import Asking, Consent
@@ -249,6 +249,23 @@ async def test_the_user_learns_the_risk_and_can_make_the_change(cluster, monkeyp
         assert row.text in shown
         assert "site_web" not in shown
         assert desired(world.manager) != before
+
+
+async def test_a_reboot_waits_for_consent_to_its_pauses(cluster, monkeypatch):
+    """It has no place in `ROWS`: its command waits for a machine, and an older leader refuses it."""
+
+    def upgrade(manager, project):
+        manager.played.answers["node.reboot"] = {}
+        manager.note(HOME, description=replace(HOME.description, engine_version=__version__))
+
+    row = Row("shop_db", f"node reboot {HOME.id}", ("POST", f"/api/nodes/{HOME.id}/reboot"))
+    terminal = SimpleNamespace(isatty=lambda: True)
+    async with cluster(prepare=upgrade) as world:
+        monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+        assert row.text in await run(world, row, input="n\n", code=130)
+        assert not world.manager.objects(lambda view: view.node(HOME.id).has_reboot_pending)
+        assert row.text in await in_browser(world, row, monkeypatch)
+        assert world.manager.objects(lambda view: view.node(HOME.id).has_reboot_pending)
 
 
 async def test_only_a_request_with_a_list_is_stopped(cluster):

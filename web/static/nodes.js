@@ -8,7 +8,7 @@ import { follow, usageOfNode } from "./usage.js";
 import { usageCharts } from "./usage_charts.js";
 import { icon } from "./icons.js";
 import { confirm, dialog, form, notify, notifyError } from "./notices.js";
-import { alive, badge, conditionOf, conditionOfNode, copyable, empty, facts, linkTo, listTable, nodeMeters, plural, problemCard, quoted, shouldRun, since, size, stateOfNode, withCode } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfNode, copyable, empty, facts, linkTo, listTable, nodeMeters, plural, problemCard, quoted, rebootLabel, shouldRun, since, size, stateOfNode, withCode } from "./parts.js";
 import { pathsCard } from "./paths.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
@@ -136,6 +136,7 @@ customElements.define(
                 ["Observed address", node.addresses?.translated && node.addresses.observed && h("span", { class: "mono" }, node.addresses.observed)],
                 ["System", [description.os_name, description.platform?.architecture, description.kernel].filter(Boolean).join(" · ")],
                 ["Version", description.engine_version],
+                ["Reboot", node.reboot?.phase === "failed" ? withCode(`Failed: ${node.reboot.reason.text}`) : (node.reboot?.reason?.text ?? (description.reboot_required && "The machine asks for one"))],
                 ["Devices", (description.devices ?? []).join(", ")],
                 ["Volumes", volumesOn(node).length > 0 && volumesOn(node).map((volume) => h("p", { key: volume.id }, h("a", { class: "break", href: linkTo.volume(volume) }, volume.spec.name), !volume.copies?.length && h("span", { class: "muted" }, " (only copy)")))],
                 ["Labels", this.#labels(node)],
@@ -178,6 +179,7 @@ customElements.define(
               h("button", { key: "pause", class: "button", onclick: () => act("POST", `${path}/availability`, { availability: "pause" }, `Paused ${name}.`), title: "Keep its tasks, but assign no new ones" }, icon("stop"), "Pause"),
               h("button", { key: "drain", class: "button destructive", onclick: () => drain(node) }, icon("leave"), "Drain"),
             ],
+        stateOfNode(node) === "ready" && !rebootLabel(node) && h("button", { key: "reboot", class: "button", onclick: () => reboot(node) }, icon("restart"), "Reboot"),
         h("button", { key: "role", class: "button", onclick: () => changeRole(node) }, icon("users"), roleOf(node) === "manager" ? "Demote" : "Promote"),
         stateOfNode(node) !== "ready" && h("button", { key: "remove", class: "button destructive", onclick: () => removeNode(node) }, icon("remove"), "Remove"),
       ];
@@ -234,6 +236,14 @@ async function drain(node) {
     yes: "Drain",
   });
   if (yes) await act("POST", `/api/nodes/${node.id}/availability`, { availability: "drain" }, `Draining ${nameOf(node)}.`);
+}
+
+async function reboot(node) {
+  const yes = await confirm(`Reboot ${nameOf(node)}?`, {
+    text: "Its stateless replicas move to other nodes first, where there is room. Its volumes stay, so their services pause until it is back.",
+    yes: "Reboot",
+  });
+  if (yes) await act("POST", `/api/nodes/${node.id}/reboot`, {}, `${nameOf(node)} will reboot.`);
 }
 
 async function changeRole(node) {

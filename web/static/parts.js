@@ -55,7 +55,12 @@ export function conditionOf(task) {
 
 export const stateOfNode = (node) => node.status?.state ?? "unknown";
 
+const REBOOT_LABELS = { queued: "reboot queued", leaving: "about to reboot", rebooting: "rebooting", returning: "starting", spreading: "rebalancing" };
+/** The phase of the node's planned reboot, unless it has ended. */
+export const rebootLabel = (node) => node.reboot && REBOOT_LABELS[node.reboot.phase ?? "queued"];
+
 export function conditionOfNode(node) {
+  if (rebootLabel(node)) return { tone: "busy", label: rebootLabel(node) };
   const state = stateOfNode(node);
   if (state !== "ready") return { tone: "bad", label: state };
   const pathsDown = cluster.status("node", node.id).paths_down;

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 
-from manager.changes.risks import nodes, openings, passwords, services, sign_in, volumes
+from manager.changes.risks import nodes, openings, passwords, reboots, services, sign_in, volumes
 from manager.changes.risks.staged import Staged
 from pyswarm.api import DeployResponse
 from pyswarm.errors import Unconfirmed
@@ -30,6 +30,8 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     nodes.find_last_drain,
     nodes.find_removed_data,
     nodes.find_overlapping_runs,
+    reboots.find_paused_services,
+    reboots.find_fenced_volumes,
 )
 
 

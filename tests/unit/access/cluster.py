@@ -34,6 +34,7 @@ from pyswarm.host.nodeconfig import NodeConfig, Ports
 from pyswarm.objects import Grant, NodeState, NodeStatus, TaskState, TaskStatus, kind_of
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note
+from pyswarm.status.risks import RiskCode, new_risk, risk_id
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import TLS, Stub, channel
 from tests.etcd_rig import free_port
@@ -211,6 +212,8 @@ class Cluster:
         for name, obj in named.items():
             self.values |= {name: obj.id, f"{name}_version": obj.meta.version}
         self.values |= {"secret_name": named["secret"].spec.name, "config_name": named["config"].spec.name}
+        pause = new_risk(RiskCode.REBOOT_PAUSES_SERVICES, "", node=NODE, services="shop_box, shop_web")
+        self.values["reboot_risk"] = risk_id(pause)
 
     # ------------------------------------------------------------------------------ servers
 

@@ -1,0 +1,83 @@
+"""`pyswarm node reboot`."""
+
+from __future__ import annotations
+
+import socket
+import sys
+from collections.abc import Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import connected, current_app, warn
+from cli.completers import complete
+from cli.consent import yes_option
+from cli.output.status_line import StatusLine
+from pyswarm.diagnosis.reboots import describe_reboot
+from pyswarm.objects import Node
+from pyswarm.operations.events import ManagersAway, NodeRebooted, NodeRebooting, RebootEvent
+from pyswarm.operations.rebooting import request_reboots, wait_until_rebooted
+from pyswarm.rules.reboots import sort_for_reboot
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@click.command()
+@click.argument("names", nargs=-1, metavar="[NODE...]", shell_complete=complete("node"))
+@click.option("--all", "all_nodes", is_flag=True, help="Reboot every node.")
+@click.option("--if-required", is_flag=True, help="Skip the nodes that have no file /run/reboot-required.")
+@click.option(
+    "--cancel", is_flag=True, help="Call off the reboots of nodes that have not begun to shut down."
+)
+@yes_option
+@connected
+async def reboot(
+    client: Client, names: tuple[str, ...], all_nodes: bool, if_required: bool, cancel: bool
+) -> None:
+    """Reboot nodes one at a time, the leader last.
+
+    Stateless replicas move to other nodes first. Volumes stay, so their services pause. The managers carry on if this
+    command is interrupted; repeat it meanwhile to follow them again."""
+    if bool(names) == all_nodes:
+        raise click.UsageError("give either the names of nodes or --all")
+    nodes = await client.nodes() if all_nodes else [await client.get(Node, name) for name in names]
+    if cancel:
+        await _cancel(client, nodes)
+        return
+    if if_required:
+        nodes = [node for node in nodes if node.description.reboot_required or node.has_reboot_pending]
+    if not nodes:
+        click.echo("No node asks for a reboot.")
+        return
+    await request_reboots(client, nodes)
+    if any(node.description.hostname == socket.gethostname() for node in nodes):
+        warn(
+            "This command ends when this machine reboots. The managers carry on: see `pyswarm status` afterwards."
+        )
+    clock = current_app().clock
+    status = StatusLine(sys.stderr, clock)
+    async with status.ticking():
+        await wait_until_rebooted(client, nodes, clock, partial(_show, status))
+
+
+async def _cancel(client: Client, nodes: Sequence[Node]) -> None:
+    pending = {node.id for node in nodes if node.has_reboot_pending}
+    await request_reboots(client, nodes, cancel=True)
+    for node in sort_for_reboot(await client.nodes()):
+        if node.reboot and node.id in pending:
+            click.echo(f"{node.hostname_or_id}: {describe_reboot(node.reboot)}")
+    if not pending:
+        click.echo("No reboot is planned.")
+
+
+def _show(status: StatusLine, event: RebootEvent) -> None:
+    match event:
+        case NodeRebooting(node, progress):
+            status.show(f"{node.hostname_or_id}: {describe_reboot(progress)}")
+        case ManagersAway(node):
+            status.show(f"{node.hostname_or_id}: Waiting for a manager to answer")
+        case NodeRebooted(node):
+            status.clear()
+            click.echo(f"Rebooted {node.hostname_or_id}")

@@ -1,0 +1,59 @@
+"""Finds the services that a planned reboot interrupts. Only administrators reboot nodes, so nothing is hidden here."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from manager.changes.risks.staged import Staged
+from manager.orchestrator.reboot_waits import can_move
+from manager.orchestrator.slots import update_settings
+from manager.state import View
+from pyswarm.objects import Node, NodeReboot, Reason, Service
+from pyswarm.rules.tasks import live, running
+from pyswarm.status.risks import RiskCode, new_risk
+
+
+def find_paused_services(staged: Staged) -> Iterator[Reason]:
+    view = staged.view
+    for node, reboot in _list_queued(staged):
+        paused = (service for service in view.services() if _pauses(view, service, node, reboot))
+        if names := ", ".join(sorted(service.spec.name for service in paused)):
+            text = f"these services pause for the reboot of {node.hostname_or_id}: {names}"
+            yield new_risk(RiskCode.REBOOT_PAUSES_SERVICES, text, node=node.id, services=names)
+
+
+def find_fenced_volumes(staged: Staged) -> Iterator[Reason]:
+    """Fewer than three managers have no leader during a reboot, and a node without one fences its volumes."""
+    view = staged.view
+    for node, _ in _list_queued(staged):
+        if (
+            node.manager_status is None
+            or sum(other.manager_status is not None for other in view.nodes()) >= 3
+        ):
+            continue
+        for volume in view.volumes():
+            if volume.spec.failover is not None and volume.node_id not in ("", node.id):
+                text = (
+                    f"the services of volume {volume.spec.name} pause if the manager {node.hostname_or_id} is away "
+                    "for more than half of the volume's `failover` time"
+                )
+                yield new_risk(RiskCode.REBOOT_PAUSES_SERVICES, text, node=node.id, volume=volume.spec.name)
+
+
+def _list_queued(staged: Staged) -> list[tuple[Node, NodeReboot]]:
+    return [
+        (node, node.reboot)
+        for before, node in staged.updated(Node)
+        if node.reboot and node.reboot.phase == "queued" and node.reboot != before.reboot
+    ]
+
+
+def _pauses(view: View, service: Service, node: Node, reboot: NodeReboot) -> bool:
+    serving = [task for task in view.tasks_of_service(service.id) if live(task) and running(task)]
+    if {task.node_id for task in serving} != {node.id}:
+        return False
+    if service.id in reboot.excused or not any(can_move(view, task) for task in serving):
+        return True
+    settings = update_settings(service)
+    moves_all_at_once = not 0 < settings.parallelism < len(serving)
+    return moves_all_at_once and settings.order != "start-first"

@@ -1,0 +1,194 @@
+"""The leader reboots nodes one at a time, keeps services up, and leaves data where it is."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from manager.auth.redaction import redacted
+from manager.changes.reboots import stage_reboots
+from manager.changes.risks import table
+from manager.changes.risks.staged import Staged
+from manager.notifications import problems
+from manager.orchestrator import dns_addresses, volume_replication
+from manager.orchestrator.reboots import TIME_LIMIT
+from manager.routing.members import healthy
+from pyswarm.api import RebootNodesRequest
+from pyswarm.errors import Conflict
+from pyswarm.objects import DnsAddress, ManagerStatus, NodeState
+from pyswarm.status.codes import Code
+from tests.unit.manager.orchestrator.staged_volumes import DATABASE, home, staged
+
+FAILS_OVER = ("volume data copies=2 failover=1m", *DATABASE, "copied data n2")
+
+
+def request(stage, *names, cancel=False):
+    """Ask for the reboots, and return the risks' texts."""
+    risks = []
+
+    def write(tx):
+        stage_reboots(tx, RebootNodesRequest(node_ids=names, cancel=cancel))
+        risks.extend(risk.text for risk in table.find(Staged(tx, None)))
+
+    stage._change(write)
+    return risks
+
+
+def phases(stage):
+    return {node.id: node.reboot.phase for node in stage.view.nodes() if node.reboot}
+
+
+def serving(stage, service):
+    return sorted(
+        task.node_id for task in stage.view.tasks() if task.service_name == service and healthy(task)
+    )
+
+
+def alarms(stage):
+    return [
+        problem.notice.title
+        for problem in problems.find(stage.view, {}, stage.now).values()
+        if problem.notice
+    ]
+
+
+def make_managers(stage, *names):
+    for name in names:
+        status = ManagerStatus(leader=name == names[0], reachability="reachable")
+        stage._put(replace(stage.view.node(name), role="manager", manager_status=status))
+
+
+def power_off(stage):
+    """Let the node whose turn it is go down, and return its name."""
+    stage.tick(60)
+    (name,) = (name for name, phase in phases(stage).items() if phase == "rebooting")
+    stage.do(f"shutdown {name}")
+    stage.do(f"down {name}")
+    return name
+
+
+def boot(stage, name):
+    node = stage.view.node(name)
+    stage._put(replace(node, status=replace(node.status, state=NodeState.READY, boot_id=str(stage.now))))
+    stage.tick(40)
+
+
+def test_nodes_take_turns_with_the_leader_last_and_the_data_stays():
+    stage = staged(*DATABASE, "create web image=a:1 replicas=3", "create agent image=a:1 mode=global")
+    make_managers(stage, "n1", "n2")
+    assert request(stage, "n1", "n2", "n3") == ["these services pause for the reboot of n1: db"]
+    for name in ("n3", "n2", "n1"):
+        stage.tick(60)
+        assert name not in serving(stage, "web")
+        assert len(serving(stage, "web")) == len(serving(stage, "agent")) == 3
+        assert serving(stage, "db") == ["n1"]
+        assert power_off(stage) == name
+        stage.new_leader()
+        request(stage, "n1", "n2", "n3")  # the repeated command adds nothing
+        boot(stage, name)
+        assert phases(stage)[name] == "done"
+    assert serving(stage, "web") == ["n1", "n2", "n3"]
+    assert [task.node_id for task in stage.view.tasks() if task.service_name == "db"] == ["n1", "n1"]
+    stage.do("tick 25h")
+    assert phases(stage) == {}
+
+
+def test_a_single_server_serves_until_its_shutdown_and_broken_services_do_not_count():
+    stage = staged("node n1", "create web image=a:1 replicas=2", "create bad image=crash:1", "tick 1m")
+    assert request(stage, "n1") == ["these services pause for the reboot of n1: web"]
+    stage.tick(60)
+    assert serving(stage, "web") == ["n1", "n1"]
+    boot(stage, power_off(stage))
+    assert (phases(stage), serving(stage, "web")) == ({"n1": "done"}, ["n1", "n1"])
+
+
+def test_a_replica_that_was_still_starting_moves_too():
+    stage = staged("node n1", "freeze", "create web image=a:1", "node n2")
+    request(stage, "n1")
+    stage.do("thaw")
+    stage.tick(60)
+    assert (phases(stage), serving(stage, "web")) == ({"n1": "rebooting"}, ["n2"])
+
+
+def test_failover_and_alarms_wait_for_the_deadline_which_stops_the_series():
+    stage = staged(*FAILS_OVER)
+    request(stage, "n1", "n2")
+    power_off(stage)
+    stage.tick(TIME_LIMIT - 100)
+    assert (home(stage), alarms(stage)) == ("n1", [])
+    stage.tick(100)
+    assert phases(stage) == {"n1": "failed", "n2": "cancelled"}
+    assert home(stage) == "n2"
+    assert {"Node n1 is down", "The reboots have stopped at node n1"} <= set(alarms(stage))
+
+
+def test_a_replica_of_a_volume_is_not_rebuilt_elsewhere():
+    stage = staged(*FAILS_OVER)
+    request(stage, "n2")
+    power_off(stage)
+    assert volume_replication.due(stage.view, stage.now).copies == []
+
+
+def test_a_task_does_not_start_elsewhere_without_its_data():
+    service = "create db image=a:1 volume=data volumes_per_slot=true volumes_move_after=10s"
+    stage = staged("node n1", service, "node n2")
+    request(stage, "n1")
+    power_off(stage)
+    stage.tick(60)
+    assert serving(stage, "db") == []
+    stage.tick(TIME_LIMIT)
+    assert serving(stage, "db") == ["n2"]
+
+
+def test_the_next_node_waits_for_the_services_of_the_last():
+    stage = staged(*DATABASE)
+    request(stage, "n1", "n2")
+    power_off(stage)
+    stage.do("freeze")
+    boot(stage, "n1")
+    assert phases(stage) == {"n1": "returning", "n2": "queued"}
+    shown, database = repr(redacted(stage.view.node("n1"))), stage._service("db")
+    assert database.id not in shown
+    assert "db" not in shown
+
+
+def test_the_quorum_is_checked_at_the_request_and_in_the_turn():
+    stage = staged("node n1 n2 n3")
+    make_managers(stage, "n1", "n2", "n3")
+    request(stage, "n2")
+    stage.do("down n3")
+    stage.tick(2)
+    assert stage.view.node("n2").reboot.reason.code == Code.REBOOT_ENDS_QUORUM
+    with pytest.raises(Conflict, match=r"cannot reboot n2: .* first bring back n3"):
+        request(stage, "n2")
+
+
+def test_locked_managers_and_older_or_absent_nodes_are_refused():
+    stage = staged("node n1 n2 n3", "down n3")
+    make_managers(stage, "n1")
+    cluster, older = stage.view.cluster, stage.view.node("n2")
+    stage._put(replace(cluster, spec=replace(cluster.spec, autolock=True)))
+    stage._put(replace(older, description=replace(older.description, engine_version="0.7.0")))
+    for name, cause in {"n1": "autolock", "n2": "pyswarm upgrade", "n3": "not ready"}.items():
+        with pytest.raises(Conflict, match=cause):
+            request(stage, name)
+
+
+def test_a_node_leaves_dns_until_its_reboot_is_cancelled():
+    def dns_reason():
+        address = DnsAddress(id="192.0.2.1")
+        return dns_addresses.advanced(address, stage.view.node("n1"), None, None, stage.now).reason
+
+    stage = staged("node n1 n2")
+    request(stage, "n1", "n2")
+    assert dns_reason().code == Code.DNS_NODE_REBOOTING
+    request(stage, "n1", "n2", cancel=True)
+    assert (phases(stage), dns_reason()) == ({"n1": "cancelled", "n2": "cancelled"}, None)
+
+
+def test_the_only_managers_reboot_warns_about_fencing():
+    stage = staged(*FAILS_OVER)
+    make_managers(stage, "n3")
+    (risk,) = request(stage, "n3")
+    assert "volume data pause if the manager n3 is away" in risk

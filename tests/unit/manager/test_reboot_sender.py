@@ -1,0 +1,26 @@
+"""The leader repeats the reboot command until the node answers, and records a refusal."""
+
+from manager.reboot_sender import RebootSender
+from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import Conflict, Unavailable
+from pyswarm.objects import Node, NodeReboot, NodeState, NodeStatus
+from tests.unit.leader import leading
+
+
+async def test_only_a_refusal_fails_the_reboot(monkeypatch):
+    monkeypatch.setattr("manager.reboot_sender.RETRY_DELAY", 0.0)
+    status = NodeStatus(state=NodeState.READY, boot_id="first")
+    node = Node(id="n1", status=status, reboot=NodeReboot(phase="rebooting", boot_id="first"))
+    answers, boots = [Unavailable("no session"), Conflict("its unit is disabled")], []
+
+    async def ask_node(node_id, request, seconds):
+        boots.append(request.boot_id)
+        return answers.pop(0)
+
+    async with leading(objects=[node]) as leader:
+        async with run_concurrently(
+            RebootSender(leader.controller, ask_node, leader.dispatcher.confirm_routes).run()
+        ):
+            await leader.controller.until(lambda view: view.node("n1").reboot.phase == "failed")
+        assert "its unit is disabled" in (await leader.node("n1")).reboot.reason.text
+    assert boots == ["first", "first"]
