@@ -146,7 +146,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     records = ControllerStore(controller)
     roles = _role_manager(context, controller, leadership)
     services = {
-        "Dispatcher": api.dispatcher_handlers(parts.dispatcher),
+        "Dispatcher": api.dispatcher_handlers(parts),
         "Control": Authorizer(api.control_handlers(parts), controller, context.clock),
         "CA": api.ca_handlers(CAService(records, context.authority, context.clock, info.managers)),
         "Raft": api.raft_handlers(roles),

@@ -780,6 +780,10 @@ class Client:
         """Wait briefly until all ready nodes use the current routes, and return the ids of those that do not yet."""
         return (await self._stub.unary(methods.CONFIRM_ROUTES, api.Empty())).unconfirmed
 
+    async def held_images(self, node_id: str) -> api.HeldImagesResponse:
+        """Return the images of which a node has the only copy."""
+        return await self._stub.unary(methods.NODE_IMAGES, api.NodeImagesRequest(node_id=node_id))
+
     async def dns(self) -> api.DnsResponse:
         """Return the DNS provider's settings, the nodes' addresses, and the records of the domains."""
         return await self._stub.unary(methods.DNS, api.Empty())

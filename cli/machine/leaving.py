@@ -36,6 +36,7 @@ from pyswarm.host.daemons import choose_service_manager, delete, stop, wait_unti
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Node
 from pyswarm.operations.dns_withdrawal import wait_until_withdrawn
+from pyswarm.risks.held_images import name_images
 from pyswarm.transport.leader_search import LeaderSearch
 from pyswarm.transport.rpc import TLS, Stub, channel
 
@@ -70,8 +71,9 @@ def leave(
     `force` is not set, or if services need its volumes (see `volume_guard.check_volumes`).
 
     Volumes and images are deleted only if `purge` is set. Before anything changes, `announce` is called with a warning
-    for each volume that will be deleted or that services need. It can cancel the operation by raising an
-    exception. So can `confirm`, which gets a warning if the other managers would lose their quorum.
+    for each volume that will be deleted or that services need, and for images that no other node has. It can cancel the
+    operation by raising an exception. So can `confirm`, which gets a warning if the other managers would lose their
+    quorum.
     """
     try:
         config = nodeconfig.load(state)
@@ -103,6 +105,8 @@ def leave(
         needed = asyncio.run(
             check_volumes(ask, status, manager=manager, force=force, abandon=abandon, purge=purge)
         )
+    if not clone and (state / "agent" / "images").is_dir():
+        needed += _image_warnings(config)
     announce([*needed, *(_volume_warnings(state) if purge else ())])
     dns: Sequence[str] = []
     if not clone and any((config.run / "agent" / "proxy").glob("*.pid")):  # only a proxy has visitors
@@ -120,6 +124,19 @@ def leave(
             asyncio.run(_call_leader(config, methods.LEAVE, skip=own))
     forget(config, purge=purge)
     return [*dns, *warnings]
+
+
+def _image_warnings(config: NodeConfig) -> list[str]:
+    try:
+        held = asyncio.run(_call_leader(config, methods.HELD_IMAGES))
+    except PyswarmError:  # a node that reaches no leader, or an older one, must still be able to leave
+        return []
+    if not (images := (*held.copying, *held.staying)):
+        return []
+    return [
+        f"this node has the only copy of {name_images(images)}: `pyswarm node update --availability drain --wait` "
+        "copies images to another node"
+    ]
 
 
 def _volume_warnings(state: Path) -> list[str]:

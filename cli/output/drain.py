@@ -8,6 +8,7 @@ from cli.output.status_line import StatusLine
 from pyswarm.api import Withdrawal
 from pyswarm.operations.events import (
     ApplyingRoutes,
+    CopyingImages,
     DrainEvent,
     LeavingDns,
     MovingVolumes,
@@ -15,6 +16,7 @@ from pyswarm.operations.events import (
     StartingReplacements,
     StoppingTasks,
 )
+from pyswarm.risks.held_images import name_images
 from pyswarm.risks.held_volumes import move_progress
 
 
@@ -37,6 +39,8 @@ def _step(event: DrainEvent) -> str:
             more = f" and {len(others)} more" if others else ""
             cause = f": {first.cause}" if first.cause else ""
             return f"Waiting for {first.replica}{more} to serve on another node{cause}"
+        case CopyingImages(references):
+            return f"Copying {name_images(references)} to another node"
         case ApplyingRoutes(hostnames):
             return f"Waiting for {', '.join(hostnames)} to apply the new routes"
         case LeavingDns(withdrawal):

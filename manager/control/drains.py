@@ -1,17 +1,26 @@
-"""The Control methods that tell whether a drained node can be switched off."""
+"""The methods that tell whether a node can be switched off."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
 from manager.dispatcher.service import Dispatcher
-from pyswarm.api import ConfirmRoutesResponse, Empty
+from manager.release_images.keeper import ImageKeeper
+from pyswarm.api import ConfirmRoutesResponse, Empty, HeldImagesResponse, NodeImagesRequest
 from pyswarm.transport.rpc import Peer
 
 
 @dataclass(frozen=True)
 class DrainService:
     dispatcher: Dispatcher
+    image_keeper: ImageKeeper
 
     async def confirm_routes(self, request: Empty, peer: Peer) -> ConfirmRoutesResponse:
         return ConfirmRoutesResponse(unconfirmed=await self.dispatcher.confirm_routes())
+
+    async def node_images(self, request: NodeImagesRequest, peer: Peer) -> HeldImagesResponse:
+        return await self.image_keeper.list_held(request.node_id)
+
+    async def held_images(self, request: Empty, peer: Peer) -> HeldImagesResponse:
+        """Answer a node that is about to leave."""
+        return await self.image_keeper.list_held(peer.node_id)

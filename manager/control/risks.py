@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.changes.reboots import stage_reboots
 from manager.changes.risks import table
-from manager.changes.risks.staged import Staged
+from manager.changes.risks.drains import list_drained
+from manager.changes.risks.nodes import list_removed
+from manager.changes.risks.staged import Disks, Staged
 from manager.control.deploys import DeployService
+from manager.control.disk_survey import DiskSurvey
 from manager.control.objects import ObjectService
 from manager.control.permissions import Permissions
 from manager.control.revisions import RevisionService
@@ -18,6 +22,7 @@ from manager.controller import Controller
 from manager.planner import Transaction
 from pyswarm.api import CheckRisksRequest, RisksResponse, WriteBox
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.objects import Node
 from pyswarm.transport.rpc import Peer
 
 MAX_WRITES = 10_000
@@ -32,25 +37,38 @@ class RiskService:
     deploys: DeployService
     revisions: RevisionService
     variables: VariableService
+    disk_survey: DiskSurvey
 
     async def check(self, request: CheckRisksRequest, peer: Peer) -> RisksResponse:
         if len(request.writes) > MAX_WRITES:
             raise Invalid(f"one command can change at most {MAX_WRITES:,} objects")
 
-        def find(tx: Transaction) -> RisksResponse:
-            deployed = ""
-            for write in request.writes:
-                mark = len(tx.changes)
-                try:
-                    self._stage(tx, write, peer)
-                except PyswarmError:  # the write itself reports this
-                    tx.undo(mark)
-                    continue
-                if release := write.deploy or write.rollback_stack:
-                    deployed = release.stack
-            return RisksResponse(risks=table.find(Staged(tx, self.permissions.factory, deployed)))
+        def find(disks: Disks, tx: Transaction) -> tuple[RisksResponse, list[Node], list[Node]]:
+            deployed = self._stage_all(tx, request.writes, peer)
+            staged = Staged(tx, self.permissions.factory, deployed, disks)
+            return RisksResponse(risks=table.find(staged)), list_drained(staged), list_removed(staged)
 
-        return await self.controller.submit(partial(dry_run, find))
+        response, drained, removed = await self.controller.submit(partial(dry_run, partial(find, Disks())))
+        if (
+            drained or removed
+        ):  # the first run has shown which nodes to ask, and that the caller may change them
+            disks = await self.disk_survey.take(drained, removed)
+            response, _, _ = await self.controller.submit(partial(dry_run, partial(find, disks)))
+        return response
+
+    def _stage_all(self, tx: Transaction, writes: Sequence[WriteBox], peer: Peer) -> str:
+        """Stage the writes that would succeed, and return the stack that they deploy or roll back, if any."""
+        deployed = ""
+        for write in writes:
+            mark = len(tx.changes)
+            try:
+                self._stage(tx, write, peer)
+            except PyswarmError:  # the write itself reports this
+                tx.undo(mark)
+                continue
+            if release := write.deploy or write.rollback_stack:
+                deployed = release.stack
+        return deployed
 
     def _stage(self, tx: Transaction, write: WriteBox, peer: Peer) -> None:
         """Stage a write as its own method would, and raise PermissionDenied unless the caller may make it."""

@@ -73,7 +73,7 @@ class UsageHistory:
         use = Use(id=node.id, cpu=cpu, memory=stats.memory, disk=stats.disk, disk_size=stats.disk_size)
         self._machines[node.id] = (self._clock.monotonic(), use)
 
-    def _current_machines(self) -> list[Use]:
+    def current_machines(self) -> list[Use]:
         oldest = self._clock.monotonic() - STALE_AFTER
         self._machines = {id: report for id, report in self._machines.items() if report[0] >= oldest}
         return [self._machines[id][1] for id in sorted(self._machines)]
@@ -97,7 +97,7 @@ class UsageHistory:
             _remember(self._nodes, nodes)
             _remember(
                 self._machine_histories,
-                {use.id: (use.cpu, use.memory, use.disk) for use in self._current_machines()},
+                {use.id: (use.cpu, use.memory, use.disk) for use in self.current_machines()},
             )
         self._next = now + MINUTE
 
@@ -122,7 +122,7 @@ class UsageHistory:
             services=tuple(_uses(services, self._services if with_history else {})),
             nodes=tuple(_uses(nodes, self._nodes if with_history else {})),
             machines=tuple(
-                self._with_history(use) if with_history else use for use in self._current_machines()
+                self._with_history(use) if with_history else use for use in self.current_machines()
             ),
             tasks=tuple(
                 Use(id=id, cpu=round(use.cpu, 3), memory=use.memory)

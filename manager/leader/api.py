@@ -9,6 +9,7 @@ from manager.control.backups import BackupService
 from manager.control.certificates import DomainService
 from manager.control.cluster import ClusterService
 from manager.control.deploys import DeployService
+from manager.control.disk_survey import DiskSurvey
 from manager.control.dns import DnsService
 from manager.control.drains import DrainService
 from manager.control.git import GitService
@@ -26,7 +27,6 @@ from manager.control.usage import UsageService
 from manager.control.users import UserService
 from manager.control.variables import VariableService
 from manager.control.visits import VisitService
-from manager.dispatcher.service import Dispatcher
 from manager.keys.ca import CAService
 from manager.leader.parts import LeaderParts
 from manager.raft.role_manager import RoleManager
@@ -55,13 +55,14 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     release_logs = ReleaseLogService(controller, factory, clock, supervisor, follower, history.releases)
     git = GitService(controller, factory, clock, follower)
     variables = VariableService(controller, factory, clock, follower.check_soon)
-    risks = RiskService(controller, permissions, objects, deploys, revisions, variables)
+    disk_survey = DiskSurvey(controller, parts.inventory, dispatcher.usage_history)
+    risks = RiskService(controller, permissions, objects, deploys, revisions, variables, disk_survey)
     previews = PreviewService(controller, permissions)
     backups = BackupService(controller, permissions, factory, dispatcher.broker, parts.info)
     channels = ChannelService(controller, factory)
     usage = UsageService(controller, permissions, dispatcher.stats, dispatcher.usage_history)
     domains = DomainService(controller, clock, dispatcher.proxies, factory.seal)
-    drains = DrainService(dispatcher)
+    drains = DrainService(dispatcher, parts.image_keeper)
     dns = DnsService(controller, clock, permissions, factory)
     sso = SsoService(controller, clock, permissions, factory)
     users = UserService(controller, clock, factory.seal, factory.unseal)
@@ -124,6 +125,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
         bind(methods.DOMAIN_CA, domains.domain_ca),
         bind(methods.RENEW_CERTIFICATE, domains.renew_certificate),
         bind(methods.CONFIRM_ROUTES, drains.confirm_routes),
+        bind(methods.NODE_IMAGES, drains.node_images),
         bind(methods.DNS, dns.status),
         bind(methods.SET_UP_DNS, dns.set_up),
         bind(methods.TAKE_OVER_DNS_NAME, dns.take_over),
@@ -141,7 +143,8 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     )
 
 
-def dispatcher_handlers(dispatcher: Dispatcher) -> Handlers:
+def dispatcher_handlers(parts: LeaderParts) -> Handlers:
+    dispatcher = parts.dispatcher
     return Handlers(
         "Dispatcher",
         bind(methods.SESSION, dispatcher.session),
@@ -150,6 +153,7 @@ def dispatcher_handlers(dispatcher: Dispatcher) -> Handlers:
         bind(methods.UPDATE_STATUS, dispatcher.update_status),
         bind(methods.LEAVE, dispatcher.leave),
         bind(methods.HELD_VOLUMES, dispatcher.held_volumes),
+        bind(methods.HELD_IMAGES, DrainService(dispatcher, parts.image_keeper).held_images),
         bind(methods.WITHDRAW, dispatcher.withdraw),
         bind(methods.LISTEN, dispatcher.listen),
         bind(methods.ANSWER, dispatcher.answer),

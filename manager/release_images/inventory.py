@@ -10,8 +10,9 @@ from typing import TypeVar
 from manager.controller import Controller
 from manager.image_lookup import BUILT_TIMEOUT, RESOLVE_TIMEOUT, Images
 from manager.planner import Transaction
-from manager.release_images.plan import added_images, refuse_lost_images
+from manager.release_images.plan import added_images, lasting_images, refuse_lost_images
 from pyswarm.api.node_commands import DescribeImage, Located
+from pyswarm.backups.image_rules import service_images
 from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import PyswarmError
 from pyswarm.remote.image_sources import locate
@@ -54,6 +55,26 @@ class Inventory:
         local = {image for answer in answers.values() for image in answer["local"] if locations.get(image)}
         return Survey(locations, local, set(nodes) - answers.keys())
 
+    async def survey_only_copies(self, node_id: str) -> Survey:
+        """Survey the images that would be lost with a node: those that services need or users have made, that did not
+        come from a registry, and that only drained nodes have besides. The cluster's last node has none."""
+        view, ready = self._controller.state.view, self.ready_nodes()
+        candidates: set[str] = set()
+        is_one_of_several = node_id in ready and len(ready) > 1
+        if is_one_of_several and (answer := await self._locate(node_id, tuple(sorted(lasting_images(view))))):
+            never_pulled = set(answer["present"]).difference(answer.get("pulled", answer["present"]))
+            candidates = {*answer["local"], *never_pulled, *answer.get("by_users", ())}
+        survey = await self.survey(candidates)
+        staying = {node.id for node in view.nodes() if node.id != node_id and not node.empties}
+        locations = {image: nodes for image, nodes in survey.locations.items() if staying.isdisjoint(nodes)}
+        return Survey(locations, set(locations), survey.silent)
+
+    async def missing_images(self) -> set[str]:
+        """Return the services' images that neither a ready node nor a registry can supply."""
+        users = service_images(self._controller.state.view.services())
+        # An image without a digest was never found, on any node.
+        return await self._find_lost({image: spec for image, spec in users.items() if "@" in image})
+
     async def _locate(self, node_id: str, references: tuple[str, ...]) -> Located | None:
         node = self._controller.state.view.node(node_id)
         return await locate(self.ask, node, references, BUILT_TIMEOUT) if node else None
@@ -83,7 +104,9 @@ class Inventory:
             finally:
                 tx.undo()
 
-        users = await self._controller.submit(rehearse)
+        return await self._find_lost(await self._controller.submit(rehearse))
+
+    async def _find_lost(self, users: Mapping[str, ServiceSpec]) -> set[str]:
         survey = await self.survey(users)
         if survey.silent or not self.ready_nodes():
             return set()

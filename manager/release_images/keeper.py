@@ -1,4 +1,4 @@
-"""Copies and removes the images of releases. Runs on the leader.
+"""Copies and removes the images of releases, and copies images off drained nodes. Runs on the leader.
 
 Nothing is stored: after each relevant change, the nodes are asked which images they have."""
 
@@ -13,8 +13,9 @@ from dataclasses import replace
 from manager.controller import Controller
 from manager.dispatcher.images import ImageRelay
 from manager.release_images import plan
-from manager.release_images.inventory import Inventory
+from manager.release_images.inventory import Inventory, Survey
 from manager.state import Changed
+from pyswarm.api import HeldImagesResponse
 from pyswarm.api.node_commands import EnsureImage
 from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
@@ -42,7 +43,8 @@ class ImageKeeper:
         self._relay = relay
         self._copy_due, self._collect_due = asyncio.Event(), asyncio.Event()
         self._copy_slots = asyncio.Semaphore(MAX_CONCURRENT_COPIES)
-        self._copying: set[str] = set()
+        self._copying: dict[str, str] = {}
+        """The images that are being copied, each with the drained node that it leaves, or ""."""
         self._failures = defaultdict[str, Counter[str]](Counter)
         """The number of failed copies, by image and node."""
 
@@ -59,6 +61,21 @@ class ImageKeeper:
         """Have the nodes' images checked again."""
         self._copy_due.set()
         self._collect_due.set()
+
+    async def list_held(self, node_id: str) -> HeldImagesResponse:
+        """Return the images of which a node has the only copy. One stays if its copy has failed on every target."""
+        survey = await self._inventory.survey_only_copies(node_id)
+        copying = {
+            image
+            for image, targets in self._drain_targets(node_id, survey).items()
+            if any(not self._failures[image][target] for target in targets)
+        }
+        if copying - self._copying.keys():  # somebody waits, so the next attempt must not
+            self._copy_due.set()
+        # A node that is busy sending may not have answered the survey.
+        copying.update(image for image, source in self._copying.items() if source == node_id)
+        staying = survey.locations.keys() - copying
+        return HeldImagesResponse(copying=tuple(sorted(copying)), staying=tuple(sorted(staying)))
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
@@ -85,21 +102,36 @@ class ImageKeeper:
         self._relay.locations = survey.locations
         protected = survey.local & await self._controller.read(plan.protected_images)
         scarce = {image for image in protected if len(survey.locations[image]) < plan.COPIES}
+        view = self._controller.state.view
+        for image in sorted(scarce):
+            targets = plan.copy_targets(view, image, survey.locations)
+            self._start_copy(group, image, [id for id in targets if id not in survey.silent])
+        for node_id in [node.id for node in view.nodes() if node.spec.availability == "drain"]:
+            only_copies = await self._inventory.survey_only_copies(node_id)
+            scarce.update(only_copies.locations)
+            for image, targets in sorted(self._drain_targets(node_id, only_copies).items()):
+                self._start_copy(group, image, targets, source=node_id)
         for image in self._failures.keys() - scarce:
             del self._failures[image]
-        for image in sorted(scarce - self._copying):
-            targets = plan.copy_targets(self._controller.state.view, image, survey.locations)
-            if targets := [id for id in targets if id not in survey.silent]:
-                self._copying.add(image)
-                group.create_task(self._copy(image, min(targets, key=self._failures[image].__getitem__)))
-        return not self._copying and not survey.silent
+        return not (self._copying or survey.silent or any(self._failures.values()))
 
-    async def _copy(self, image: str, node_id: str) -> None:
+    def _drain_targets(self, node_id: str, survey: Survey) -> dict[str, list[str]]:
+        targets = plan.drain_targets(self._controller.state.view, node_id, survey.locations)
+        return {image: [id for id in ids if id not in survey.silent] for image, ids in targets.items()}
+
+    def _start_copy(
+        self, group: asyncio.TaskGroup, image: str, targets: Sequence[str], source: str = ""
+    ) -> None:
+        if targets and image not in self._copying:
+            self._copying[image] = source
+            group.create_task(self._copy(image, min(targets, key=self._failures[image].__getitem__), source))
+
+    async def _copy(self, image: str, node_id: str, source: str) -> None:
         async with self._copy_slots:
-            with self._relay.allowing(image, node_id):
+            with self._relay.allowing(image, node_id, source):
                 request = EnsureImage(reference=image, policy="build")
                 answer = await self._inventory.ask(node_id, request, COPY_TIMEOUT)
-        self._copying.remove(image)
+        del self._copying[image]
         if isinstance(answer, PyswarmError):
             self._failures[image][node_id] += 1
             log.warning("node %s could not take a copy of the image %s: %s", node_id, image, answer)

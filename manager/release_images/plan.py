@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 
 from manager.state import Changed, View
 from pyswarm.api.node_commands import CollectImages
-from pyswarm.backups.image_rules import images_of
+from pyswarm.backups.image_rules import images_of, service_images
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Service, StackRevision, alive
 from pyswarm.rules.revisions import current, in_progress, last_good, recorded_stack, rollback_target
@@ -42,6 +42,11 @@ def protected_images(view: View) -> set[str]:
     return images
 
 
+def lasting_images(view: View) -> set[str]:
+    """Return the pinned images that must not leave with a node: the protected ones, and those of all services."""
+    return {image for image in (*protected_images(view), *service_images(view.services())) if "@" in image}
+
+
 def collect_request(view: View) -> CollectImages:
     """Return the request that tells a node which images to keep."""
     needed = needed_images(view)
@@ -69,6 +74,17 @@ def copy_targets(view: View, image: str, locations: Mapping[str, Collection[str]
     return [node.id for node in sorted(nodes, key=rank) if node.id not in locations[image]]
 
 
+def drain_targets(view: View, node_id: str, locations: Mapping[str, Collection[str]]) -> dict[str, list[str]]:
+    """Return the nodes, best first, to which a drain can copy each image of `locations` from this node."""
+    source = view.node(node_id)
+    if source is None or source.spec.availability != "drain":
+        return {}
+    # A copy brings its tag along. A worker could otherwise choose what a name means on the managers.
+    images = set(locations) if source.role == "manager" else lasting_images(view).intersection(locations)
+    staying = {node.id for node in view.nodes() if not node.empties}
+    return {image: [id for id in copy_targets(view, image, locations) if id in staying] for image in images}
+
+
 def _repository(image: str) -> str:
     return image.partition("@")[0].rsplit(":", 1)[0]
 
@@ -80,7 +96,9 @@ def _has_space(node: Node) -> bool:
 def affects_images(change: Changed) -> bool:
     """Return whether a change can alter which images are needed, or which nodes can hold them."""
     if isinstance(change.obj, Node):
-        before, after = (node and (node.status.state, _has_space(node)) for node in change.of(Node))
+        before, after = (
+            node and (node.status.state, node.empties, _has_space(node)) for node in change.of(Node)
+        )
         return before != after
     if isinstance(change.obj, Service):
         old, new = change.of(Service)

@@ -58,7 +58,7 @@ from pyswarm.api.dispatcher import (
 )
 from pyswarm.api.dns import DnsResponse, SetUpDnsRequest, TakeOverDnsNameRequest, Withdrawal
 from pyswarm.api.domains import DomainCAResponse, DomainsResponse, RenewCertificateRequest
-from pyswarm.api.drains import ConfirmRoutesResponse
+from pyswarm.api.drains import ConfirmRoutesResponse, HeldImagesResponse, NodeImagesRequest
 from pyswarm.api.git import (
     ChangeGitRequest,
     ConnectGitRequest,
@@ -375,6 +375,7 @@ RENEW_CERTIFICATE = _once(
     "RenewCertificate", RenewCertificateRequest, Empty, "operator", leaves=work.certificate_renewal
 )
 CONFIRM_ROUTES = _repeatable("ConfirmRoutes", Empty, ConfirmRoutesResponse, "admin")
+NODE_IMAGES = _repeatable("NodeImages", NodeImagesRequest, HeldImagesResponse, "admin")
 DNS = _repeatable("Dns", Empty, DnsResponse, "viewer")
 SET_UP_DNS = _once("SetUpDns", SetUpDnsRequest, DnsResponse, "admin", leaves=work.dns_change)
 TAKE_OVER_DNS_NAME = _once("TakeOverDnsName", TakeOverDnsNameRequest, Empty, "admin", leaves=work.dns_change)
@@ -396,6 +397,7 @@ HEARTBEAT = Unary("Dispatcher", "Heartbeat", HeartbeatRequest, HeartbeatResponse
 WATCH_ASSIGNMENTS = ServerStream("Dispatcher", "WatchAssignments", AssignmentsRequest, Assignments, _NODE)
 UPDATE_STATUS = Unary("Dispatcher", "UpdateStatus", UpdateStatusRequest, Empty, _NODE)
 LEAVE = Unary("Dispatcher", "Leave", Empty, Empty, _NODE)
+HELD_IMAGES = Unary("Dispatcher", "HeldImages", Empty, HeldImagesResponse, _NODE)
 HELD_VOLUMES = Unary("Dispatcher", "HeldVolumes", Empty, HeldVolumesResponse, _NODE)
 WITHDRAW = Unary("Dispatcher", "Withdraw", Empty, Withdrawal, _NODE)
 LISTEN = ServerStream("Dispatcher", "Listen", ListenRequest, Demand, _NODE)

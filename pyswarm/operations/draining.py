@@ -17,6 +17,7 @@ from pyswarm.objects import Node, NodeState
 from pyswarm.operations.dns_withdrawal import wait_until_withdrawn
 from pyswarm.operations.events import (
     ApplyingRoutes,
+    CopyingImages,
     MovingVolumes,
     OnDrainEvent,
     StartingReplacements,
@@ -24,6 +25,7 @@ from pyswarm.operations.events import (
     ignore,
 )
 from pyswarm.risks.data_loss import drain_notices
+from pyswarm.risks.held_images import name_images
 from pyswarm.risks.held_volumes import held_volumes, move_progress, move_remedy, refusal, tasks_to_drain
 from pyswarm.specs import NodeSpec
 
@@ -68,8 +70,8 @@ async def drain_node(
 async def wait_until_drained(
     client: Client, node: Node, on_event: OnDrainEvent = ignore, *, clock: Clock | None = None
 ) -> Sequence[str]:
-    """Wait until the machine can be switched off: its tasks and needed volumes have left, their replacements serve, the
-    other nodes route to them, and DNS no longer leads to it. Returns warnings about what could not be waited for.
+    """Wait until the machine can be switched off: its tasks, needed volumes and images are elsewhere, the replacements
+    serve, the other nodes route to them, and DNS no longer leads to it. Returns warnings about what was not awaited.
 
     Raises Conflict if such a volume stays on the node, if a replacement fails, or if the drain is cancelled."""
     clock = clock or SystemClock()
@@ -80,6 +82,7 @@ async def wait_until_drained(
         raise Conflict("\n".join((*warnings, advice)))
     # An older leader has no such checks (`Feature.DRAIN_CHECKS`), and a viewer may follow a drain without them.
     with contextlib.suppress(UnknownRequest, PermissionDenied):
+        warnings += await _wait_for_images(client, node, on_event)
         if replacements:
             warnings += await _wait_for_routes(client, node.id, on_event, clock)
 
@@ -118,6 +121,15 @@ async def _wait_until_replaced(
         else:
             return replacements
         await asyncio.sleep(POLL_INTERVAL)
+
+
+async def _wait_for_images(client: Client, node: Node, on_event: OnDrainEvent) -> list[str]:
+    while (held := await client.held_images(node.id)).copying:
+        on_event(CopyingImages(held.copying))
+        await asyncio.sleep(POLL_INTERVAL)
+    if not held.staying:
+        return []
+    return [f"{node.hostname_or_id} still has the only copy of {name_images(held.staying)}"]
 
 
 async def _wait_for_routes(client: Client, node_id: str, on_event: OnDrainEvent, clock: Clock) -> list[str]:

@@ -64,6 +64,11 @@ class ApplyingRoutes:
 
 
 @dataclass(frozen=True, slots=True)
+class CopyingImages:
+    references: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True)
 class LeavingDns:
     withdrawal: Withdrawal
 
@@ -100,7 +105,9 @@ class NodeRebooted:
 
 RebootEvent = NodeRebooting | ManagersAway | NodeRebooted
 UpgradeEvent = UpgradePlanned | NodeUpgrading | NodeUpgraded
-DrainEvent = MovingVolumes | StoppingTasks | StartingReplacements | ApplyingRoutes | LeavingDns
+DrainEvent = (
+    MovingVolumes | StoppingTasks | StartingReplacements | CopyingImages | ApplyingRoutes | LeavingDns
+)
 RestartEvent = RestartSkipped | RestartBegun
 OnUpgradeEvent = Callable[[UpgradeEvent], object]
 OnDrainEvent = Callable[[DrainEvent], object]

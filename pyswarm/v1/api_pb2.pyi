@@ -1933,3 +1933,17 @@ class ConfirmRoutesResponse(_message.Message):
     UNCONFIRMED_FIELD_NUMBER: _ClassVar[int]
     unconfirmed: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, unconfirmed: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class NodeImagesRequest(_message.Message):
+    __slots__ = ("node_id",)
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    node_id: str
+    def __init__(self, node_id: _Optional[str] = ...) -> None: ...
+
+class HeldImagesResponse(_message.Message):
+    __slots__ = ("copying", "staying")
+    COPYING_FIELD_NUMBER: _ClassVar[int]
+    STAYING_FIELD_NUMBER: _ClassVar[int]
+    copying: _containers.RepeatedScalarFieldContainer[str]
+    staying: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, copying: _Optional[_Iterable[str]] = ..., staying: _Optional[_Iterable[str]] = ...) -> None: ...

@@ -18,7 +18,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.consent import Asking, Consent
 from pyswarm.errors import Unconfirmed, UnknownRequest
 from pyswarm.host.nodeconfig import NodeConfig
-from pyswarm.objects import Cluster, Grant, NodeState, Service, TaskState, TaskStatus, Volume
+from pyswarm.objects import Cluster, Grant, ManagerStatus, NodeState, Service, TaskState, TaskStatus, Volume
 from pyswarm.specs import with_replicas
 from pyswarm.status.risks import risk_id
 from pyswarm.transport.rpc import Peer
@@ -73,6 +73,15 @@ def pause_other(manager, project):
     manager("node", "update", "--availability", "pause", OTHER.id)
 
 
+def pin_to_home(manager, project):
+    manager("service", "update", "-d", "--constraint-add", f"node.id=={HOME.id}", "shop_admin")
+
+
+def make_two_voters(manager, project):
+    for node in (HOME, OTHER):
+        manager.note(node, manager_status=ManagerStatus(raft_id=node.id, reachability="reachable"))
+
+
 def rename_volume(manager, project):
     write(project, **shop("new"))
 
@@ -89,6 +98,10 @@ class Row(NamedTuple):
 
 OPENED = "makes a.test/admin public"
 TO_OTHER = {"node": OTHER.id}
+DRAIN = (
+    f"node update --availability drain {HOME.id}",
+    ("POST", f"/api/nodes/{HOME.id}/availability", {"availability": "drain"}),
+)
 ROWS = {
     "second writer": Row(
         "several tasks can write to volume shop_data",
@@ -130,13 +143,9 @@ ROWS = {
         ("POST", "/api/volumes/shop_data/fail-over", TO_OTHER),
         prepare=lose_home,
     ),
-    "last node drained": Row(
-        "no other node is available",
-        f"node update --availability drain {HOME.id}",
-        ("POST", f"/api/nodes/{HOME.id}/availability", {"availability": "drain"}),
-        prepare=pause_other,
-        roles=("admin",),
-    ),
+    "last node drained": Row("no other node is available", *DRAIN, prepare=pause_other, roles=("admin",)),
+    "service stranded": Row("shop_admin stops while", *DRAIN, prepare=pin_to_home, roles=("admin",)),
+    "quorum needs node": Row("because there are only two", *DRAIN, prepare=make_two_voters, roles=("admin",)),
 }
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TypeVar, cast
 
 from manager.changes.factory import ObjectFactory
@@ -14,12 +14,26 @@ ObjectT = TypeVar("ObjectT", bound=Object)
 
 
 @dataclass(frozen=True, slots=True)
+class Disks:
+    """What the nodes say about their disks. A missing entry is unknown."""
+
+    free_space: dict[str, int] = field(default_factory=dict[str, int])
+    """Bytes, by node id."""
+    volume_sizes: dict[str, int] = field(default_factory=dict[str, int])
+    """Bytes, by the id of each volume that a drain would move."""
+    only_images: dict[str, list[str]] = field(default_factory=dict[str, list[str]])
+    """The images that no other node and no registry has, by node id."""
+
+
+@dataclass(frozen=True, slots=True)
 class Staged:
     tx: Transaction
     factory: ObjectFactory | None
     """Opens revisions and variables. None in a client that stands in for an older leader."""
     deployed: str = ""
     """The stack that the transaction deploys or rolls back, if any."""
+    disks: Disks = field(default_factory=Disks)
+    """Only `CheckRisks` fills this: a write does not wait for the nodes."""
 
     @property
     def view(self) -> View:

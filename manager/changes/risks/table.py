@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 
-from manager.changes.risks import nodes, openings, passwords, reboots, services, sign_in, volumes
+from manager.changes.risks import drains, nodes, openings, passwords, reboots, services, sign_in, volumes
 from manager.changes.risks.staged import Staged
 from pyswarm.api import DeployResponse
 from pyswarm.errors import Unconfirmed
@@ -27,7 +27,11 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     volumes.find_split_groups,
     passwords.find_replaced_passwords,
     passwords.find_outdated_data,
-    nodes.find_last_drain,
+    drains.find_last_drain,
+    drains.find_stranded_services,
+    drains.find_full_targets,
+    drains.find_fragile_quorum,
+    nodes.find_removed_images,
     nodes.find_removed_data,
     nodes.find_overlapping_runs,
     reboots.find_paused_services,

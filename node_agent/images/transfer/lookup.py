@@ -12,7 +12,7 @@ from typing import Any
 from node_agent.images.store.auth import Credentials, decode_header
 from node_agent.images.store.library import Library
 from node_agent.images.store.manifests import members_of
-from node_agent.images.store.naming import made_here
+from node_agent.images.store.naming import familiar_names, made_here
 from node_agent.images.store.platforms import known_platforms, node_platforms
 from node_agent.images.store.registry import MANIFEST_TYPES, Manifest, Registry
 from node_agent.threads import in_thread
@@ -148,7 +148,18 @@ class Lookups:
         pulled = [name for name, image in present.items() if (image.id, parse(name).repository) in pulls]
         with suppress(OSError):  # a node with a full disk can still supply its images
             await ownership.end_grace(image.id for image in present.values())
-        return {"present": list(present), "local": local, "pulled": pulled}
+        by_users = await in_thread(self._pin_users_images)
+        return {"present": list(present), "local": local, "pulled": pulled, "by_users": by_users}
+
+    def _pin_users_images(self) -> list[str]:
+        ownership, origins = self._library.ownership, self._library.origins
+        return [
+            f"{name}@{origins.digest(image, parse(name))}"
+            for image in self._library.store.images()
+            if not ownership.is_from_deploy(image.id)
+            for name in familiar_names(image)
+            if ownership.is_from_user(image.id) or made_here(image, parse(name))
+        ]
 
     async def search(self, term: str, limit: int, auth: str = "") -> Sequence[Mapping[str, Any]]:
         """Search Docker Hub, or another registry if the term begins with its name."""
