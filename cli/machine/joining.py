@@ -16,6 +16,8 @@ import time
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+import click
+
 from cli.machine import disk, initializing
 from manager.raft.etcd_process import find_etcd
 from manager.raft.versions import version_text
@@ -24,7 +26,7 @@ from pyswarm.api import Empty, IssueRequest, IssueResponse, methods
 from pyswarm.api.methods import RequestT, ResponseT, Unary
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Fatal, Invalid, PermissionDenied, PyswarmError, Unavailable, Untrusted
-from pyswarm.host import addresses, daemons, nodeconfig, tmpfs
+from pyswarm.host import addresses, daemons, manager_findings, nodeconfig, tmpfs
 from pyswarm.host.nodeconfig import NodeConfig, write_private
 from pyswarm.transport import callback, pki
 from pyswarm.transport.rpc import TLS, Stub, channel
@@ -106,7 +108,15 @@ def join(options: JoinOptions) -> NodeConfig:
 def _wait_manages(config: NodeConfig) -> None:
     """Wait until this manager is a Raft voter. If the wait fails, the join is not undone, because the manager may still
     become a voter at any moment."""
-    if failure := daemons.wait_until(config, config.socket.exists, MANAGER_TIMEOUT):
+    shown: set[str] = set()
+
+    def show_obstacle_and_check() -> bool:
+        if (obstacle := manager_findings.read(config.run, "manager-join")) and obstacle.text not in shown:
+            shown.add(obstacle.text)
+            click.echo(f"Waiting, because {obstacle.text}", err=True)
+        return config.socket.exists()
+
+    if failure := daemons.wait_until(config, show_obstacle_and_check, MANAGER_TIMEOUT):
         raise Unavailable(
             f"this node has joined, but its manager has not become a voting member ({failure}). "
             f"It keeps trying; to stop that, run `pyswarm node demote "

@@ -72,8 +72,11 @@ def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
     if not force and node.status.state != NodeState.READY:  # first, because the other refusals advise --force
         check_removal(volumes_held_by(tx.view, node.id))
     if (node.spec.role == "manager" or node.manager_status is not None) and not force:
+        # After a reinstallation, the name would select the new node.
+        is_shared = sum(query.display_name(other) == name for other in tx.view.nodes()) > 1
+        ref = node.id if is_shared else name
         raise Conflict(
-            f"node {name} is a manager: demote it first (`pyswarm node demote {name}`), or remove it with --force"
+            f"node {name} is a manager: demote it first (`pyswarm node demote {ref}`), or remove it with --force"
         )
     if node.spec.role == "manager":
         check_quorum_without(tx.view, node)

@@ -16,7 +16,7 @@ from pyswarm.api import JoinRaftResponse
 from pyswarm.api.methods import RequestT, ResponseT, Unary
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
-from pyswarm.host import nodeconfig
+from pyswarm.host import manager_findings, nodeconfig
 from pyswarm.host.addresses import can_listen, is_local
 from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
 from pyswarm.transport.rpc import Stub, channel
@@ -113,18 +113,27 @@ async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
 
     last_error = ""
     addresses = config.join_address, config.api_address
-    while True:
-        try:
-            # A voter that cannot listen exits, which can cost the other managers their quorum.
-            for port in (config.ports.join, config.ports.api):
-                if not all(can_listen(host, port) for host in (config.listen_addr, "127.0.0.1")):
-                    raise Conflict(f"port {port} is in use: stop the program that has it (see `ss -ltnp`)")
-            process = await joining.join(
-                member, lambda: node_tls(config), manager_caller(config), save_response, addresses
-            )
-            return process, kept[-1]
-        except (PermissionDenied, Conflict) as error:
-            if str(error) != last_error:
-                log.warning("this manager cannot join the other managers: %s", error)
-            last_error = str(error)
-        await asyncio.sleep(JOIN_RETRY)
+    try:
+        while True:
+            try:
+                # A voter that cannot listen exits, which can cost the other managers their quorum.
+                for port in (config.ports.join, config.ports.api):
+                    if not all(can_listen(host, port) for host in (config.listen_addr, "127.0.0.1")):
+                        raise Conflict(
+                            f"port {port} is in use: stop the program that has it (see `ss -ltnp`)"
+                        )
+                process = await joining.join(
+                    member, lambda: node_tls(config), manager_caller(config), save_response, addresses
+                )
+                return process, kept[-1]
+            except (PermissionDenied, Conflict) as error:
+                if str(error) != last_error:
+                    problem = f"this manager cannot join the other managers: {error}"
+                    log.warning("%s", problem)
+                    manager_findings.report(
+                        config.run, "manager-join", problem, "It joins as soon as that is fixed."
+                    )
+                last_error = str(error)
+            await asyncio.sleep(JOIN_RETRY)
+    finally:
+        manager_findings.clear(config.run, "manager-join")

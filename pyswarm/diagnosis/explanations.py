@@ -479,6 +479,8 @@ def node(found: Node, cluster: Snapshot) -> Answer:
         )
         sentences += [f"{each}." for each in volume_warnings]
     sentences += [_sentence(each) for each in state.reasons if each.code == Code.MANAGER_UNREACHABLE]
+    if found.manager_status is not None and found.manager_status.reachability == "unreachable":
+        todo.append(f"If the cluster uses autolock and {name} has restarted, run `pyswarm unlock` there.")
     prefix = "" if status.state == NodeState.READY else "Earlier, it reported: "
     for finding in found.description.findings:
         sentences.append(_sentence(("" if finding in found.leader_findings else prefix) + finding.text))

@@ -12,7 +12,7 @@ from pyswarm.errors import Unavailable
 from pyswarm.host import durable
 from pyswarm.printable import one_line
 
-Check = Literal["etcd-data", "state-backup", "backup-destination"]
+Check = Literal["etcd-data", "state-backup", "backup-destination", "manager-join"]
 
 
 class ManagerFinding(NamedTuple):

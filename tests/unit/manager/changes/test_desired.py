@@ -22,6 +22,7 @@ from pyswarm.objects import (
     Meta,
     Network,
     Node,
+    NodeDescription,
     NodeState,
     NodeStatus,
     Object,
@@ -421,6 +422,13 @@ def test_built_in_networks_stay_while_they_are_needed() -> None:
         world.remove("network", "ingress")
     world.remove("service", "web")
     world.remove("network", "ingress")
+
+
+def test_the_advice_to_demote_selects_the_old_one_of_two_namesakes() -> None:
+    description, spec = NodeDescription(hostname="m1"), NodeSpec(role="manager")
+    world = World(*(Node(id=id, spec=spec, description=description) for id in ("old", "new")))
+    with pytest.raises(Conflict, match="`pyswarm node demote old`"):
+        world.remove("node", "old")
 
 
 def test_a_node_is_removed_when_it_is_down_and_its_tasks_end() -> None:
