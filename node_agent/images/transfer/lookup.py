@@ -153,13 +153,16 @@ class Lookups:
 
     def _pin_users_images(self) -> list[str]:
         ownership, origins = self._library.ownership, self._library.origins
-        return [
-            f"{name}@{origins.digest(image, parse(name))}"
-            for image in self._library.store.images()
-            if not ownership.is_from_deploy(image.id)
-            for name in familiar_names(image)
-            if ownership.is_from_user(image.id) or made_here(image, parse(name))
-        ]
+        references: list[str] = []
+        for image in self._library.store.images():
+            if ownership.is_from_deploy(image.id):
+                continue
+            for name in familiar_names(image):
+                pinned = f"{name}@{origins.digest(image, parse(name))}"
+                # A copy from another node has no owner here, but its manifest shows that it was built.
+                if ownership.is_from_user(image.id) or self.built_here(pinned):
+                    references.append(pinned)
+        return references
 
     async def search(self, term: str, limit: int, auth: str = "") -> Sequence[Mapping[str, Any]]:
         """Search Docker Hub, or another registry if the term begins with its name."""
