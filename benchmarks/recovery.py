@@ -1,14 +1,17 @@
 """Time deploys, scaling and recovery from failures, compared with Docker Swarm and earlier releases.
 
-`python benchmarks/recovery.py [--peer] [--previous [VERSION]] [--runs N] [--no-faults]`, as root. The orchestrators
-take turns on the same machine, in identical labs (`pyswarm lab`). They get the same preloaded root file system, the
-same services on an overlay network, and the same faults. On a machine with hybrid cgroups, `scripts/with-crun.sh` makes
-the nodes use crun.
+`python -m benchmarks.recovery [--peer] [--previous [VERSION]] [--runs N] [--no-faults] [--slow-drain]`, as root.
+The orchestrators take turns on the same machine, in identical labs (`pyswarm lab`). They get the same preloaded root
+file system, the same services on an overlay network, and the same faults. On a machine with hybrid cgroups,
+`scripts/with-crun.sh` makes the nodes use crun.
 
 Three labs run one after the other. The first has one manager and two workers, for deploys, scaling, an update, and the
 death of a container and of a worker. The second has three managers, for the death of the leader's machine. The third
 has one manager and four workers, one of which is drained while a client calls the service through its VIP. It runs only
 pyswarm, because Swarm's VIPs need IPVS, which many kernels lack.
+
+Last, each orchestrator drains a worker that has both replicas of an app that starts slowly. A client calls the app by
+DNS round robin, which needs no IPVS, and counts the failed requests. `--slow-drain` runs only this scenario.
 
 Each time runs from the request until the result shows in the manager's state. There are two exceptions: `60 to 3` ends
 when the surplus containers have exited, and the leader's death ends when another manager accepts a write. Configured
@@ -25,6 +28,7 @@ import itertools
 import os
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 import time
@@ -77,6 +81,13 @@ CALLS = (
     "echo $n $f; done"
 )
 """The client's shell script. It sends requests in a loop, and prints how many it has sent and how many have failed."""
+START_TIME = 10
+"""Seconds before the slow app listens."""
+PACED_CALLS = (
+    "while sleep 0.1; do "
+    "(busybox timeout 2 busybox wget -qO /dev/null http://slow./hostname && echo ok || echo failed) 2>/dev/null & done"
+)
+"""Sends about ten requests per second, however long each takes, and prints each outcome."""
 BARE: Mapping[str, tuple[int, int]] = {
     "first deploy of 3": (3, 0),
     "scale to 30": (27, 0),
@@ -92,6 +103,10 @@ class Cluster(Protocol):
     """A three-node cluster whose image is on every node."""
 
     title: str
+
+    def cli(self, *arguments: str) -> str:
+        """Run a command of Docker's command line, or pyswarm's, on the first manager, and return its output."""
+        ...
 
     def create(self, replicas: int) -> None: ...
     def scale(self, replicas: int) -> None: ...
@@ -239,6 +254,9 @@ class Pyswarm:
     def _run(self, work: Any) -> Any:  # Any: whatever the client's coroutine returns
         return self._loop.run_until_complete(work)
 
+    def cli(self, *arguments: str) -> str:
+        return self._swarm.cli(*arguments)
+
     def create(self, replicas: int) -> None:
         task = TaskSpec(
             container=ContainerSpec(image=IMAGE, args=SLEEP, init=True),
@@ -382,6 +400,10 @@ class DockerSwarm:
             "RestartPolicy": {"Condition": "any", "Delay": int(RESTART_DELAY * 1e9)},
         }
 
+    def cli(self, *arguments: str) -> str:
+        command = [oracle("docker"), "--host", self._swarm.hosts[0], *arguments]
+        return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=DEADLINE).stdout
+
     def create(self, replicas: int) -> None:
         self._manager.create_service(
             self._task(),
@@ -468,6 +490,51 @@ def measure_drain() -> None:
     )
 
 
+def measure_slow_drain(make: Callable[[int, int], Cluster]) -> None:
+    """Drain the worker that has both replicas of a slow app, with the default update settings, and print the result."""
+    with contextlib.closing(make(1, 1)) as cluster:
+        cli = cluster.cli
+        manager, worker = (
+            cli("node", "ls", "-q", "-f", f"role={role}").strip() for role in ("manager", "worker")
+        )
+        create = ("service", "create", "-d", "--no-resolve-image", "--init", "--network", NETWORK)
+        create += (
+            "--endpoint-mode",
+            "dnsrr",
+            "--dns",
+            "127.0.0.1",
+        )  # a name without tasks is not looked up outside
+        health = ("--health-cmd", "busybox wget -qO- 127.0.0.1/hostname", "--health-interval", "1s")
+        health += ("--health-retries", "60")
+        app = f"sleep {START_TIME}; exec busybox httpd -f -h /etc"
+
+        def serves_on(node: str) -> bool:
+            return (
+                cli("service", "ps", "-f", f"node={node}", "--format", "{{.CurrentState}}", "slow").count(
+                    "Running"
+                )
+                == 2
+            )
+
+        def outcomes() -> list[str]:
+            return cli("service", "logs", "--raw", "client").split()
+
+        cli("node", "update", "--availability", "pause", manager)
+        cli(*create, "--name", "slow", "--replicas", "2", *health, IMAGE, "sh", "-c", app)
+        wait_until(lambda: serves_on(worker), "the app serves")
+        cli("node", "update", "--availability", "active", manager)
+        cli(*create, "--name", "client", "--constraint", "node.role==manager", IMAGE, "sh", "-c", PACED_CALLS)
+        wait_until(lambda: outcomes()[-30:] == ["ok"] * 30, "the client's calls are answered")
+        before = len(outcomes())
+        drain = partial(cli, "node", "update", "--availability", "drain", worker)
+        took = timed(drain, lambda: serves_on(manager), "the app has moved")
+        time.sleep(3)  # the last requests succeed or time out
+        during = outcomes()[before:]
+    print(
+        f"{cluster.title}: a slow app moved in {took:.1f} s: {len(during)} requests, {during.count('failed')} failed"
+    )
+
+
 def measure_bare(runtime: str) -> dict[str, float]:
     """Return the seconds that an OCI runtime by itself takes for a step's containers, with the same parallelism as the
     nodes' agents."""
@@ -489,7 +556,16 @@ def main() -> None:
     options.add_argument(
         "--no-faults", dest="faults", action="store_false", help="skip the deaths and the drain"
     )
+    options.add_argument("--slow-drain", action="store_true", help="run only the drain of a slow app")
     args = options.parse_args()
+    if not args.slow_drain:
+        compare_times(args)
+    if args.faults:
+        for make in ([Pyswarm, DockerSwarm] if args.peer else [Pyswarm]) * args.runs:
+            measure_slow_drain(make)
+
+
+def compare_times(args: argparse.Namespace) -> None:
     sides = {
         version: partial(measure_cluster, partial(Pyswarm, version=version), faults=args.faults)
         for version in (rounds.CHECKOUT, *args.previous)
