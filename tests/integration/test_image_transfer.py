@@ -345,6 +345,7 @@ async def test_only_the_obsolete_images_of_deploys_are_collected(lab: Lab, image
         for image in (manual, kept, newest):
             await second.for_tasks.ensure(image, "build", "")
         assert await collect(link_to(second, lab.paths).client, kept) == {manual, kept}
+        assert (await second.transfer.lookups.locate(()))["by_users"] == [manual]
     async with images.store.library.ownership.adding():
         assert await collect(builder) == set(released)
     assert await collect(builder, kept) == {manual, kept, tagged, newest}
