@@ -70,6 +70,7 @@ COMMANDS_LEFT_OUT = {
     "the three simulated machines are all managers for good; `tests.sim` removes nodes": (
         "node rm, node promote, node demote"
     ),
+    "it changes no stack; tests/sim/test_planned_reboots.py generates its request": "node reboot",
     "it is another name for a command that is generated": "deploy, swarm backup",
     _TRUST: "ca, unlock, unlock-key, join-token, swarm ca, swarm unlock, swarm unlock-key, swarm join-token",
     "it needs a proxy, an ACME server or a DNS provider; `tests.sim.dns` has the last": "domain",
