@@ -82,6 +82,7 @@ def reboot_all(team: Team) -> None:
         project.may_restart(*project.app.own_services, times=2 * len(lab.servers))
         project.may_restart(*project.app.records_need)
     homes = _homes(lab)
+    team.may_warn(OTHER_MANAGER, *(f"these services pause for the reboot of {name}" for name in lab.servers))
     (reboot,) = team.commands("Reboot the servers for updates")
     rebooted: list[str] = []
     with ThreadPoolExecutor() as pool:
