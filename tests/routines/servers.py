@@ -172,7 +172,7 @@ def move_to_bigger_server(team: Team) -> None:
     old, new = lab.managers[0], f"server{len(lab.site.servers)}"
     _add(team, new)
     team.may_restart_services_on(old)
-    team.may_warn(OTHER_MANAGER)
+    team.may_warn(OTHER_MANAGER, "quorum, because there are only two")
     promote, drain, leave, remove = team.commands("Move to a bigger server", {"server1": old, "server2": new})
     team.run("pyswarm volume prune --all --force")  # unused volumes, such as kept ones, would stay behind
     team.run(promote)

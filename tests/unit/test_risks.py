@@ -18,13 +18,24 @@ from pyswarm.clock import SystemClock
 from pyswarm.consent import Asking, Consent
 from pyswarm.errors import Unconfirmed, UnknownRequest
 from pyswarm.host.nodeconfig import NodeConfig
-from pyswarm.objects import Cluster, Grant, ManagerStatus, NodeState, Service, TaskState, TaskStatus, Volume
+from pyswarm.objects import (
+    Cluster,
+    Grant,
+    ManagerStatus,
+    NodeReboot,
+    NodeState,
+    Service,
+    TaskState,
+    TaskStatus,
+    Volume,
+)
 from pyswarm.specs import with_replicas
 from pyswarm.status.risks import risk_id
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader_parts import call
 from tests.unit.rest_client import Rest
 from tests.unit.stack_releases import NODES, agents, service, specs, write
+from tests.unit.staged_risks import risks_of
 from tests.unit.web_client import web_client_over
 
 HOME = NODES[0]
@@ -275,6 +286,13 @@ async def test_a_reboot_waits_for_consent_to_its_pauses(cluster, monkeypatch):
         assert not world.manager.objects(lambda view: view.node(HOME.id).has_reboot_pending)
         assert row.text in await in_browser(world, row, monkeypatch)
         assert world.manager.objects(lambda view: view.node(HOME.id).has_reboot_pending)
+
+
+@pytest.mark.parametrize(("age", "texts"), [(300, ["was already rebooted 5 minutes ago"]), (7200, [])])
+def test_a_second_reboot_soon_after_the_first_is_a_risk(age, texts):
+    rebooted = replace(HOME, reboot=NodeReboot(phase="done", since=1.0))
+    risks = risks_of([rebooted], lambda tx: tx.put(replace(HOME, reboot=NodeReboot())), now=1.0 + age)
+    assert [risk.text for risk in risks] == [f"{HOME.hostname_or_id} {text}" for text in texts]
 
 
 async def test_only_a_request_with_a_list_is_stopped(cluster):

@@ -1,4 +1,4 @@
-"""Finds the services that a planned reboot interrupts. Only administrators reboot nodes, so nothing is hidden here."""
+"""Finds what a planned reboot costs. Only administrators reboot nodes, so nothing is hidden here."""
 
 from __future__ import annotations
 
@@ -8,9 +8,24 @@ from manager.changes.risks.staged import Staged
 from manager.orchestrator.reboot_waits import can_move
 from manager.orchestrator.slots import update_settings
 from manager.state import View
+from pyswarm.docker import human
 from pyswarm.objects import Node, NodeReboot, Reason, Service
 from pyswarm.rules.tasks import live, running
 from pyswarm.status.risks import RiskCode, new_risk
+
+RECENT = 3600.0
+"""Seconds after a node's reboot in which another one is probably a mistake."""
+
+
+def find_repeated_reboots(staged: Staged) -> Iterator[Reason]:
+    """A user who lost the connection may repeat the command, not knowing that the series has ended."""
+    for before, node in staged.updated(Node):
+        last = before.reboot
+        if last and last.phase == "done" and node.has_reboot_pending and staged.tx.now < last.since + RECENT:
+            text = (
+                f"{node.hostname_or_id} was already rebooted {human.ago(last.since, staged.tx.now).lower()}"
+            )
+            yield new_risk(RiskCode.REBOOT_REPEATED, text, node=node.id)
 
 
 def find_paused_services(staged: Staged) -> Iterator[Reason]:

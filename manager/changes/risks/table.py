@@ -34,6 +34,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     nodes.find_removed_images,
     nodes.find_removed_data,
     nodes.find_overlapping_runs,
+    reboots.find_repeated_reboots,
     reboots.find_paused_services,
     reboots.find_fenced_volumes,
 )
