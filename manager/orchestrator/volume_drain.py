@@ -46,7 +46,7 @@ class IdleVolumeDrain:
             if (
                 is_needed
                 and not any(_busy(view, each) for each in group)
-                and (to := drain_target(view, group))
+                and (to := drain_target(view, group, plan))
             ):
                 for each in group:
                     plan.put(with_new_move(each, to, volume.id, now))

@@ -27,7 +27,14 @@ from dataclasses import replace
 
 from manager.orchestrator import volume_copies
 from manager.orchestrator.volume_turns import may_stop_tasks
-from manager.orchestrator.volume_users import eligible_targets, local_volumes, move_group, users
+from manager.orchestrator.volume_users import (
+    arriving_tasks,
+    eligible_targets,
+    lack_of_room,
+    local_volumes,
+    move_group,
+    users,
+)
 from manager.scheduler.filters import node_reason
 from manager.scheduler.volume_affinity import Homes
 from manager.state import Changed, Key, Plan, View
@@ -193,6 +200,21 @@ def _abandon_reason(view: View, volumes: Sequence[Volume], plan: Plan, key: Key,
             if end <= now:
                 return reason(Code.MOVE_NODE_UNREACHABLE, node=node.description.hostname)
             plan.wake_at(key, end)
+    return _find_filled_target(view, volumes)
+
+
+def _find_filled_target(view: View, volumes: Sequence[Volume]) -> Reason | None:
+    """The scheduler keeps no room for a move, so look again before a drain stops the volumes' tasks."""
+    first = volumes[0]
+    move, home = first.move, view.node(first.node_id)
+    if move is None or move.phase != "copied" or move.snapshot or move.source:
+        return None
+    target = view.node(move.to)
+    if home is None or home.spec.availability != "drain" or target is None or node_reason((), target):
+        return None
+    is_in_use = any(users(view, volume.spec.name, home.id) for volume in volumes)
+    if is_in_use and (detail := lack_of_room(view, volumes, target)):
+        return reason(Code.MOVE_FAILED, volume=first.spec.name, detail=detail)
     return None
 
 
@@ -281,7 +303,7 @@ def move_with_tasks(plan: Plan, view: View, node: Node, tasks: Iterable[Task], n
             continue
         if volumes[0].id not in started:
             group = move_group(view, volumes[0])
-            if not any(volume.move for volume in group) and (to := drain_target(view, group)):
+            if not any(volume.move for volume in group) and (to := drain_target(view, group, plan)):
                 for volume in group:
                     plan.put(with_new_move(volume, to, volumes[0].id, now))
                     started.add(volume.id)
@@ -294,17 +316,27 @@ def _copying(volume: Volume) -> bool:
     return volume.move is not None and volume.move.phase in ("copying", "copied")
 
 
-def drain_target(view: View, volumes: Sequence[Volume]) -> str:
+def drain_target(view: View, volumes: Sequence[Volume], plan: Plan) -> str:
     """Choose the node to which the volumes of a drained node move. Returns "" if no node can take them.
 
     A node that already has a replica of one of the volumes is preferred, because less data must be copied. One that
-    warns about its disk comes last. Whether the data fits shows before the first pass, which then fails at once."""
+    warns about its disk comes last. Whether the data fits shows before the first pass, which then fails at once.
+    The tasks of other moves, under way or in `plan`, count as if they had arrived."""
     failed = {node_id for volume in volumes for node_id in volume.failed_targets}
     with_replica = {copy.node_id for volume in volumes for copy in volume.copies}
-    candidates = [node for node in eligible_targets(view, volumes) if node.id not in failed]
-    if not candidates:
-        return ""
-    return min(candidates, key=lambda node: (node.id not in with_replica, _is_short_of_space(node))).id
+    planned = (obj for obj in plan.puts if isinstance(obj, Volume))
+    arriving = arriving_tasks(view, (*view.volumes(), *planned))
+    services = {
+        task.service_id for volume in volumes for task in users(view, volume.spec.name, volume.node_id)
+    }
+
+    def rank(node: Node) -> tuple[bool, bool, int, int]:
+        tasks = [*filter(live, view.tasks_of_node(node.id)), *arriving.get(node.id, ())]
+        siblings = sum(task.service_id in services for task in tasks)
+        return node.id not in with_replica, _is_short_of_space(node), siblings, len(tasks)
+
+    candidates = [node for node in eligible_targets(view, volumes, arriving) if node.id not in failed]
+    return min(candidates, key=rank).id if candidates else ""
 
 
 def _is_short_of_space(node: Node) -> bool:

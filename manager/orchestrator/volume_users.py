@@ -4,7 +4,7 @@ Moves, drains, replicas, failovers and restores all ask here, so that no data go
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from manager import replica_volumes, shared_volumes
@@ -13,6 +13,7 @@ from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
 from manager.scheduler.volume_affinity import is_unbound
 from manager.state import View
+from pyswarm.grouping import group_by
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     Node,
@@ -93,19 +94,43 @@ def local_volumes(view: View, task: Task) -> Sequence[Volume]:
     ]
 
 
-def eligible_targets(view: View, volumes: Sequence[Volume]) -> list[Node]:
-    """Return the nodes other than the volumes' home that can run their services, those with the fewest tasks first."""
+def eligible_targets(
+    view: View, volumes: Sequence[Volume], arriving: Mapping[str, Sequence[Task]] | None = None
+) -> list[Node]:
+    """Return the nodes other than the volumes' home that can run their services, those with the fewest tasks first.
+
+    `arriving` has the tasks for which each node must keep room too."""
     home = view.node(volumes[0].node_id)
     nodes = sorted(
         (n for n in view.nodes() if n is not home), key=lambda n: (len(view.tasks_of_node(n.id)), n.id)
     )
+
+    def can_run(node: Node, tasks: Sequence[Task]) -> bool:
+        return not _refusal(view, node, [*(arriving or {}).get(node.id, ()), *tasks])
+
     present = _tasks_to_run(view, volumes)
     following = [_successor(view, task) for task in present]
-    targets = [node for node in nodes if not _refusal(view, node, following)]
+    targets = [node for node in nodes if can_run(node, following)]
     if targets or following == present or (home is not None and not _refusal(view, home, following)):
         return targets
     # An update that fits on no node will be rolled back.
-    return [node for node in nodes if not _refusal(view, node, present)]
+    return [node for node in nodes if can_run(node, present)]
+
+
+def arriving_tasks(view: View, volumes: Iterable[Volume]) -> dict[str, list[Task]]:
+    """Return the tasks that will follow these volumes' moves, by the id of their new node."""
+    following = {
+        task.id: replace(task, node_id=volume.move.to)
+        for volume in volumes
+        if volume.move and volume.move.to != volume.node_id
+        for task in users(view, volume.spec.name, volume.node_id)
+    }
+    return group_by(following.values(), lambda task: task.node_id)
+
+
+def lack_of_room(view: View, volumes: Sequence[Volume], to: Node) -> str | None:
+    """Like `stranded_service`, unless the present tasks fit there, so that a rollback could run."""
+    return _refusal(view, to, _tasks_to_run(view, volumes)) and stranded_service(view, volumes, to)
 
 
 def stranded_service(view: View, volumes: Sequence[Volume], to: Node) -> str | None:

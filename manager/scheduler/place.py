@@ -5,7 +5,8 @@ The default strategy, spread, acts as a soft anti-affinity between replicas. It 
    tasks of the service is chosen. Several preferences give nested groups, called the *preference tree*.
 2. Nodes on which this version of the service recently failed at least `MAX_FAILURES` times come last.
 3. The node with the fewest tasks of the service comes first.
-4. The node with the fewest tasks in total comes first.
+4. For a task that replaces another, nodes that wait for a planned reboot come last, since it would move again.
+5. The node with the fewest tasks in total comes first.
 
 The `binpack` strategy (bin packing) prefers the node with the most reserved resources. Scaling down removes tasks in
 the reverse order of placement.
@@ -194,7 +195,17 @@ class Placer:
     def _spread_rank(self, node_id: str) -> Rank:
         replicas_on_node = self._usage.service_counts(self._request.service_id).get(node_id, 0)
         leaving = self._replaced.get(node_id, 0)
-        return (self._failing(node_id), replicas_on_node - leaving, self._usage.load(node_id).total - leaving)
+        total = self._usage.load(node_id).total
+        return (
+            self._failing(node_id),
+            replicas_on_node - leaving,
+            self._awaits_reboot(node_id),
+            total - leaving,
+        )
+
+    def _awaits_reboot(self, node_id: str) -> bool:
+        node = self._view.node(node_id) if self._replaced else None
+        return node is not None and node.reboot is not None and node.reboot.phase == "queued"
 
     def _binpack_rank(self, node_id: str) -> Rank:
         load = self._usage.load(node_id)
@@ -205,7 +216,7 @@ class Placer:
             cpu = load.nano_cpus / total.nano_cpus if total.nano_cpus else 0.0
             memory = load.memory / total.memory if total.memory else 0.0
             reserved = max(cpu, memory)
-        return (self._failing(node_id), -reserved, -load.total)
+        return (self._failing(node_id), self._awaits_reboot(node_id), -reserved, -load.total)
 
     def _tree(self, eligible: Mapping[str, None], preferences: Sequence[str]) -> _Pool:
         counts = self._usage.service_counts(self._request.service_id)

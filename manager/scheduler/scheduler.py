@@ -375,8 +375,8 @@ def _group(task: Task) -> object:
 
 
 def _replaced(view: View, tasks: Iterable[Task]) -> Counter[str]:
-    """Count, by node id, the running tasks that these new tasks will replace in an update."""
-    successors = (task for task in tasks if task.rollout in ("replacing", "failed"))
+    """Count, by node id, the running tasks that these new tasks will replace in an update or a move."""
+    successors = (task for task in tasks if task.rollout in ("replacing", "failed", "moving"))
     old = (each for task in successors for each in view.tasks_of_slot(task))
     return Counter(each.node_id for each in old if running(each) and wanted(each))
 

@@ -75,11 +75,11 @@ async def wait_until_drained(
 
     Raises Conflict if such a volume stays on the node, if a replacement fails, or if the drain is cancelled."""
     clock = clock or SystemClock()
-    replacements = await _wait_until_replaced(client, node.id, on_event, clock)
+    replacements, staying_volumes = await _wait_until_replaced(client, node.id, on_event, clock)
     warnings = [_describe(replacement) for replacement in replacements if replacement.state in _PROBLEMS]
     if any(replacement.state is ReplacementState.FAILED for replacement in replacements):
         advice = f"{node.hostname_or_id} stays drained, and `pyswarm why` has the details"
-        raise Conflict("\n".join((*warnings, advice)))
+        raise Conflict("\n".join((*warnings, *staying_volumes, advice)))
     # An older leader has no such checks (`Feature.DRAIN_CHECKS`), and a viewer may follow a drain without them.
     with contextlib.suppress(UnknownRequest, PermissionDenied):
         warnings += await _wait_for_images(client, node, on_event)
@@ -90,13 +90,17 @@ async def wait_until_drained(
         state = await client.dns()
         return withdrawal(node.id, state.addresses, state.names, state.now)
 
-    return [*warnings, *await wait_until_withdrawn(dns_progress, on_event)]
+    warnings += await wait_until_withdrawn(dns_progress, on_event)
+    if staying_volumes:  # last, so that a user who accepts this can switch the machine off too
+        raise Conflict("\n".join((*staying_volumes, *warnings)))
+    return warnings
 
 
 async def _wait_until_replaced(
     client: Client, node_id: str, on_event: OnDrainEvent, clock: Clock
-) -> list[Replacement]:
-    """Wait until the node is empty, and no replacement is starting any more."""
+) -> tuple[list[Replacement], list[str]]:
+    """Wait until nothing more leaves the node, and no replacement is starting. Returns the replacements, and an
+    explanation if needed volumes stay."""
     watch = ReplacementWatch(node_id)
     while True:
         # Tasks are read before volumes: a task's end can start the move of its volume, which must not be missed.
@@ -112,14 +116,12 @@ async def _wait_until_replaced(
         remaining = [task for task in tasks_to_drain(node, tasks) if task.id not in staying]
         if move_progress(held):
             on_event(MovingVolumes(held))
-        elif held.volumes and not remaining:
-            raise _explain_held_volumes(node, held)
         elif starting:
             on_event(StartingReplacements(starting))
         elif remaining:
             on_event(StoppingTasks(remaining))
         else:
-            return replacements
+            return replacements, [str(_explain_held_volumes(node, held))] if held.volumes else []
         await asyncio.sleep(POLL_INTERVAL)
 
 

@@ -25,6 +25,7 @@ class RiskCode(StrEnum):
     OTHER_DATA_RESTORED = "other-data-restored"
     GROUP_SPLIT = "group-split"
     LAST_NODE_DRAINED = "last-node-drained"
+    DEPENDENCY_STRANDED = "dependency-stranded"
     SERVICE_STRANDED = "service-stranded"
     TARGET_DISK_FULL = "target-disk-full"
     QUORUM_NEEDS_NODE = "quorum-needs-node"

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from manager.changes.risks.staged import Staged
+from manager.orchestrator.depends import unmet
 from manager.orchestrator.volume_users import eligible_targets, move_group, volumes_moving_with
 from manager.raft.addresses import voters
 from manager.scheduler.filters import claim_generic, reason_against, request_of
@@ -16,7 +17,7 @@ from pyswarm.docker.human import decimal_size
 from pyswarm.grouping import group_by
 from pyswarm.objects import Node, Reason, Service, Task, Volume
 from pyswarm.risks.held_volumes import tasks_to_drain, title
-from pyswarm.rules.tasks import age_order, live, lost
+from pyswarm.rules.tasks import age_order, live, lost, running
 from pyswarm.status.reasons import no_suitable_node
 from pyswarm.status.risks import RiskCode, new_risk
 
@@ -49,7 +50,8 @@ def find_stranded_services(staged: Staged) -> Iterator[Reason]:
     for node in drained:
         tasks = sorted(tasks_to_drain(node, view.tasks_of_node(node.id)), key=age_order)
         movable = (task for task in tasks if task.slot and live(task))
-        for name, replicas in group_by(movable, lambda task: task.service_name).items():
+        by_service, stopped = group_by(movable, lambda task: task.service_name), set[str]()
+        for name, replicas in by_service.items():
             obstacles = [obstacle for task in replicas if (obstacle := _reserve_place(view, usage, task))]
             if obstacles:
                 total = sum(map(live, view.tasks_of_service(replicas[0].service_id)))
@@ -58,6 +60,31 @@ def find_stranded_services(staged: Staged) -> Iterator[Reason]:
                 )
                 text = f"{name} {effect} while {node.hostname_or_id} is drained: {obstacles[0]}"
                 yield new_risk(RiskCode.SERVICE_STRANDED, text, node=node.id, service=name)
+                if len(obstacles) == total:
+                    stopped.add(name)
+        serving = {name for name, replicas in by_service.items() if any(map(running, replicas))}
+        yield from _find_blocked_dependents(view, node, serving - stopped, stopped)
+
+
+def _find_blocked_dependents(
+    view: View, node: Node, moving: Collection[str], stopped: Collection[str]
+) -> Iterator[Reason]:
+    """Find the moving services whose replacements cannot start, because a dependency is down or is `stopped`."""
+    blocked: set[str] = set()
+    also_stopped: set[str] = set()
+    for service in filter(None, map(view.service_named, sorted(moving))):
+        name, waiting = service.spec.name, unmet(view, service)
+        missing = {entry.service for entry in service.spec.depends_on if entry.service in stopped}
+        missing.update(cause.argument("service") for cause in (waiting.causes if waiting else ()))
+        if not missing:
+            continue
+        text = f"{name} stops on {node.hostname_or_id}, and cannot start elsewhere without {', '.join(sorted(missing))}"
+        yield new_risk(RiskCode.DEPENDENCY_STRANDED, text, node=node.id, service=name)
+        blocked.add(name)
+        if all(task.node_id == node.id for task in filter(live, view.tasks_of_service(service.id))):
+            also_stopped.add(name)
+    if also_stopped:
+        yield from _find_blocked_dependents(view, node, set(moving) - blocked, also_stopped)
 
 
 def _reserve_place(view: View, usage: Usage, task: Task) -> str | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from manager.changes.risks.staged import Staged
 from manager.orchestrator.reboot_waits import can_move
@@ -10,6 +10,7 @@ from manager.orchestrator.slots import update_settings
 from manager.state import View
 from pyswarm.docker import human
 from pyswarm.objects import Node, NodeReboot, Reason, Service
+from pyswarm.rules.reboots import sort_for_reboot
 from pyswarm.rules.tasks import live, running
 from pyswarm.status.risks import RiskCode, new_risk
 
@@ -31,9 +32,12 @@ def find_repeated_reboots(staged: Staged) -> Iterator[Reason]:
 def find_paused_services(staged: Staged) -> Iterator[Reason]:
     view = staged.view
     for node, reboot in _list_queued(staged):
-        paused = (service for service in view.services() if _pauses(view, service, node, reboot))
-        if names := ", ".join(sorted(service.spec.name for service in paused)):
+        paused = [service for service in view.services() if _pauses(view, service, node, reboot)]
+        if names := _join_names(paused):
             text = f"these services pause for the reboot of {node.hostname_or_id}: {names}"
+            moved = (s for s in paused if any(can_move(view, task) for task in view.tasks_of_service(s.id)))
+            if _is_first_of_all(view, node) and (twice := _join_names(moved)):
+                text += f". {twice} may pause a second time, because no other node has been rebooted yet"
             yield new_risk(RiskCode.REBOOT_PAUSES_SERVICES, text, node=node.id, services=names)
 
 
@@ -72,3 +76,12 @@ def _pauses(view: View, service: Service, node: Node, reboot: NodeReboot) -> boo
     settings = update_settings(service)
     moves_all_at_once = not 0 < settings.parallelism < len(serving)
     return moves_all_at_once and settings.order != "start-first"
+
+
+def _is_first_of_all(view: View, node: Node) -> bool:
+    nodes = sort_for_reboot(view.nodes())
+    return nodes[0].id == node.id and all(other.has_reboot_pending for other in nodes)
+
+
+def _join_names(services: Iterable[Service]) -> str:
+    return ", ".join(sorted(service.spec.name for service in services))

@@ -80,3 +80,13 @@ def test_wait_fails_with_the_cause_of_a_failed_replacement(tmp_path):
     with CliManager(tmp_path, objects=list(stage.view.objects())) as manager:
         error = manager("node", "update", "--wait", "n1", code=1).stderr
     assert f"web.1 does not work on its new node: {cause}" in error
+
+
+def test_a_volume_that_stays_hides_no_other_problem(tmp_path, monkeypatch):
+    monkeypatch.setattr(draining, "ROUTES_TIMEOUT", 0)
+    stage = drained(WEB, f"{PINNED} volume=data")
+    stage.tick(15)
+    with CliManager(tmp_path, objects=list(stage.view.objects())) as manager:
+        error = manager("node", "update", "--wait", "n1", code=1).stderr
+    assert "only copy of volume data" in error
+    assert "n2 may not route to the moved services" in error

@@ -12,6 +12,7 @@ from pyswarm.api.node_commands import EnsureImage, LocateImages
 from pyswarm.errors import Unavailable
 from pyswarm.objects import ManagerStatus
 from pyswarm.operations import draining
+from pyswarm.rules.tasks import running
 from tests.unit.cli_manager import CliManager
 from tests.unit.leader_parts import part
 from tests.unit.manager.orchestrator.staged_volumes import DATABASE, staged
@@ -121,3 +122,48 @@ def test_a_removal_names_the_images_that_go_with_the_node(tmp_path, state, warni
     with CliManager(tmp_path, objects=list(staged(*IDLE_APP, f"{state} n1").view.objects())) as manager:
         play_stores(manager)
         assert warning in manager("node", "rm", "--force", "n1").stderr
+
+
+def test_the_dependents_of_a_stranded_service_are_named():
+    stage = staged(
+        "node n1",
+        "create db image=a:1 constraint=node.id==n1",
+        "create api image=a:1 depends=db:healthy",
+        "create web image=a:1 depends=api:healthy",
+        "node n2",
+    )
+    _, api, web = drain_risks(stage)
+    assert api.startswith("api stops on n1") and api.endswith("without db")
+    assert web.startswith("web stops on n1") and web.endswith("without api")
+
+
+def running_on(stage, *services):
+    return sorted(
+        task.node_id for task in stage.view.tasks() if task.service_name in services and running(task)
+    )
+
+
+@pytest.mark.parametrize(
+    "services",
+    [
+        ("create a image=a:1 volume=one memory=3", "create b image=a:1 volume=two memory=3"),
+        ("create a image=a:1 replicas=2 volume=data volumes_per_slot=true",),
+    ],
+    ids=["reservations", "replicas"],
+)
+def test_volumes_that_move_at_the_same_time_count_each_other(services):
+    stage = staged("node n1 memory=8", *services, "node n2 n3 memory=4", "availability n1 drain", "tick 2m")
+    assert running_on(stage, "a", "b") == ["n2", "n3"]
+
+
+def test_a_volume_gets_another_target_if_the_first_fills_up_during_the_copy():
+    stage = staged(
+        "node n1 n2 n3 memory=4",
+        "create db image=a:1 volume=data memory=3",
+        "freeze",
+        "availability n1 drain",
+        "create big image=a:1 memory=3 constraint=node.id==n2",
+        "thaw",
+        "tick 2m",
+    )
+    assert running_on(stage, "db") == ["n3"]

@@ -192,3 +192,14 @@ def test_the_only_managers_reboot_warns_about_fencing():
     make_managers(stage, "n3")
     (risk,) = request(stage, "n3")
     assert "volume data pause if the manager n3 is away" in risk
+
+
+def test_a_single_replica_moves_to_a_node_that_has_had_its_reboot():
+    stage = staged("node n1", "create app image=a:1", "node n2 n3", "tick 1m")
+    stage.do("create ballast image=a:1 replicas=3 constraint=node.hostname==n1")
+    stage.tick(60)
+    risks = request(stage, "n1", "n2", "n3")
+    for _ in range(3):
+        boot(stage, power_off(stage))
+    assert [task.node_id for task in stage.view.tasks() if task.service_name == "app"] == ["n1", "n2", "n1"]
+    assert any("app may pause a second time" in text for text in risks)
