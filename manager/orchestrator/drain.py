@@ -13,7 +13,7 @@ Replicas with volumes follow their data instead: see `volume_migration`."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from manager.orchestrator import replacement, shutdowns
@@ -89,7 +89,10 @@ def advance(context: ServiceContext, slots: Sequence[Slot]) -> None:
     if not leaving:
         return
     context.wake_at(context.service_key, context.now + CHECK_PERIOD)
-    capacity, progressed_at = CapacityCheck(context), _last_progress(slots)
+    capacity, progressed_at = (
+        CapacityCheck(context),
+        last_progress(task for slot in slots for task in slot.tasks),
+    )
     stops = count_allowed_stops(context, slots)
     waiting: list[Slot] = []
     for slot in leaving:
@@ -187,16 +190,20 @@ def _is_shutting_down(context: ServiceContext, slot: Slot) -> bool:
     return any(node and node.status.state == NodeState.DISCONNECTED for node in nodes)
 
 
-def _last_progress(slots: Sequence[Slot]) -> float:
+def last_progress(tasks: Iterable[Task]) -> float:
     """Return when a planned replacement last began to run. Restarts do not count, or a crash loop would be progress."""
-    planned = (task for slot in slots for task in slot.tasks if task.rollout in ("moving", *ROLLED_OUT))
+    planned = (task for task in tasks if task.rollout in ("moving", *ROLLED_OUT))
     return max(map(running_since, planned), default=0.0)
 
 
 def _is_overdue(context: ServiceContext, slot: Slot, progressed_at: float) -> bool:
     marked_at = min(task.leaving_since for task in _leaving_tasks(slot))
-    since = max(marked_at, progressed_at + update_settings(context.service).delay)
-    return not _is_before(context, since + patience(context.service))
+    return not _is_before(context, deadline(context.service, marked_at, progressed_at))
+
+
+def deadline(service: Service, began_at: float, progressed_at: float) -> float:
+    """Return when the moves of a service's replicas have stood still for too long."""
+    return max(began_at, progressed_at + update_settings(service).delay) + patience(service)
 
 
 def _is_before(context: ServiceContext, moment: float) -> bool:

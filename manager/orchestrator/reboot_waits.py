@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.orchestrator import drain, rebalance
+from manager.orchestrator.depends import unmet
 from manager.routing.members import healthy
 from manager.scheduler.filters import reason_against, request_of
 from manager.scheduler.usage import Usage
@@ -32,8 +33,14 @@ def find_awaited(view: View, node: Node, reboot: NodeReboot, now: float) -> Reas
     recorded = filter(None, (view.get(Service, service_id) for service_id in reboot.awaited))
     services = [service for service in recorded if not is_job(service) and not service.pending_delete]
     if reboot.phase == "leaving":
-        moving = (service for service in services if _is_moving(view, node, service))
-        return _count_services(Code.REBOOT_AWAITS_MOVES, moving) or _find_dns_wait(view, node, now)
+        moving = [service for service in services if _is_moving(view, node, service)]
+        # A replica that is merely unhealthy has the time limit of the whole phase.
+        stuck = (service for service in moving if _has_stuck_move(view, service, reboot, now))
+        return (
+            _count_services(Code.REBOOT_MOVE_FAILED, stuck)
+            or _count_services(Code.REBOOT_AWAITS_MOVES, moving)
+            or _find_dns_wait(view, node, now)
+        )
     if node.status.boot_id == reboot.boot_id or not view.is_ready(node.id):
         return reason(Code.REBOOT_AWAITS_NODE)
     if reboot.phase == "rebooting":
@@ -48,8 +55,9 @@ def find_awaited(view: View, node: Node, reboot: NodeReboot, now: float) -> Reas
 
 
 def can_move(view: View, task: Task) -> bool:
-    """Return whether the task is a stateless replica for which another node has room."""
-    if not drain.is_stateless_replica(view, task):
+    """Return whether the task is a stateless replica that could start on another node."""
+    service = view.get(Service, task.service_id)
+    if service is None or not drain.is_stateless_replica(view, task) or unmet(view, service):
         return False
     request = request_of(replace(task, node_id=""), view)
     others = (node for node in view.nodes() if node.id != task.node_id)
@@ -64,6 +72,15 @@ def _is_moving(view: View, node: Node, service: Service) -> bool:
         if task.node_id == node.id and holds_resources(task) and (not wanted(task) or can_move(view, task)):
             return True
     return False
+
+
+def _has_stuck_move(view: View, service: Service, reboot: NodeReboot, now: float) -> bool:
+    tasks = view.tasks_of_service(service.id)
+    new = [task for task in tasks if live(task) and task.meta.created_at >= reboot.since]
+    began_at = min(
+        (task.meta.created_at for task in tasks if task.meta.created_at >= reboot.since), default=now
+    )
+    return not all(map(healthy, new)) and now >= drain.deadline(service, began_at, drain.last_progress(tasks))
 
 
 def _has_recovered(view: View, service: Service, reboot: NodeReboot) -> bool:

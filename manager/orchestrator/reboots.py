@@ -87,6 +87,8 @@ def _begin_turn(view: View, node: Node, reboot: NodeReboot, now: float) -> NodeR
 
 
 def _wait(reboot: NodeReboot, awaited: Reason, now: float) -> NodeReboot:
+    if awaited.code == Code.REBOOT_MOVE_FAILED:  # ending the turn lets the replica return to this node
+        return enter(reboot, "failed", now, awaited)
     # Resolvers' caches expire by themselves, however long the records' TTL is.
     if now < reboot.since + TIME_LIMIT or awaited.code == Code.REBOOT_AWAITS_CACHES:
         return replace(reboot, reason=awaited, settled_at=0.0)

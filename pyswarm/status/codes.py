@@ -284,6 +284,7 @@ class Code(StrEnum):
     REBOOT_WOULD_LOCK = auto()
     REBOOT_ENDS_QUORUM = auto()
     REBOOT_REFUSED = auto()
+    REBOOT_MOVE_FAILED = auto()
     REBOOT_OVERDUE = auto()
     REBOOT_AWAITS_MOVES = auto()
     REBOOT_AWAITS_DNS = auto()

@@ -390,6 +390,7 @@ TEXT: dict[str, Template] = {
     Code.REBOOT_WOULD_LOCK: "autolock would lock its manager: reboot it yourself, and run `pyswarm swarm unlock`",
     Code.REBOOT_ENDS_QUORUM: "the managers would lose their quorum: first bring back {managers}",
     Code.REBOOT_REFUSED: "the node has refused: {detail}",
+    Code.REBOOT_MOVE_FAILED: "{count} of its services did not start on another node within `progress_deadline`",
     Code.REBOOT_OVERDUE: "after {minutes} minutes, {detail}",
     Code.REBOOT_AWAITS_MOVES: "{count} of its services must still move replicas",
     Code.REBOOT_AWAITS_DNS: "the DNS provider still lists the node",

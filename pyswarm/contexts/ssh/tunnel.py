@@ -128,15 +128,39 @@ class Tunnel:
 
         The client keeps a single connection open, and makes a new one when that is lost.
         """
-        ready = [first]
-        with first, contextlib.suppress(OSError):
+        unused: socket.socket | None = first
+        with contextlib.suppress(OSError):
             while True:
                 with listener.accept()[0] as local, contextlib.suppress(PyswarmError):
-                    with ready.pop() if ready else self.dial() as remote:
-                        sending = threading.Thread(target=_copy, args=(local, remote), daemon=True)
-                        sending.start()
-                        _copy(remote, local)
-                        sending.join()
+                    unused = unused or self.dial()
+                    # A login can take longer than gRPC waits. Keep it for the next attempt, or none would succeed.
+                    if (sent := _read_pending(local)) is not None:
+                        remote, unused = unused, None
+                        _forward(local, remote, sent)
+        if unused is not None:
+            unused.close()
+
+
+def _read_pending(local: socket.socket) -> bytes | None:
+    """Return what the client has sent so far, or None if it has closed the connection."""
+    sent = b""
+    try:
+        while data := local.recv(_CHUNK, socket.MSG_DONTWAIT):
+            sent += data
+    except BlockingIOError:
+        return sent
+    except ConnectionResetError:
+        pass
+    return None
+
+
+def _forward(local: socket.socket, remote: socket.socket, sent: bytes) -> None:
+    with remote, contextlib.suppress(OSError):
+        remote.sendall(sent)
+        sending = threading.Thread(target=_copy, args=(local, remote), daemon=True)
+        sending.start()
+        _copy(remote, local)
+        sending.join()
 
 
 def _read_greeting(opened: socket.socket) -> bytes:

@@ -203,3 +203,25 @@ def test_a_single_replica_moves_to_a_node_that_has_had_its_reboot():
         boot(stage, power_off(stage))
     assert [task.node_id for task in stage.view.tasks() if task.service_name == "app"] == ["n1", "n2", "n1"]
     assert any("app may pause a second time" in text for text in risks)
+
+
+def test_a_replica_that_does_not_start_elsewhere_ends_the_reboot_at_its_own_deadline():
+    stage = staged(
+        "node n1", "create app image=a:1 update.progress_deadline=1m", "node n2", "tick 1m", "freeze"
+    )
+    request(stage, "n1")
+    stage.tick(50)
+    assert phases(stage) == {"n1": "leaving"}
+    stage.tick(20)
+    assert phases(stage) == {"n1": "failed"}
+    assert serving(stage, "app") == ["n1"]
+
+
+def test_a_replica_whose_dependency_is_down_is_announced_and_not_awaited():
+    stage = staged(
+        "node n1", "create db image=a:1", "create app image=a:1 replicas=2 depends=db:healthy", "tick 1m"
+    )
+    for line in ("remove db", "node n2", "tick 1m"):
+        stage.do(line)
+    assert request(stage, "n1") == ["these services pause for the reboot of n1: app"]
+    assert power_off(stage) == "n1"
