@@ -5,6 +5,7 @@ from __future__ import annotations
 from tests.machines import registry
 from tests.machines.cluster import Cluster, server_pid
 from tests.machines.guest import Guest, until
+from tests.machines.laptop import Laptop
 
 
 def check_site(cluster: Cluster) -> None:
@@ -79,6 +80,26 @@ def check_reboot(cluster: Cluster) -> None:
     for node in reversed(cluster.nodes):
         node.reboot()
     _check_recovered(cluster, "rebooted")
+
+
+def check_planned_reboot(cluster: Cluster, laptop: Laptop) -> None:
+    """`node reboot` restarts a single server's kernel, but only if pyswarm would start again."""
+    node = cluster.manager
+    first_boot = node.boot_id()
+    node.run(f"echo planned > /proc/{server_pid(node)}/root/www/data/note; touch /run/reboot-required")
+    laptop.pyswarm(f"context create server --host ssh://root@{node.address}")
+    reboot = "--context server node reboot --yes --all"
+
+    node.run("systemctl disable pyswarm-agent")
+    assert "systemctl enable pyswarm-agent" in laptop.pyswarm(reboot, code=1)
+    node.run("systemctl enable pyswarm-agent")
+
+    until(lambda: "reboot" in laptop.pyswarm("--context server status"), "the node asks for a reboot")
+    assert f"Rebooted {node.name}" in laptop.pyswarm(f"{reboot} --if-required")
+    assert node.boot_id() != first_boot
+    assert cluster.get(node, "data/note") == "planned"
+    assert "No node asks for a reboot" in laptop.pyswarm(f"{reboot} --if-required")
+    _check_recovered(cluster, "planned")
 
 
 def check_power_cut(cluster: Cluster) -> None:

@@ -158,16 +158,16 @@ class Guest:
             assert self._qemu is not None and self._qemu.poll() is None, (
                 f"QEMU has exited: see {self.console}"
             )
-            return self._boot_id() != previous_boot
+            return self.boot_id() != previous_boot
 
         until(booted, f"{self.name} boots (see {self.console})")
 
     def reboot(self) -> None:
-        previous_boot = self._boot_id()
+        previous_boot = self.boot_id()
         self.run("systemd-run --on-active=1 --timer-property=AccuracySec=1s systemctl reboot")
         self.wait_for_boot(previous_boot)
 
-    def _boot_id(self) -> str:
+    def boot_id(self) -> str:
         return self.run("cat /proc/sys/kernel/random/boot_id", seconds=60)
 
     def run(self, script: str, stdin: str = "", seconds: float = DEADLINE) -> str:

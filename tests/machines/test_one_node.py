@@ -9,6 +9,7 @@ import pytest
 from tests.machines import checks, images
 from tests.machines.cluster import SITE, Cluster
 from tests.machines.debian import DEBIAN_13
+from tests.machines.laptop import Laptop
 
 pytestmark = [
     pytest.mark.e2e,
@@ -48,8 +49,8 @@ def test_published_ports_survive_an_nftables_restart(cluster: Cluster) -> None:
     checks.check_nftables_restart(cluster, cluster.manager)
 
 
-def test_the_stack_returns_after_a_reboot(cluster: Cluster) -> None:
-    checks.check_reboot(cluster)
+def test_the_stack_returns_after_a_planned_reboot(cluster: Cluster, laptop: Laptop) -> None:
+    checks.check_planned_reboot(cluster, laptop)
 
 
 def test_purge_leaves_only_the_volumes(cluster: Cluster) -> None:
