@@ -35,6 +35,8 @@ CHECK_PERIOD = 5.0
 
 def must_leave(view: View, node: Node, task: Task) -> bool:
     """Return whether the task is a serving replica that `advance` has to take off its node."""
+    if shutdowns.awaits_dependents(view, task):
+        return False
     return (node.empties or node.leaves_for_reboot) and is_stateless_replica(view, task)
 
 
@@ -42,8 +44,6 @@ def is_stateless_replica(view: View, task: Task) -> bool:
     """Return whether the task is a serving replica that a task on another node could replace."""
     service = view.get(Service, task.service_id)
     if service is None or service.pending_delete:
-        return False
-    if shutdowns.awaits_dependents(view, task):
         return False
     is_replica = service.spec.mode.kind == "replicated" and FOLLOWS_AVAILABILITY.holds(task)
     is_serving = live(task) and running(task)
