@@ -50,6 +50,8 @@ def for_service(service: Service, health: Health) -> Sequence[Fix]:
 
 def _for_volume_node(waiting: Reason) -> Iterator[Fix]:
     volume, cause = waiting.argument("volume"), waiting.causes[0].code if waiting.causes else ""
+    if cause == Code.NODE_EXPECTED_BACK:
+        return
     if cause in _NODE_LOST:
         yield "fail_over", volume
         yield "restore_volume", volume

@@ -238,7 +238,7 @@ def ready(static: Static, node: Node) -> Reason | None:
     """Require the node to be READY and active, and to have no severe problem reported by its health checks."""
     inactive = _NOT_ACTIVE.get(node.spec.availability) if static.follows_availability else None
     if code := _NOT_READY.get(node.status.state) or inactive:
-        return _refusal(code)
+        return _refusal(Code.NODE_EXPECTED_BACK if node.is_expected_back and not inactive else code)
     if node.reboot and static.avoids_reboots and node.leaves_for_reboot:
         return _refusal(Code.NODE_REBOOTING)
     for finding in node.description.findings:

@@ -82,6 +82,14 @@ class Driver:
             self._failure = reason(Code.PROXY_FAILED, detail=error)
         self._traffic.follow(self._layout or Layout())
 
+    def finish(self, seconds: float) -> None:
+        """Refuse new connections and finish the open ones. A failure must not hold up the machine's shutdown."""
+        try:
+            if self._layout is not None:
+                self._haproxy.finish(self._layout, seconds)
+        except (MissingProgram, Unavailable, OSError) as error:
+            _log.warning("the proxy cannot finish its open requests: %s", error)
+
     def stop(self) -> None:
         self._haproxy.stop()
         self._layout, self._held = None, {}

@@ -135,11 +135,17 @@ class HAProxy:
             self._file(generation, suffix).unlink(missing_ok=True)
         self._log_socket(generation).unlink(missing_ok=True)
 
-    def finish(self, seconds: float) -> None:
-        """Close the ports, and wait at most so long for the current process to answer its open requests."""
-        if pid := self.pid:
+    def finish(self, layout: Layout, seconds: float) -> None:
+        """Close the ports, give the open connections so many seconds, and end the process."""
+        if not (pid := self.pid):
+            return
+        # A stopping process hands its connections' next requests to its successor, and answers 503 if there is none.
+        self.start(layout, held=(self.http_port, self.https_port))
+        with suppress(ProcessLookupError):
+            _end(pid, signal.SIGUSR1, seconds)  # HAProxy's graceful stop
+        for remaining in filter(None, map(self._pid, sorted(self._generations()))):
             with suppress(ProcessLookupError):
-                _end(pid, signal.SIGUSR1, seconds)  # HAProxy's graceful stop
+                _end(remaining, signal.SIGTERM, TIMEOUT)
 
     def stop(self) -> None:
         """Kill all HAProxy processes, which closes their connections, and delete their files."""

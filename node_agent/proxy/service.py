@@ -92,7 +92,7 @@ class Proxy:
         Visitors then try their domain's next address. Otherwise systemd's SIGTERM would cut their requests off."""
         self._closing.set()
         async with self._running:  # `run` would start another HAProxy
-            await asyncio.to_thread(self._haproxy.finish, FINISH_TIMEOUT)
+            await asyncio.to_thread(self._driver.finish, FINISH_TIMEOUT)
 
     async def reports(self) -> AsyncIterator[ProxyReport]:
         """Yield the proxy's status report (its certificates, problems and request counts) each time that it changes.

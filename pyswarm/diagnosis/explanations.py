@@ -741,7 +741,9 @@ def _failover(found: Volume, cluster: Snapshot) -> Iterable[str]:
     name, home = found.spec.name, cluster.known.node(found.node_id)
     if found.copies and lost(home):
         when = "Automatic failover is off"
-        if home is not None and found.spec.failover is not None:
+        if home is not None and home.is_expected_back:
+            when = "It does not fail over during its node's planned reboot"
+        elif home is not None and found.spec.failover is not None:
             left = home.status.since + found.spec.failover - cluster.now
             when = (
                 f"Failover starts in {_duration(left)}"

@@ -25,6 +25,7 @@ class Code(StrEnum):
     NODE_PAUSED = auto()
     NODE_DRAINED = auto()
     NODE_REBOOTING = auto()
+    NODE_EXPECTED_BACK = auto()
     NODE_UNHEALTHY = auto()
     CONSTRAINT_INVALID = auto()
     CONSTRAINT_UNMET = auto()

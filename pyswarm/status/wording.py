@@ -135,6 +135,7 @@ TEXT: dict[str, Template] = {
     Code.NODE_GONE: "gone",
     Code.NODE_PAUSED: "paused",
     Code.NODE_DRAINED: "drained",
+    Code.NODE_EXPECTED_BACK: "rebooting as planned",
     Code.NODE_REBOOTING: "about to reboot",
     Code.NODE_UNHEALTHY: "unhealthy ({check})",
     Code.CONSTRAINT_INVALID: "not matching: {detail}",
@@ -479,6 +480,8 @@ def _volume_node_advice(fields: Fields) -> str:
             f"{found_on} has joined again as a new node and has data of this volume. "
             f"`pyswarm volume update --node {found_on} {volume}` starts the service with that data."
         )
+    if cause == Code.NODE_EXPECTED_BACK:
+        return f"The service starts by itself when {node} is back."
     if cause == Code.NODE_GONE:
         return alternative
     if cause in _NODE_LOST:

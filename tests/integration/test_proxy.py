@@ -585,6 +585,15 @@ async def test_a_shutdown_refuses_new_connections_and_answers_open_requests(rig)
     assert not any(map(listening, PORTS))
 
 
+async def test_a_shutdown_answers_the_next_request_on_a_kept_connection(rig):
+    await rig.serve(service("web", [plain("shop.test")], await rig.app("web")))
+    await rig.seen("shop.test")
+    closing = asyncio.create_task(rig.proxy.close())
+    await until(lambda: not any(map(listening, PORTS)))
+    assert (await rig.seen("shop.test", method="POST", data=b"x"))["size"] == 1
+    await closing
+
+
 async def test_a_proxy_that_dies_is_started_again(rig):
     await rig.serve(service("web", [plain("shop.test")], await rig.app("web")))
     pid = rig.pid

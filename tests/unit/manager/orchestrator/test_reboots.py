@@ -18,6 +18,7 @@ from pyswarm.api import RebootNodesRequest
 from pyswarm.errors import Conflict
 from pyswarm.objects import DnsAddress, ManagerStatus, NodeState
 from pyswarm.status.codes import Code
+from pyswarm.status.wording import advice
 from tests.unit.manager.orchestrator.staged_volumes import DATABASE, home, staged
 
 FAILS_OVER = ("volume data copies=2 failover=1m", *DATABASE, "copied data n2")
@@ -225,3 +226,13 @@ def test_a_replica_whose_dependency_is_down_is_announced_and_not_awaited():
         stage.do(line)
     assert request(stage, "n1") == ["these services pause for the reboot of n1: app"]
     assert power_off(stage) == "n1"
+
+
+def test_a_task_that_waits_for_its_rebooting_node_gets_no_advice_for_a_dead_one():
+    stage = staged(*DATABASE)
+    request(stage, "n1")
+    power_off(stage)
+    stage.tick(30)
+    (waiting,) = (task.status.reason for task in stage.view.tasks() if not task.node_id)
+    assert "rebooting as planned" in waiting.text
+    assert "volume update" not in advice(waiting)
