@@ -32,6 +32,7 @@ class RiskCode(StrEnum):
     NODE_HAS_IMAGES = "node-has-images"
     NODE_HAS_DATA = "node-has-data"
     RUN_MAY_OVERLAP = "run-may-overlap"
+    RUN_STOPPED_BY_REBOOT = "run-stopped-by-reboot"
     REBOOT_REPEATED = "reboot-repeated"
     REBOOT_PAUSES_SERVICES = "reboot-pauses-services"
     SIGN_INS_END = "sign-ins-end"

@@ -83,6 +83,7 @@ def reboot_all(team: Team) -> None:
         project.may_restart(*project.app.records_need)
     homes = _homes(lab)
     team.may_warn(OTHER_MANAGER, *(f"these services pause for the reboot of {name}" for name in lab.servers))
+    team.may_warn("is stopped unless it ends before the reboot")  # if a scheduled job happens to run
     (reboot,) = team.commands("Reboot the servers for updates")
     rebooted: list[str] = []
     with ThreadPoolExecutor() as pool:

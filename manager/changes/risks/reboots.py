@@ -11,7 +11,7 @@ from manager.state import View
 from pyswarm.docker import human
 from pyswarm.objects import Node, NodeReboot, Reason, Service
 from pyswarm.rules.reboots import sort_for_reboot
-from pyswarm.rules.tasks import live, running
+from pyswarm.rules.tasks import is_job, live, running
 from pyswarm.status.risks import RiskCode, new_risk
 
 RECENT = 3600.0
@@ -39,6 +39,15 @@ def find_paused_services(staged: Staged) -> Iterator[Reason]:
             if _is_first_of_all(view, node) and (twice := _join_names(moved)):
                 text += f". {twice} may pause a second time, because no other node has been rebooted yet"
             yield new_risk(RiskCode.REBOOT_PAUSES_SERVICES, text, node=node.id, services=names)
+
+
+def find_stopped_runs(staged: Staged) -> Iterator[Reason]:
+    for node, _ in _list_queued(staged):
+        for task in filter(running, staged.view.tasks_of_node(node.id)):
+            if task.job_iteration is not None:
+                job, host = task.service_name, node.hostname_or_id
+                text = f"{job} is working on {host}, and is stopped unless it ends before the reboot"
+                yield new_risk(RiskCode.RUN_STOPPED_BY_REBOOT, text, node=node.id, service=job)
 
 
 def find_fenced_volumes(staged: Staged) -> Iterator[Reason]:
@@ -69,7 +78,7 @@ def _list_queued(staged: Staged) -> list[tuple[Node, NodeReboot]]:
 
 def _pauses(view: View, service: Service, node: Node, reboot: NodeReboot) -> bool:
     serving = [task for task in view.tasks_of_service(service.id) if live(task) and running(task)]
-    if {task.node_id for task in serving} != {node.id}:
+    if is_job(service) or {task.node_id for task in serving} != {node.id}:
         return False
     if service.id in reboot.excused or not any(can_move(view, task) for task in serving):
         return True

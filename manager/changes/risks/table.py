@@ -36,6 +36,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     nodes.find_overlapping_runs,
     reboots.find_repeated_reboots,
     reboots.find_paused_services,
+    reboots.find_stopped_runs,
     reboots.find_fenced_volumes,
 )
 

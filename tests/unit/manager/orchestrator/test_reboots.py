@@ -236,3 +236,8 @@ def test_a_task_that_waits_for_its_rebooting_node_gets_no_advice_for_a_dead_one(
     (waiting,) = (task.status.reason for task in stage.view.tasks() if not task.node_id)
     assert "rebooting as planned" in waiting.text
     assert "volume update" not in advice(waiting)
+
+
+def test_a_running_job_is_announced_as_stopped_and_not_as_pausing():
+    stage = staged("node n1", "create dump image=a:1 mode=job restart.condition=none", "tick 1m")
+    assert request(stage, "n1") == ["dump is working on n1, and is stopped unless it ends before the reboot"]
