@@ -157,6 +157,7 @@ class Placer:
         evenly spread once the update is over.
         """
         self._replaced = replaced or {}
+        self._to_reboot = {node.id for node in view.nodes() if node.has_reboot_pending} if replaced else ()
         self.reasons: Counter[Reason] = Counter()
         self._view = view
         self._usage = usage
@@ -193,19 +194,9 @@ class Placer:
         return failures if failures >= MAX_FAILURES else 0
 
     def _spread_rank(self, node_id: str) -> Rank:
-        replicas_on_node = self._usage.service_counts(self._request.service_id).get(node_id, 0)
-        leaving = self._replaced.get(node_id, 0)
-        total = self._usage.load(node_id).total
-        return (
-            self._failing(node_id),
-            replicas_on_node - leaving,
-            self._awaits_reboot(node_id),
-            total - leaving,
-        )
-
-    def _awaits_reboot(self, node_id: str) -> bool:
-        node = self._view.node(node_id) if self._replaced else None
-        return node is not None and node.reboot is not None and node.reboot.phase == "queued"
+        leaving, total = self._replaced.get(node_id, 0), self._usage.load(node_id).total
+        replicas = self._usage.service_counts(self._request.service_id).get(node_id, 0)
+        return (self._failing(node_id), replicas - leaving, node_id in self._to_reboot, total - leaving)
 
     def _binpack_rank(self, node_id: str) -> Rank:
         load = self._usage.load(node_id)
@@ -216,7 +207,7 @@ class Placer:
             cpu = load.nano_cpus / total.nano_cpus if total.nano_cpus else 0.0
             memory = load.memory / total.memory if total.memory else 0.0
             reserved = max(cpu, memory)
-        return (self._failing(node_id), self._awaits_reboot(node_id), -reserved, -load.total)
+        return (self._failing(node_id), node_id in self._to_reboot, -reserved, -load.total)
 
     def _tree(self, eligible: Mapping[str, None], preferences: Sequence[str]) -> _Pool:
         counts = self._usage.service_counts(self._request.service_id)
