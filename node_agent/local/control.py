@@ -133,7 +133,7 @@ class LocalControl:
         fields: dict[str, Any] = {request.kind: obj}  # Any: the kind decides the type
         return api.ObjectBox(**fields)
 
-    async def remove(self, request: api.RemoveRequest, peer: Peer) -> api.Empty:
+    async def remove(self, request: api.RemoveRequest, peer: Peer) -> api.RisksResponse:
         """Approve a volume's removal. The client then deletes this node's copy; the managers keep their record."""
         if request.kind != "volume":
             raise _needs_manager()
@@ -144,7 +144,7 @@ class LocalControl:
             )
         if users := await asyncio.to_thread(self.storage.uses.users_of, request.ref):
             raise Conflict(f"volume {request.ref} is in use: first run `pyswarm rm -f {' '.join(users)}`")
-        return api.Empty()
+        return api.RisksResponse()
 
     async def _check_emergency(self) -> None:
         """Refuse to delete data without the managers' checks while nothing is wrong."""
