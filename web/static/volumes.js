@@ -260,12 +260,10 @@ export function move(volume) {
   return chooseNode(volume, "move", { heading: `Move ${displayName(volume)}`, text, yes: "Move", done: `Moving ${displayName(volume)}.` });
 }
 
-const CUT_OFF = "A node that is down may only be cut off, and still be writing: make sure that its machine is off.";
-
 export function failOver(volume) {
   return chooseNode(volume, "fail-over", {
     heading: `Start the services of ${displayName(volume)} on another node`,
-    text: `The services start from that node's copy, without anything written since. If the node has no copy, the volume starts empty. The data on the failed node is not deleted. ${CUT_OFF}`,
+    text: "The services start from that node's copy, without anything written since. If the node has no copy, the volume starts empty. The data on the failed node is not deleted.",
     label: (node) => `${nameOf(node)}: ${copiedAt(volume, node) ? `copy from ${formatDuration(cluster.now() - copiedAt(volume, node))} ago` : "no copy, starts empty"}`,
     yes: "Start there",
     danger: true,
@@ -274,7 +272,7 @@ export function failOver(volume) {
 }
 
 export function restore(volume) {
-  const text = `The services start from the backup of ${formatDuration(cluster.now() - volume.backups.at)} ago, without anything written since. ${CUT_OFF}`;
+  const text = `The services start from the backup of ${formatDuration(cluster.now() - volume.backups.at)} ago, without anything written since.`;
   return chooseNode(volume, "restore", { heading: `Restore ${displayName(volume)}`, text, yes: "Restore", danger: true, done: `Restoring ${displayName(volume)}.` });
 }
 
