@@ -217,6 +217,7 @@ _KINDS = (
     NoSpace,
     Outage,
     Redirect,
+    UnknownRequest,
     *_NODE_REFUSALS,
 )
 """The error subclasses that were added after those in `_CLASSES`. When such an error is sent to another process, its
