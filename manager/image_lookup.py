@@ -39,6 +39,10 @@ Key = tuple[str, str]
 """An image name as the user wrote it, and the credentials for its registry."""
 
 
+class RegistryDown(Invalid):
+    """A change was refused only because a registry did not answer."""
+
+
 class Images:
     """Resolves image names to digests by asking the nodes' agents.
 
@@ -157,7 +161,8 @@ class Images:
         if errors:
             outage = all(isinstance(error, Unavailable) for error in errors.values())
             remedy = "Try again when the registry is available" if outage else "Specify an image that exists"
-            raise Invalid(
+            refusal = RegistryDown if outage else Invalid
+            raise refusal(
                 "".join(f"service {name}: {error}\n" for name, error in errors.items())
                 + f"Nothing was changed, so the running tasks are kept. {remedy}, "
                 "or skip this check with `--no-resolve-image` or `--resolve-image=never`"

@@ -44,7 +44,7 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.anonymous_volumes import sharing_partners
 from pyswarm.objects.cluster import RANK
-from pyswarm.specs import Route, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.specs import Route, ServiceSpec, TaskSpec, VolumeSpec, with_container
 from pyswarm.stack_names import is_member_name, stack_of
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.domains import hosts_overlap
@@ -225,6 +225,16 @@ class Access:
                 f"{self.name} may not change {kind_of(obj)} {_name(obj)}, which is {location}: this requires the "
                 f"operator role for {scope}"
             )
+
+    def may_replace_image(self, view: View, service: Service) -> bool:
+        """Return whether this operator of the service's stack may make it run another image."""
+        changed = replace(service, spec=with_container(service.spec, image=""))
+        try:
+            self._authorize_hosts(view, service, changed)
+            self._authorize_service(view, service, changed)
+        except PermissionDenied:
+            return False
+        return True
 
     def _authorize_name(self, obj: Object) -> None:
         """Raise PermissionDenied unless the object's name starts with `<stack>_`, where `<stack>` is the object's

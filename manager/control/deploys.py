@@ -56,6 +56,7 @@ class DeployService:
     node_id: str
 
     async def deploy(self, request: DeployRequest, peer: Peer) -> DeployResponse:
+        as_written = request
         services, warnings = await self.pinning.pinned_for_deploy(peer, request)
         request = replace(request, services=tuple(services))
         await self.supervisor.advance(request.stack)
@@ -68,6 +69,7 @@ class DeployService:
                 preview_deploys.open_preview(tx, access, request.preview)
             stage = partial(self.stage_deploy, request=request, peer=peer)
             response = self.permissions.authorized(peer, stage, request.accepted_risks)(tx)
+            order.note_pinned_services(tx, as_written)
             if response.kept_protection:
                 protection.report(tx, request.stack, "a domain stays private", response.kept_protection)
             return response

@@ -8,10 +8,12 @@ from functools import partial
 
 from manager.control.permissions import Permissions
 from manager.controller import Controller
-from manager.image_lookup import Images, marked_as_built
-from manager.releases.auto_update import SKIPPED, find_skipped
+from manager.image_lookup import Images, RegistryDown, marked_as_built
+from manager.releases.digests import Choice, choose_digests, image_of, read_candidate, tag_of
+from manager.releases.rejected_images import SKIPPED, find_fallbacks
 from manager.state import View
 from pyswarm.api import DeployRequest
+from pyswarm.errors import Unavailable
 from pyswarm.objects import Reason
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.stack_names import stack_of
@@ -59,8 +61,16 @@ class ImagePinning:
         pin = partial(self.pinned, peer, keep=True, to_build=to_build)
         services = [marked_as_built(spec, request.built_images) for spec in request.services]
         if request.resolve_image == "always":
-            specs, warnings = await pin(services, "always")
-            kept = await self.controller.read(partial(_find_kept_images, request, specs))
+            is_automatic = await self.controller.read(partial(_is_automatic, request))
+            try:
+                specs, warnings = await pin(services, "always")
+            except RegistryDown as error:
+                if is_automatic:  # the commit is not at fault, so the follower must try it again
+                    raise Unavailable(str(error)) from None
+                raise
+            if is_automatic:
+                specs, held_back = await self._hold_back(request, specs)
+                warnings += held_back
             for index, spec in enumerate(specs):
                 tag, _, digest = services[index].task.container.image.partition("@")
                 has_tag = ":" in tag.rpartition("/")[2]  # validation refuses `auto_update` without one
@@ -69,9 +79,6 @@ class ImagePinning:
                     specs[index] = replace(spec, auto_update=None)
                     text = f"service {spec.name}: auto_update is off while its `image` has a digest"
                     warnings.append(reason(Code.ERROR, detail=text))
-                elif image := kept.get(spec.name):
-                    warnings.append(reason(Code.ERROR, detail=SKIPPED.format(spec.task.container.image)))
-                    [specs[index]], _ = await pin([with_container(spec, image=image)], "never")
             return specs, warnings
         built = [
             spec for spec in services if spec.task.container.image.partition("@")[0] in request.built_images
@@ -82,14 +89,48 @@ class ImagePinning:
         specs, more = await pin(specs, request.resolve_image)
         return specs, [*warnings, *more]
 
+    async def _hold_back(
+        self, request: DeployRequest, newest: Sequence[ServiceSpec]
+    ) -> tuple[list[ServiceSpec], list[Reason]]:
+        """Give a commit's services the images that `choose_digests` picks, and warn of those that it passes over."""
+        choices = await self.controller.read(partial(_choose_for_commit, request, newest))
+        specs, warnings = list(newest), list[str]()
+        for index, spec in enumerate(newest):
+            choice = choices.get(spec.name)
+            if choice is None or choice.image == image_of(spec):
+                continue
+            [specs[index]], _ = await self.images.pinned([with_container(spec, image=choice.image)], "never")
+            if choice.why == "rejected":
+                warnings.append(SKIPPED.format(image_of(spec)))
+            elif choice.why == "database" and "@" in image_of(spec):  # without a digest, the lookup failed
+                warnings.append(_mention_newer_image(request, spec))
+        return specs, [reason(Code.ERROR, detail=text) for text in dict.fromkeys(warnings)]
 
-def _find_kept_images(request: DeployRequest, specs: Sequence[ServiceSpec], view: View) -> dict[str, str]:
-    """Apply `find_skipped` to an automatic deploy from git, except for images that the commit builds or pins."""
+
+def _is_automatic(request: DeployRequest, view: View) -> bool:
+    """Return whether the request deploys a commit that no user has asked for."""
     source = view.stack(request.stack).repository
     if not source or not source.attempt or source.attempt != request.release.git_attempt:
-        return {}
-    if source.requested and not source.preview_of:  # by a user; a preview's deploy is requested by each push
-        return {}
-    images = {spec.name: spec.task.container.image for spec in request.services}
-    chosen = {name for name, image in images.items() if "@" in image or image in request.built_images}
-    return find_skipped(request.stack, [spec for spec in specs if spec.name not in chosen], view)
+        return False
+    return not source.requested or bool(source.preview_of)  # each push requests a preview's deploy
+
+
+def _choose_for_commit(
+    request: DeployRequest, newest: Sequence[ServiceSpec], view: View
+) -> dict[str, Choice]:
+    """Choose the digests, except for the images that the commit builds or pins."""
+    written = {spec.name: image_of(spec) for spec in request.services}
+    fixed = {name for name, image in written.items() if "@" in image or image in request.built_images}
+    candidates = [read_candidate(view, spec) for spec in newest if spec.name not in fixed]
+    return choose_digests(candidates, find_fallbacks(view, request.stack, newest))
+
+
+def _mention_newer_image(request: DeployRequest, spec: ServiceSpec) -> str:
+    if request.preview:  # all its deploys count as automatic
+        command = f"pyswarm service update --image {tag_of(image_of(spec))} {spec.name}"
+    else:
+        command = f"pyswarm stack git deploy {request.stack}"
+    return (
+        f"service {spec.name} holds a database, so it keeps its image: `{command}` updates it to "
+        f"the newer {image_of(spec)}"
+    )

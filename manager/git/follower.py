@@ -150,6 +150,9 @@ class GitFollower:
         del revision
         if any(isinstance(change.obj, (Cluster, GitSource, StackRevision)) for change in changes):
             self._changed.set()
+        for _, attempt in (change.of(StackRevision) for change in changes):
+            if attempt and attempt.missed_attempts:
+                self.check_soon(attempt.stack)  # the check schedules the retry, even if polling is off
         for before, after in (change.of(StackPreviews) for change in changes):
             if (
                 before
@@ -210,7 +213,9 @@ class GitFollower:
                 await self._failed(source, str(error) or repr(error))
             else:
                 self._failures.pop(stack, None)
-                self._schedule(stack, source.settings.poll or math.inf)
+                retry_at = await self._controller.read(partial(sources.retry_time, source))
+                until_retry = math.inf if retry_at is None else max(RETRY_DELAY, retry_at - self._clock.now())
+                self._schedule(stack, min(source.settings.poll or math.inf, until_retry))
                 if source.preview_of:  # a push during the deploy has requested nothing
                     self.check_soon(shared_name(source.preview_of))
 
@@ -273,15 +278,18 @@ class GitFollower:
 
         return await self._controller.submit(write)
 
+    async def _needs_deploy(self, source: GitSource, commit: str) -> bool:
+        return await self._controller.read(partial(sources.needs_deploy, source, commit, self._clock.now()))
+
     async def _deploy_if_new(self, source: GitSource) -> None:
         async with self.opened(source) as repository:
             async with self._checks:
                 head = await repository.head()
-            if source.requested or head.commit != source.commit:
+            if await self._needs_deploy(source, head.commit):
                 async with self._preparing(source, head.commit) as (pending, directory):
                     pending.commit, pending.subject = await repository.fetch(head, directory / "git")
                     pending.author = await repository.author(pending.commit, directory / "git")
-                    if source.requested or pending.commit != source.commit:
+                    if await self._needs_deploy(source, pending.commit):
                         await self._deploy(source, repository, pending, directory)
                         return
         if source.trouble or source.attempt:
@@ -418,7 +426,8 @@ def _start_attempt(commit: str, source: GitSource, tx: Transaction) -> GitSource
     During the fetch, the commit may have been deployed already, or automatic deploys may have been paused. The record
     is then marked as idle instead, unless a user has explicitly requested this deploy.
     """
-    if not source.requested and (commit == source.commit or not sources.following(source)):
+    may_deploy = source.requested or sources.following(source)
+    if not may_deploy or not sources.needs_deploy(source, commit, tx.now, tx.view):
         return sources.idle(source)
     return replace(source, attempt=tx.view.new_id(), preparing=commit)
 

@@ -11,7 +11,7 @@ from manager.auth.authors import InputDenied
 from manager.auth.rbac import Access, access_of
 from manager.changes.factory import ObjectFactory
 from manager.planner import Transaction
-from manager.releases import deploys
+from manager.releases import deploys, retries
 from manager.state import View
 from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, DeployResponse
 from pyswarm.backups.rehearsal import is_rehearsal
@@ -38,6 +38,23 @@ def may_start(view: View, source: GitSource) -> bool:
     if source.requested:
         return not any(each.state == "pre_deploy" for each in revisions)
     return following(source) and not is_rehearsal(view.cluster) and not any(map(in_progress, revisions))
+
+
+def retry_time(source: GitSource, view: View) -> float | None:
+    """Return when the last commit is tried again, if an outage kept it from running. A user's later change to the
+    stack ends the retries, since they would undo it."""
+    for revision in reversed(view.revisions(source.id)):
+        if revision.number == source.revision:
+            return retries.retry_time(revision)
+        if not revision.automatic and revision.trigger != "image":
+            break
+    return None
+
+
+def needs_deploy(source: GitSource, commit: str, now: float, view: View) -> bool:
+    """Return whether the repository's newest commit is requested, new, or due for a retry."""
+    retry_at = retry_time(source, view)
+    return source.requested or commit != source.commit or (retry_at is not None and retry_at <= now)
 
 
 def idle(source: GitSource) -> GitSource:

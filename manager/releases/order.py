@@ -10,7 +10,7 @@ from dataclasses import replace
 from manager.changes import notes
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm.api import Release
+from pyswarm.api import DeployRequest, Release
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import DeployStart, Service, ServiceCount, StackOrder, StackRevision
 
@@ -84,6 +84,20 @@ def note_scaling(tx: Transaction, stack: str, service: str) -> None:
     scaling = ServiceCount(service=service, count=order.changes + 1)
     others = (other for other in order.scaled if other.service != service)
     tx.put(replace(order, changes=scaling.count, scaled=(*others, scaling)))
+
+
+def note_pinned_services(tx: Transaction, request: DeployRequest) -> None:
+    """Record which services have a digest in their files. The request's tags must not have been resolved yet."""
+    order = of_stack(tx.view, request.stack)
+    pinned = {name for name in order.pinned_in_files if tx.view.service_named(name)}
+    for spec in request.services:
+        tag, _, digest = spec.task.container.image.partition("@")
+        if digest and tag not in request.built_images:
+            pinned.add(spec.name)
+        else:
+            pinned.discard(spec.name)
+    if tx.view.revisions(request.stack) and pinned != set(order.pinned_in_files):
+        tx.put(replace(order, pinned_in_files=tuple(sorted(pinned))))
 
 
 def note_removal(tx: Transaction, stack: str) -> None:

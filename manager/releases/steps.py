@@ -12,7 +12,7 @@ from manager.changes.sealed import unpack
 from manager.planner import Transaction
 from manager.release_images.plan import refuse_lost_images
 from manager.releases import content as contents
-from manager.releases import history, order, pre_deploy, rollbacks
+from manager.releases import history, order, pre_deploy, retries, rollbacks
 from manager.releases.outcome import Outcome, rollback_blocker
 from manager.releases.views import RevisionOutcome, RevisionProgress, RevisionScope, updated, views
 from pyswarm.api import DeployResponse
@@ -54,6 +54,7 @@ def conclude(
     The next step runs with the current permissions of the user who started the deploy. The callback `author` returns
     those permissions. Raises RemovalPending if the step would create an object while an old one of the same name is
     still being removed."""
+    revision = retries.count_missed_attempt(tx.view, factory, revision, outcome.failure)
     if revision.state == "pre_deploy":
         progress = RevisionProgress.of(revision)
         pre_deploy.remove(tx, [progress.job])

@@ -60,6 +60,8 @@ class StackOrder(Message):
     """The lasting notes that the latest deploy found in the project. See `pyswarm.status.notes`."""
     cluster_notes: tuple[Reason, ...] = ()
     """Those that the leader found at the latest deploy or rollback, without their texts."""
+    pinned_in_files: tuple[str, ...] = ()
+    """The services whose `image` was written with a digest. Their specs look like those with a resolved tag."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -175,6 +177,8 @@ class StackRevision(Message):
     """Whether it is a round of `deploy --watch`, or the automatic rollback of one. It has its own retention."""
     headlines: tuple[str, ...] = ()
     """Its first changes, such as `Set GREETING`. Empty in a stack's first revision, and before 0.7.0."""
+    missed_attempts: int = 0
+    """If an outage kept this commit or image update from running: how many attempts in a row have ended that way."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -300,7 +304,7 @@ class StackVariables(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImageWatch(Message):
-    """The state of automatic image updates (`auto_update`) for one service. It has the same id as the service."""
+    """What automatic deploys know about one service's tag. It has the same id as the service."""
 
     id: str
     meta: Meta = field(default_factory=Meta)

@@ -2245,7 +2245,7 @@ class ServiceCount(_message.Message):
     def __init__(self, service: _Optional[str] = ..., count: _Optional[int] = ...) -> None: ...
 
 class StackOrder(_message.Message):
-    __slots__ = ("id", "meta", "changes", "latest", "revision", "author", "trigger", "scaled", "abandoned", "project_notes", "cluster_notes")
+    __slots__ = ("id", "meta", "changes", "latest", "revision", "author", "trigger", "scaled", "abandoned", "project_notes", "cluster_notes", "pinned_in_files")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
@@ -2257,6 +2257,7 @@ class StackOrder(_message.Message):
     ABANDONED_FIELD_NUMBER: _ClassVar[int]
     PROJECT_NOTES_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_NOTES_FIELD_NUMBER: _ClassVar[int]
+    PINNED_IN_FILES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     changes: int
@@ -2268,7 +2269,8 @@ class StackOrder(_message.Message):
     abandoned: bool
     project_notes: _containers.RepeatedCompositeFieldContainer[Reason]
     cluster_notes: _containers.RepeatedCompositeFieldContainer[Reason]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., changes: _Optional[int] = ..., latest: _Optional[_Union[DeployStart, _Mapping]] = ..., revision: _Optional[int] = ..., author: _Optional[str] = ..., trigger: _Optional[str] = ..., scaled: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., abandoned: _Optional[bool] = ..., project_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., cluster_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ...) -> None: ...
+    pinned_in_files: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., changes: _Optional[int] = ..., latest: _Optional[_Union[DeployStart, _Mapping]] = ..., revision: _Optional[int] = ..., author: _Optional[str] = ..., trigger: _Optional[str] = ..., scaled: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., abandoned: _Optional[bool] = ..., project_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., cluster_notes: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., pinned_in_files: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class InheritedChanges(_message.Message):
     __slots__ = ("since", "services", "author", "author_id")
@@ -2293,7 +2295,7 @@ class Rescaling(_message.Message):
     def __init__(self, service: _Optional[str] = ..., before: _Optional[int] = ..., after: _Optional[int] = ...) -> None: ...
 
 class StackRevision(_message.Message):
-    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content", "log", "commit_author", "min_wait", "start", "digest", "live_commit", "excused", "worked", "created", "rescaled", "declared_replicas", "guard", "automatic", "not_started", "build_node", "from_watch", "headlines")
+    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content", "log", "commit_author", "min_wait", "start", "digest", "live_commit", "excused", "worked", "created", "rescaled", "declared_replicas", "guard", "automatic", "not_started", "build_node", "from_watch", "headlines", "missed_attempts")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
@@ -2342,6 +2344,7 @@ class StackRevision(_message.Message):
     BUILD_NODE_FIELD_NUMBER: _ClassVar[int]
     FROM_WATCH_FIELD_NUMBER: _ClassVar[int]
     HEADLINES_FIELD_NUMBER: _ClassVar[int]
+    MISSED_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     stack: str
@@ -2390,7 +2393,8 @@ class StackRevision(_message.Message):
     build_node: str
     from_watch: bool
     headlines: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ..., log: _Optional[bytes] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[DeployStart, _Mapping]] = ..., digest: _Optional[str] = ..., live_commit: _Optional[str] = ..., excused: _Optional[_Iterable[str]] = ..., worked: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., rescaled: _Optional[_Iterable[_Union[Rescaling, _Mapping]]] = ..., declared_replicas: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., guard: _Optional[_Union[InheritedChanges, _Mapping]] = ..., automatic: _Optional[bool] = ..., not_started: _Optional[_Iterable[str]] = ..., build_node: _Optional[str] = ..., from_watch: _Optional[bool] = ..., headlines: _Optional[_Iterable[str]] = ...) -> None: ...
+    missed_attempts: int
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ..., log: _Optional[bytes] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[DeployStart, _Mapping]] = ..., digest: _Optional[str] = ..., live_commit: _Optional[str] = ..., excused: _Optional[_Iterable[str]] = ..., worked: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., rescaled: _Optional[_Iterable[_Union[Rescaling, _Mapping]]] = ..., declared_replicas: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., guard: _Optional[_Union[InheritedChanges, _Mapping]] = ..., automatic: _Optional[bool] = ..., not_started: _Optional[_Iterable[str]] = ..., build_node: _Optional[str] = ..., from_watch: _Optional[bool] = ..., headlines: _Optional[_Iterable[str]] = ..., missed_attempts: _Optional[int] = ...) -> None: ...
 
 class GitSettings(_message.Message):
     __slots__ = ("url", "ref", "path", "files", "profiles", "secret", "follow", "poll", "prune", "privileged", "compose_defaults", "timeout", "previews")

@@ -56,6 +56,31 @@ def _next_status(task: Task, now: float) -> TaskStatus | None:
     return up if state < TaskState.RUNNING else None
 
 
+def fail_pulls(monkeypatch, image: str, *, outage: bool = True) -> set[str]:
+    """Make tasks, except those of jobs, fail to pull the image for as long as it is in the returned set."""
+    images, play = {image}, _next_status
+    error = reason(Code.IMAGE_UNAVAILABLE, detail="no layer", image=image, outage="true" if outage else "")
+
+    def next_status(task: Task, now: float) -> TaskStatus | None:
+        status = play(task, now)
+        if status and status.state == TaskState.RUNNING and task.spec.container.image in images:
+            return with_error(TaskStatus(state=TaskState.REJECTED, timestamp=now), error, now)
+        return status
+
+    monkeypatch.setattr(f"{__name__}._next_status", next_status)
+    return images
+
+
+def report_database(manager: CliManager, name: str) -> None:
+    """Report that the service's tasks have a database's files, as their agents would."""
+
+    def report(tx) -> None:
+        for task in list(tx.view.tasks_of_service(tx.view.service_named(name).id)):
+            tx.put(replace(task, status=replace(task.status, database_paths=("/db",))))
+
+    manager._call(report)
+
+
 @contextmanager
 def agents(manager: CliManager) -> Iterator[list[Task]]:
     """Simulate the agents of all nodes. Yields the tasks in the order in which they were started."""

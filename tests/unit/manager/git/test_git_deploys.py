@@ -18,6 +18,7 @@ from deployer.binds.content import DiskReader
 from deployer.binds.declared import binds_of
 from deployer.checkout import Checkout
 from manager.git import follower, remote
+from manager.releases import retries
 from pyswarm.api import (
     ChangeGitRequest,
     ConnectGitRequest,
@@ -32,14 +33,14 @@ from pyswarm.api import (
 )
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
-from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
+from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Channel, GitSettings, GitSource, Grant, Secret
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.git import check_settings
 from tests import sops_files
 from tests.unit.leader_parts import call, eventually, part
 from tests.unit.manager.git.git_stacks import compose, connect, source
-from tests.unit.stack_releases import history, pinned, service, specs
+from tests.unit.stack_releases import fail_pulls, history, pinned, report_database, service, specs
 from web import git_webhook
 from web.app import application
 from web.password_auth import PasswordAuth
@@ -107,6 +108,57 @@ def test_good_commits_go_live_and_bad_ones_leave_the_stack_running(swarm, reposi
     )
     assert listed.stdout.splitlines()[3].startswith("- failed Typo: compose.yml:")
     assert swarm("stack", "history", "-q", "shop").stdout.split() == ["4", "3", "2", "1"]
+
+
+@pytest.fixture
+def moved_tag(swarm, repository):
+    """Follow a repository without polling, and then move its service's tag to version 2."""
+    repository.push("First", compose(1, image="app"))
+    connect(swarm, repository, "--poll", "0s")
+    swarm.played.answers["image.resolve"] = {"pinned": pinned(2), "created": 1.0}
+
+
+def edit_readme(swarm, repository, text: str) -> None:
+    commit = repository.push(text, {"README": text})
+    announce(swarm)
+    wait_for_commit(swarm, commit)
+
+
+def test_a_commit_keeps_a_databases_image_and_names_the_command_that_updates_it(moved_tag, swarm, repository):
+    report_database(swarm, "shop_web")
+    edit_readme(swarm, repository, "Typo")
+    assert image(swarm) == pinned(1)
+    eventually(lambda: any("`pyswarm stack git deploy shop`" in text for text in source(swarm).warnings))
+    swarm("stack", "git", "deploy", "shop")
+    assert image(swarm) == pinned(2)
+
+
+def test_a_digest_that_failed_does_not_fail_the_next_commit(moved_tag, swarm, repository, monkeypatch):
+    fail_pulls(monkeypatch, pinned(2), outage=False)
+    edit_readme(swarm, repository, "One")
+    edit_readme(swarm, repository, "Two")
+    assert [revision.message for revision in history(swarm) if revision.state == "failed"] == ["One"]
+
+
+def test_a_commit_outlasts_outages_of_its_lookup_and_its_pull(moved_tag, swarm, repository, monkeypatch):
+    errors = [Unavailable("the registry answered 503")]
+
+    async def resolve(*_):
+        return errors.pop() if errors else {"pinned": pinned(2)}
+
+    async def on_no_node(*_):
+        return False
+
+    monkeypatch.setattr(swarm.parts.images, "_resolve", resolve)
+    monkeypatch.setattr(swarm.parts.images, "_found_on_any_node", on_no_node)
+    monkeypatch.setattr(retries, "DELAYS", (0.5,))
+    unreachable = fail_pulls(monkeypatch, pinned(2))
+    repository.push("New tag", compose(1, image="app:2"))
+    announce(swarm)
+    eventually(lambda: any(revision.state == "failed" for revision in history(swarm)))
+    unreachable.clear()
+    eventually(lambda: (history(swarm)[-1].message, history(swarm)[-1].state) == ("New tag", "succeeded"))
+    assert image(swarm) == pinned(2) and not source(swarm).broken
 
 
 def test_a_request_during_a_build_deploys_the_latest_commit(endless_builds, swarm, repository):

@@ -8,8 +8,9 @@ import pytest
 
 from manager.auth.rbac import Access
 from manager.control.pinning import ImagePinning
-from manager.releases import auto_update, deploys
+from manager.releases import auto_update, deploys, retries
 from manager.releases.auto_update import ImageUpdater
+from manager.releases.rejected_images import find_fallbacks
 from pyswarm.api import DeployRequest, Release
 from pyswarm.objects import GitSource, ImageWatch
 from pyswarm.specs import with_container
@@ -34,7 +35,7 @@ def shop(swarm, project, monkeypatch):
 
     monkeypatch.setattr(stack_releases, "_next_status", next_status)
     web = service(image="app", **{"x-pyswarm": {"auto_update": {"every": "1h"}}})
-    write(project, {"web": web, "worker": web, "db": service(image="app")})
+    write(project, {"web": web, "worker": web, "db": service(image=pinned(1))})
     swarm("stack", "deploy", "--atomic", "shop")
 
 
@@ -61,6 +62,49 @@ def test_a_new_digest_is_one_revision_for_the_services_that_follow_it(swarm):
     assert (update.trigger, update.state, update.message) == ("image", "succeeded", "Update app:latest")
     push(swarm, 1)
     assert check(swarm) == [pinned(1)] * 3, "a tag that is moved back is also followed"
+
+
+def test_a_migration_step_moves_with_its_app_but_a_database_or_privileged_service_stays(swarm, project):
+    after_step = {"worker": {"condition": "service_completed_successfully"}}
+    services = {
+        "web": service(image="app", depends_on=after_step, **{"x-pyswarm": {"auto_update": {"every": "1h"}}}),
+        "worker": service(image="app", deploy={"mode": "replicated-job"}),
+        "db": service(image="app"),
+        "agent": service(image="app", privileged=True),
+    }
+    swarm("service", "rm", "shop_worker")
+    write(project, services)
+    swarm("stack", "deploy", "--atomic", "shop")
+    stack_releases.report_database(swarm, "shop_db")
+    push(swarm, 2)
+    assert check(swarm) == [pinned(2), pinned(2), pinned(1)]
+    started = [task.service_name for task in swarm.started if task.spec.container.image == pinned(2)]
+    assert started == ["shop_worker", "shop_web"]
+
+
+def test_a_digest_that_could_not_be_pulled_is_retried_after_a_delay_and_reported_once(swarm, monkeypatch):
+    unreachable = stack_releases.fail_pulls(monkeypatch, pinned(2))
+    push(swarm, 2)
+    assert check(swarm) == check(swarm) == [pinned(1)] * 3
+    assert len(history(swarm)) == 3
+    monkeypatch.setattr(retries, "DELAYS", (0.0,))
+    check(swarm)
+    failed = [revision for revision in history(swarm) if revision.state == "failed"]
+    assert [(revision.missed_attempts, revision.reported) for revision in failed] == [(1, False), (2, True)]
+    unreachable.clear()
+    assert check(swarm)[0] == pinned(2)
+
+
+def test_a_release_whose_migration_ran_is_not_retried(swarm, project, monkeypatch):
+    settings = {"auto_update": {"every": "1h"}, "pre_deploy": "migrate"}
+    write(project, {"web": service(image="app", **{"x-pyswarm": settings})})
+    swarm("stack", "deploy", "--atomic", "shop")
+    monkeypatch.setattr(retries, "DELAYS", (0.0,))
+    unreachable = stack_releases.fail_pulls(monkeypatch, pinned(2))
+    push(swarm, 2)
+    check(swarm)
+    unreachable.clear()
+    assert check(swarm)[0] == pinned(1)
 
 
 def test_a_tag_is_checked_once_in_its_period(swarm):
@@ -180,7 +224,7 @@ def test_a_failed_commit_rejects_no_digest(swarm, culprit):
     request = DeployRequest(stack="shop", services=tuple(broken.values()), release=release)
     swarm._call(lambda tx: deploys.deploy(tx, swarm.parts.factory, request, Access()))
     eventually(lambda: [r.state for r in history(swarm)] == ["succeeded", "failed", "succeeded"])
-    assert swarm.objects(lambda view: auto_update.find_skipped("shop", list(good.values()), view)) == {}
+    assert swarm.objects(lambda view: find_fallbacks(view, "shop", list(good.values()))) == {}
 
 
 def test_a_digest_in_the_file_wins_over_the_tag(swarm, project):

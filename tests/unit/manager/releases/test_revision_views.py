@@ -22,7 +22,10 @@ FIELDS = {
         *("state", "started_at", "applied_at", "finished_at"),
         *("pre_deploy", "job", "started_early", "not_started", "log"),
     ),
-    RevisionOutcome: ("reason", "output", "rolled_back_by", "rollback_refusal", "worked", "reported"),
+    RevisionOutcome: (
+        *("reason", "output", "rolled_back_by", "rollback_refusal", "worked", "reported"),
+        "missed_attempts",
+    ),
 }
 NAMES = [field.name for field in own_fields(StackRevision)]
 

@@ -1,0 +1,80 @@
+"""Chooses the digest of each service in an automatic deploy: a new commit, or an image update. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from manager.state import View
+from pyswarm.images.references import tagged
+from pyswarm.specs import ServiceSpec
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Candidate:
+    """A service whose `image` is a tag."""
+
+    name: str
+    newest: str
+    """The image that the tag points to now."""
+    running: str | None = None
+    """The service's present image; None if the service is new, or had another tag."""
+    holds_database: bool = False
+    wants_newest: bool = False
+    """Whether the service has `auto_update` or `pull_policy: always`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    image: str
+    why: Literal["newest", "database", "with database", "rejected"]
+
+
+def choose_digests(candidates: Sequence[Candidate], fallbacks: Mapping[str, str]) -> dict[str, Choice]:
+    """Return the image for each of a stack's services, by name.
+
+    `fallbacks` maps each rejected image to the one that the stack runs in its place."""
+    wanted_tags = {tag_of(service.newest) for service in candidates if service.wants_newest}
+    database_images = {
+        tag_of(service.newest): service.running
+        for service in candidates
+        if service.holds_database and service.running
+    }
+
+    def choose(service: Candidate) -> Choice:
+        tag = tag_of(service.newest)
+        # A new version may convert the files, which no rollback undoes.
+        if service.holds_database and service.running and not service.wants_newest:
+            return Choice(service.running, "database")
+        # A backup job needs the tools of its server's version.
+        if not service.holds_database and tag in database_images and tag not in wanted_tags:
+            return Choice(database_images[tag], "with database")
+        if service.newest in fallbacks:
+            return Choice(service.running or fallbacks[service.newest], "rejected")
+        return Choice(service.newest, "newest")
+
+    return {service.name: choose(service) for service in candidates}
+
+
+def read_candidate(view: View, spec: ServiceSpec) -> Candidate:
+    """Describe the service of a spec that is pinned to its tag's newest digest."""
+    service, newest = view.service_named(spec.name), image_of(spec)
+    running = image_of(service.spec) if service else ""
+    # Ended tasks count too: a database may be restarting, or waiting for its node.
+    tasks = view.tasks_of_service(service.id) if service else ()
+    return Candidate(
+        name=spec.name,
+        newest=newest,
+        running=running if running and tag_of(running) == tag_of(newest) else None,
+        holds_database=any(task.status.database_paths for task in tasks),
+        wants_newest=bool(spec.auto_update) or spec.task.container.pull_policy == "always",
+    )
+
+
+def image_of(spec: ServiceSpec) -> str:
+    return spec.task.container.image
+
+
+def tag_of(image: str) -> str:
+    return tagged(image).partition("@")[0]
