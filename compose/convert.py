@@ -18,6 +18,7 @@ from compose.project import Project
 from compose.short_syntax import MAX_PORTS
 from compose.support import without_effect
 from compose.tree import child_path
+from compose.value_advice import advise_on_values
 from compose.volumes_from import can_share
 from pyswarm import sops
 from pyswarm.errors import Invalid
@@ -80,6 +81,8 @@ class StackSpecs:
     previews: PreviewSettings | None = None
     warnings: tuple[Problem, ...] = field(default=(), compare=False)
     """They are no part of the state, and those of two loads are never equal."""
+    advice: tuple[Problem, ...] = field(default=(), compare=False)
+    """Warnings that `--strict` does not turn into errors."""
 
 
 def convert_stack(
@@ -96,7 +99,11 @@ def convert_stack(
     """
     with hidden_in_errors(project.recipe_values):
         specs = _Converter(project, stack, one_machine, compose_style).convert()
-    return replace(specs, warnings=without_values(specs.warnings, project.recipe_values))
+    return replace(
+        specs,
+        warnings=without_values(specs.warnings, project.recipe_values),
+        advice=without_values(specs.advice, project.recipe_values),
+    )
 
 
 def scoped_name(project: str, stack: str, key: str, name: str) -> str:
@@ -131,7 +138,8 @@ class _Converter:
                 )
         services = [self._service(name, service) for name, service in sorted(self._services.items())]
         invalid = self._report.mistaken(2)
-        for name, spec in zip(sorted(self._services), services, strict=True):
+        services_by_name = dict(zip(sorted(self._services), services, strict=True))
+        for name, spec in services_by_name.items():
             if child_path("services", name) not in invalid:
                 spec_validation.check_service(
                     name, self._with_project_label(spec), self._project, self._report
@@ -159,6 +167,7 @@ class _Converter:
             builds=tuple(builds),
             previews=previews,
             warnings=(*self._project.warnings, *self._report.warnings),
+            advice=tuple(advise_on_values(self._project, services_by_name, previews)),
         )
 
     # ------------------------------------------------------------------------------------ names

@@ -288,7 +288,8 @@ class Loader:
         specs = replace(specs, warnings=hide_in_problems(specs.warnings, decrypted))
         if strict and specs.warnings:
             raise ComposeErrors(specs.warnings)
-        specs = replace(specs, warnings=(*specs.warnings, *project.advice))
+        advice = (*project.advice, *hide_in_problems(specs.advice, decrypted))
+        specs = replace(specs, warnings=(*specs.warnings, *advice), advice=())
         if any(map(is_coolify_variable, project.blank_variables)):
             specs = replace(specs, warnings=(*specs.warnings, *import_hints([project.tree.pos.source])))
         return Stack(

@@ -539,6 +539,10 @@ class CronSchedule(Message):
         return self.starting_deadline is not None and now - due > self.starting_deadline
 
 
+AUTOSCALE_TOLERANCE = 0.1
+"""The fraction by which usage may differ from its target before the replica count changes."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Autoscale(Message):
     """`x-pyswarm.autoscale`, with the stabilisation rules of Kubernetes' HPA."""

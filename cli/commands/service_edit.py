@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, cast
 
@@ -26,8 +26,9 @@ from pyswarm.remote.volume_warnings import (
     anonymous_volume_warnings,
     reporting_service_change,
 )
+from pyswarm.risks import unlikely_values
 from pyswarm.risks.database_ports import database_warnings
-from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
+from pyswarm.specs import ContainerSpec, Route, ServiceSpec, TaskSpec
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -55,6 +56,7 @@ async def create(client: Client, image: str, **options: Any) -> None:
     service = cast("Service", await client.create(spec, resolve_image=_resolve(options)))
     click.echo(service.id)
     _warn_unpinned(service, options)
+    _warn_of_unlikely_values(service.spec.domains)
     await _warn_of_database_ports(client, service.spec)
     await converge(client, [service.id], options)
     for note in await anonymous_volume_warnings(client, [service.spec.name]):
@@ -76,6 +78,12 @@ async def _warn_of_database_ports(client: Client, spec: ServiceSpec) -> None:
     if spec.endpoint.ports:
         for note in database_warnings([spec], await client.nodes()):
             warn(f"warning: {note}")
+
+
+def _warn_of_unlikely_values(routes: Iterable[Route]) -> None:
+    for route in routes:
+        for warning in unlikely_values.find(unlikely_values.DOMAIN_RULES, route):
+            warn(f"warning: domain {route.address}: {warning.text}")
 
 
 def _resolve(options: Mapping[str, Any]) -> str:
@@ -117,6 +125,7 @@ async def update(client: Client, name: str, **options: Any) -> None:
         note_autoscaling(changed, options)
     if options["image"] and not rolling_back:
         _warn_unpinned(changed, options)
+    _warn_of_unlikely_values(route for route in changed.spec.domains if route not in found.spec.domains)
     if changed.spec.endpoint != found.spec.endpoint:
         await _warn_of_database_ports(client, changed.spec)
     async with reporting_service_change(client, found, changed, show_warning):

@@ -170,7 +170,7 @@ def warnings_of(project: Project, specs: StackSpecs, strict: bool) -> list[Probl
     found = list(dict.fromkeys((*project.warnings, *specs.warnings)))
     if strict and found:
         raise Invalid("\n".join(str(each) for each in found))
-    return [*found, *project.advice]
+    return [*found, *project.advice, *specs.advice]
 
 
 def show_warnings(warnings: Sequence[Problem]) -> None:

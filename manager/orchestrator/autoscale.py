@@ -17,10 +17,9 @@ from dataclasses import dataclass, field, replace
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import AutoscaleStatus, ContainerStats, Service, Task
 from pyswarm.rules.tasks import running, wanted
-from pyswarm.specs import AUTOSCALE_METRICS, Autoscale, ServiceSpec
+from pyswarm.specs import AUTOSCALE_METRICS, AUTOSCALE_TOLERANCE, Autoscale, ServiceSpec
 
 PERIOD = 15.0
-TOLERANCE = 0.1
 STEP = 4
 
 
@@ -141,7 +140,8 @@ class Autoscaler:
             return service.autoscale_status
         replicas = service.replicas
         ratio = max(ratios)
-        raw = replicas if abs(ratio - 1.0) <= TOLERANCE else math.ceil(round(ratio * len(tasks), 6))
+        is_on_target = abs(ratio - 1.0) <= AUTOSCALE_TOLERANCE
+        raw = replicas if is_on_target else math.ceil(round(ratio * len(tasks), 6))
         # While the number of running tasks differs from `replicas`, the count could move against the load.
         raw = max(raw, replicas) if ratio > 1.0 else min(raw, replicas)
         recommended = spec.limited(min(max(raw, 1), max(2 * replicas, replicas + STEP)))
