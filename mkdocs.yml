@@ -103,6 +103,7 @@ nav:
           - reference/backups.md
           - reference/builds.md
           - reference/nodes.md
+          - reference/notifications.md
           - reference/labels.md
           - reference/routines.md
           - reference/limits.md

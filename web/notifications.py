@@ -7,6 +7,7 @@ from typing import get_args
 from aiohttp import web
 
 from pyswarm.api import AddChannelRequest
+from pyswarm.diagnosis.channels import describe_failure, remedy_for
 from pyswarm.errors import Invalid
 from pyswarm.objects import Topic
 from web.forms import Form
@@ -22,6 +23,8 @@ async def channels(call: Call) -> web.StreamResponse:
             {
                 "name": channel.id,
                 "waiting": len(channel.outbox),
+                "problem": describe_failure(channel) if channel.error else "",
+                "remedy": remedy_for(channel) if channel.error else "",
                 **{name: getattr(channel, name) for name in _VISIBLE_FIELDS},
             }
             for channel in await call.client.channels()

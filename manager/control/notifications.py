@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
-from manager.notifications import delivery, heartbeat
+from manager.notifications import attempts, delivery, heartbeat
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import AddChannelRequest, ChannelRequest, ChannelsResponse, Empty
@@ -29,10 +29,7 @@ class ChannelService:
         found = await self.controller.read_latest(
             lambda view: sorted(view.all(Channel), key=lambda each: each.id)
         )
-        shown = (
-            replace(c, url=b"", outbox=tuple(replace(each, body="") for each in c.outbox)) for c in found
-        )
-        return ChannelsResponse(channels=tuple(shown))
+        return ChannelsResponse(channels=tuple(map(_for_clients, found)))
 
     async def add(self, request: AddChannelRequest, peer: Peer) -> Empty:
         for name in (request.name, *request.stacks):
@@ -52,7 +49,7 @@ class ChannelService:
         channel = Channel(
             id=request.name,
             heartbeat=request.heartbeat or 0.0,
-            service=heartbeat.SERVICE if request.heartbeat else await delivery.send(request.url, None),
+            service=heartbeat.SERVICE if request.heartbeat else await delivery.identify(request.url),
             url=self.factory.seal(request.url.encode()),
             topics=tuple(dict.fromkeys(request.topics)),
             stacks=request.stacks,
@@ -92,11 +89,26 @@ class ChannelService:
         notice = Notice(
             level="info", title="Test from pyswarm", body=f"The notification channel {channel.id} works."
         )
-        try:
-            await delivery.send(self.factory.unseal(channel.url).decode(), notice)
-        except delivery.NotDelivered as error:
-            raise Invalid(f"cannot deliver to notification channel {channel.id}: {error}") from None
+        outcome = await delivery.send(self.factory.unseal(channel.url).decode(), notice)
+
+        def record(tx: Transaction) -> None:
+            current = _named(tx.view, channel.id)
+            if (updated := attempts.after_test(current, outcome)) != current:
+                tx.put(updated)
+
+        await self.controller.submit(record)
+        if failure := attempts.join_failures(outcome.refusal, outcome.error):
+            raise Invalid(f"cannot deliver to notification channel {channel.id}: {failure}")
         return Empty()
+
+
+def _for_clients(channel: Channel) -> Channel:
+    return replace(
+        channel,
+        url=b"",
+        outbox=tuple(replace(notice, body="") for notice in channel.outbox),
+        error=attempts.join_failures(channel.refusal, channel.error),
+    )
 
 
 def _named(view: View, name: str) -> Channel:

@@ -8,14 +8,16 @@ import asyncio
 import json
 import logging
 import sys
-from collections.abc import Callable, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import partial
+from typing import Any
 
 from manager import child_process
 from manager.controller import Controller
-from manager.notifications import heartbeat
+from manager.notifications import attempts, heartbeat
+from manager.notifications.outcome import Outcome
 from manager.planner import Transaction
 from manager.state import Changed
 from pyswarm.clock import Clock
@@ -28,43 +30,53 @@ log = logging.getLogger(__name__)
 TIMEOUT = 60.0
 FIRST_RETRY_DELAY, MAX_RETRY_DELAY = 5.0, 300.0
 """Seconds before a failed message is sent again. The wait doubles with each failure."""
-EXPIRY = 24 * 3600.0
-"""Seconds after which a message that keeps failing is dropped, so that it cannot hold up the others."""
+PATIENCE = 30.0
+"""Seconds for which a message must have failed before a later one may overtake it."""
 DELAYED = 120.0
 """Seconds of delay after which a message gets a note with its original time."""
 
 
-class NotDelivered(PyswarmError):
-    """The channel's service did not accept a message."""
+class SenderFailed(PyswarmError):
+    """The process that sends notifications gave no answer."""
 
 
-class Undeliverable(NotDelivered):
-    """The service would not accept this message on a retry either."""
+async def identify(url: str) -> str:
+    """Return the name of the URL's service, such as Slack. Raises Invalid for a bad URL."""
+    return (await _ask_sender({"url": url}))["service"]
 
 
-async def send(url: str, notice: Notice | None) -> str:
-    """Send the notification in a child process. If `notice` is None, only validate the URL. Returns the name of the
-    URL's service, such as Slack. Raises Invalid for a bad URL, and NotDelivered if sending fails."""
-    message = notice and {"title": notice.title, "body": notice.body, "level": notice.level}
-    request = json.dumps({"url": url, "message": message}).encode()
+async def send(url: str, notice: Notice, held: Collection[str] = ()) -> Outcome:
+    """Send the notification, except to the mail addresses in `held`."""
+    message = {"title": notice.title, "body": notice.body, "level": notice.level}
+    request = {"url": url, "message": message, "only": notice.recipients, "held": sorted(held)}
+    try:
+        return Outcome(**await _ask_sender(request))
+    except Invalid as error:
+        return Outcome(refusal=str(error))
+    except SenderFailed as error:
+        return Outcome(error=str(error))
+
+
+async def _ask_sender(request: Mapping[str, object]) -> dict[str, Any]:
+    """Run `manager.notifications.send`, and return its answer, whose types depend on the request."""
     try:
         done = await child_process.run(
-            (sys.executable, "-m", "manager.notifications.send"), input=request, timeout=TIMEOUT
+            (sys.executable, "-m", "manager.notifications.send"),
+            input=json.dumps(request).encode(),
+            timeout=TIMEOUT,
         )
     except TimeoutError:
-        raise NotDelivered(f"no answer within {TIMEOUT:g} s") from None
+        raise SenderFailed(f"no answer within {TIMEOUT:g} s") from None
     except OSError as error:
-        raise NotDelivered(
+        raise SenderFailed(
             f"the manager cannot start the process that sends notifications: {error}"
         ) from None
     if done.code:
-        raise NotDelivered(done.errors.rpartition("\n")[2] or f"the sender ended with code {done.code}")
+        raise SenderFailed(done.errors.rpartition("\n")[2] or f"the sender ended with code {done.code}")
     answer = json.loads(done.output.splitlines()[-1])
-    if not answer["service"]:
-        raise Invalid(answer["error"])
-    if answer["error"]:
-        raise (Undeliverable if answer["final"] else NotDelivered)(answer["error"])
-    return answer["service"]
+    if "invalid" in answer:
+        raise Invalid(answer["invalid"])
+    return answer
 
 
 @dataclass(eq=False)
@@ -106,48 +118,100 @@ class Delivery:
         if channel.heartbeat:
             await heartbeat.run(self.controller, channel, self.unseal)
         else:
-            await self._drain(channel.id)
+            await _Drain(channel.id, self.controller, self.clock, self.unseal).run()
 
-    async def _drain(self, name: str) -> None:
-        """Send the channel's messages in order, until none is left."""
+
+@dataclass(eq=False)
+class _Drain:
+    """Sends one channel's messages, in rounds, until none is left."""
+
+    name: str
+    controller: Controller
+    clock: Clock
+    unseal: Callable[[bytes], bytes]
+    _stuck_since: dict[str, float] = field(init=False, default_factory=dict)
+    _overtaking_attempts: Counter[str] = field(init=False, default_factory=Counter)
+
+    async def run(self) -> None:
         pause = FIRST_RETRY_DELAY
-        while (
-            channel := await self.controller.read(lambda view: view.get(Channel, name))
-        ) and channel.outbox:
-            notice = channel.outbox[0]
-            error, final = await self._attempt(channel, notice)
-            if error and error != channel.error:
-                log.warning("cannot deliver to notification channel %s: %s", name, error)
-            await self._store(partial(_record_attempt, name, notice, error, final))
-            await asyncio.sleep(pause if error and not final else 0)
-            pause = min(2 * pause, MAX_RETRY_DELAY) if error else FIRST_RETRY_DELAY
+        while (channel := await self._read()) and channel.outbox:
+            if await self._send_round(channel):
+                pause = FIRST_RETRY_DELAY
+            else:
+                await self._wait(pause, channel.outbox)
+                pause = min(2 * pause, MAX_RETRY_DELAY)
 
-    async def _attempt(self, channel: Channel, notice: Notice) -> tuple[str, bool]:
-        """Send one message. Returns the error or "", and whether a retry would fail too."""
+    async def _read(self) -> Channel | None:
+        return await self.controller.read(lambda view: view.get(Channel, self.name))
+
+    async def _wait(self, seconds: float, known: Sequence[Notice]) -> None:
+        """Wait before a retry. A new message ends the wait, since the failure may not concern it."""
+        known_ids = {notice.id for notice in known}
+        for _ in range(round(seconds / FIRST_RETRY_DELAY)):
+            await asyncio.sleep(FIRST_RETRY_DELAY)
+            channel = await self._read()
+            if channel is None or any(notice.id not in known_ids for notice in channel.outbox):
+                return
+
+    async def _send_round(self, channel: Channel) -> bool:
+        """Send the messages in order, until one reaches nobody. Returns whether the next round can begin at once."""
+        held: set[str] = set()  # these addresses await an earlier message, and must get that first
+        for index, notice in enumerate(channel.outbox):
+            if notice.recipients and held.issuperset(notice.recipients):
+                continue
+            outcome = await self._send(channel, notice, held)
+            await self._record(notice, outcome)
+            if not outcome.is_stuck:
+                held.update(outcome.waiting)
+            elif notice.recipients:
+                held.update(notice.recipients)
+            elif outcome.throttled:
+                return False
+            else:
+                return await self._overtake(channel, notice, channel.outbox[index + 1 :], held)
+        return not held
+
+    async def _overtake(
+        self, channel: Channel, stuck: Notice, later: Sequence[Notice], held: set[str]
+    ) -> bool:
+        """Send one later message, to tell a bad message from an outage. Returns whether the service took it."""
+        stuck_since = self._stuck_since.setdefault(stuck.id, self.clock.now())
+        candidates = list(attempts.overtakers(stuck, later))
+        if not candidates or self.clock.now() - stuck_since < PATIENCE:
+            return False
+        # The candidates take turns, because some may be bad too.
+        overtaker = min(candidates, key=lambda notice: self._overtaking_attempts[notice.id])
+        self._overtaking_attempts[overtaker.id] += 1
+        outcome = await self._send(channel, overtaker, held)
+        await self._record(overtaker, outcome)
+        if not outcome.accepted:
+            return False
+        # An outage may have ended just now, so only another failure proves that the message is bad.
+        outcome = await self._send(channel, stuck, held)
+        is_bad = outcome.is_stuck and not outcome.throttled
+        await self._record(stuck, attempts.given_up(outcome) if is_bad else outcome)
+        return True
+
+    async def _send(self, channel: Channel, notice: Notice, held: set[str]) -> Outcome:
         if self.clock.now() - notice.at > DELAYED:
             notice = replace(notice, body=f"{notice.body}\n(This message is from {utc(notice.at)}.)")
         try:
-            await send(self.unseal(channel.url).decode(), notice)
+            outcome = await send(self.unseal(channel.url).decode(), notice, held)
         except PyswarmError as error:
-            return str(error)[:500], isinstance(error, Undeliverable)
-        return "", False
+            outcome = Outcome(error=str(error))
+        for failure in {outcome.refusal, outcome.error} - {"", channel.refusal, channel.error}:
+            log.warning("cannot deliver to notification channel %s: %s", self.name, failure)
+        return outcome
 
-    async def _store(self, mutation: Callable[[Transaction], None]) -> None:
-        """Store the result of a delivery attempt, retrying until the write succeeds. If the result were lost, the
-        message would be sent twice."""
+    async def _record(self, notice: Notice, outcome: Outcome) -> None:
+        """Store an outcome, retrying until the write succeeds. If it were lost, the message would be sent twice."""
+
+        def write(tx: Transaction) -> None:
+            channel = tx.view.get(Channel, self.name)
+            if channel and (updated := attempts.after_attempt(channel, notice, outcome, tx.now)) != channel:
+                tx.put(updated)
+
         while True:
             with suppress(Unavailable, Conflict):
-                return await self.controller.submit(mutation)
+                return await self.controller.submit(write)
             await asyncio.sleep(FIRST_RETRY_DELAY)
-
-
-def _record_attempt(name: str, notice: Notice, error: str, final: bool, tx: Transaction) -> None:
-    if (channel := tx.view.get(Channel, name)) is None:
-        return
-    rest = tuple(each for each in channel.outbox if each.id != notice.id)
-    if not error:
-        tx.put(replace(channel, outbox=rest, error="", delivered_at=tx.now))
-    elif final or tx.now - notice.at > EXPIRY:
-        tx.put(replace(channel, outbox=rest, error=error, dropped=channel.dropped + 1))
-    elif error != channel.error:
-        tx.put(replace(channel, error=error))

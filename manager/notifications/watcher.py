@@ -152,6 +152,7 @@ def _not_notified(id: str, notice: Notice, view: View) -> list[Channel]:
 
 
 def _open(id: str, notice: Notice, duration: float, tx: Transaction) -> None:
+    notice = replace(notice, incident=id)
     incident = tx.view.get(Incident, id) or Incident(
         id=id, notice=replace(notice, body="", at=tx.now - duration)
     )

@@ -21,7 +21,7 @@ from pyswarm.backups.volume_state import (
     on_its_way,
 )
 from pyswarm.bundles import FILE_LABEL
-from pyswarm.diagnosis import dns, domains, health
+from pyswarm.diagnosis import channels, dns, domains, health
 from pyswarm.diagnosis.convergence.causes import obstacles, root_cause
 from pyswarm.diagnosis.convergence.progress import Progress, Verb
 from pyswarm.diagnosis.failed_releases import advice_for, failure_text, rollback_command
@@ -33,6 +33,7 @@ from pyswarm.docker import human
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.grouping import group_by
 from pyswarm.objects import (
+    Channel,
     GitSource,
     Node,
     NodeState,
@@ -122,6 +123,8 @@ class Snapshot:
     dns: DnsResponse | None = None
     """The state of the DNS records; None if the cluster keeps none, or they were not fetched."""
     previews: Sequence[StackPreviews] = ()
+    channels: Sequence[Channel] = ()
+    """The notification channels, which only administrators can see."""
 
     def host(self, node_id: str) -> str:
         node = self.known.node(node_id)
@@ -570,11 +573,20 @@ def everything(cluster: Snapshot) -> list[Answer]:
     answers += [service(each, cluster) for each in cluster.known.services.values()]
     answers += [listed_volume(each, cluster) for each in cluster.volumes]
     answers += dns_provider(cluster)
+    answers += [replace(answer, about=f"channel {answer.about}") for answer in failing_channels(cluster)]
     answers += [domain(each, cluster) for each in cluster.domains]
     answers += map(repository, cluster.repositories)
     return _noteworthy(
         answers, Answer(about="cluster", well=True, said=("All nodes and services are healthy.",))
     )
+
+
+def failing_channels(cluster: Snapshot) -> Iterable[Answer]:
+    """Yield an answer for each notification channel that does not reach all its recipients."""
+    for channel in cluster.channels:
+        if channel.error:
+            cause, remedy = channels.describe_failure(channel), channels.remedy_for(channel)
+            yield Answer(about=channel.id, well=False, said=(cause,), todo=(remedy,))
 
 
 def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:

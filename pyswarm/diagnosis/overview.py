@@ -53,6 +53,7 @@ def summarize_cluster(cluster: Snapshot, backups: Iterable[Protection], entrance
         # A volume's diagnosis already covers its backups.
         *(_backup_problem(backup) for backup in backups if backup.is_problem and backup.kind != "volume"),
         *(problem_of(answer, "domain") for answer in explanations.dns_provider(cluster)),
+        *(problem_of(answer, "channel") for answer in explanations.failing_channels(cluster)),
         *stacks.attachment_problems(
             [volume for volume in cluster.volumes if volume.spec.name not in stack_volumes],
             [domain for domain in cluster.domains if not domain.stack],

@@ -36,7 +36,7 @@ from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
 _SEVERITY: Sequence[Level] = ("healthy", "converging", "warning", "unhealthy")
 _NO_ENTRANCE = Entrance()
 
-Kind = Literal["service", "stack", "volume", "domain", "node", "backup"]
+Kind = Literal["service", "stack", "volume", "domain", "node", "backup", "channel"]
 
 
 class State(StrEnum):

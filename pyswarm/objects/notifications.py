@@ -24,6 +24,10 @@ class Notice(Message):
     body: str = ""
     final: bool = False
     """Whether it reports something that has happened, so that no message about its end follows."""
+    recipients: tuple[str, ...] = ()
+    """The mail addresses that still await the message, if others no longer do; () means all."""
+    incident: str = ""
+    """The id of the incident whose beginning or end it reports, if any."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,13 +48,15 @@ class Channel(Message):
     """The undelivered messages, oldest first."""
     delivered_at: float = 0.0
     error: str = ""
-    """Why the last delivery attempt failed."""
+    """Why the last delivery attempt failed. In API responses, it includes `refusal`."""
     dropped: int = 0
     """The number of messages that were dropped without being delivered."""
     heartbeat: float = 0.0
     """If set, the channel gets no messages. Instead, its URL is requested at this interval, in seconds."""
     attempted_at: float = 0.0
     """When the last heartbeat began."""
+    refusal: str = ""
+    """Why a message was given up for some or all recipients. It stays until a message reaches them all."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

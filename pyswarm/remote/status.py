@@ -18,6 +18,7 @@ from pyswarm.stack_names import stack_filter
 if TYPE_CHECKING:
     from pyswarm.api import DnsResponse, Domain, InfoResponse
     from pyswarm.client import Client
+    from pyswarm.objects import Channel
 
 T = TypeVar("T")
 Gather = Callable[..., Awaitable[Sequence[Any]]]
@@ -59,7 +60,12 @@ async def fetch_cluster(
     async def fetch_records() -> DnsResponse | None:
         return None if stack else await fetch_dns(client, info)
 
-    domains, paths, dns = await gather(fetch_domains(), fetch_paths(client, nodes), fetch_records())
+    async def fetch_channels() -> Sequence[Channel]:
+        return () if stack else await _optional(client.channels)
+
+    domains, paths, dns, channels = await gather(
+        fetch_domains(), fetch_paths(client, nodes), fetch_records(), fetch_channels()
+    )
     return info, Snapshot(
         known=Known(
             nodes={node.id: node for node in nodes}, services={service.id: service for service in services}
@@ -73,6 +79,7 @@ async def fetch_cluster(
         paths=paths,
         previews=previews,
         dns=dns,
+        channels=channels,
     )
 
 
@@ -84,7 +91,7 @@ async def fetch_dns(client: Client, info: InfoResponse) -> DnsResponse | None:
 
 
 async def _optional(fetch: Callable[[], Awaitable[Sequence[T]]]) -> Sequence[T]:
-    """Return details that a snapshot can do without: the managers may lack Feature.REVISIONS."""
+    """Return details that a snapshot can do without: the managers may lack Feature.REVISIONS, or the user a role."""
     with suppress(PyswarmError):
         return await fetch()
     return ()

@@ -2533,7 +2533,7 @@ class ImageWatch(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., rejected: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ...) -> None: ...
 
 class Notice(_message.Message):
-    __slots__ = ("id", "at", "topic", "stack", "level", "title", "body", "final")
+    __slots__ = ("id", "at", "topic", "stack", "level", "title", "body", "final", "recipients", "incident")
     ID_FIELD_NUMBER: _ClassVar[int]
     AT_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -2542,6 +2542,8 @@ class Notice(_message.Message):
     TITLE_FIELD_NUMBER: _ClassVar[int]
     BODY_FIELD_NUMBER: _ClassVar[int]
     FINAL_FIELD_NUMBER: _ClassVar[int]
+    RECIPIENTS_FIELD_NUMBER: _ClassVar[int]
+    INCIDENT_FIELD_NUMBER: _ClassVar[int]
     id: str
     at: float
     topic: str
@@ -2550,10 +2552,12 @@ class Notice(_message.Message):
     title: str
     body: str
     final: bool
-    def __init__(self, id: _Optional[str] = ..., at: _Optional[float] = ..., topic: _Optional[str] = ..., stack: _Optional[str] = ..., level: _Optional[str] = ..., title: _Optional[str] = ..., body: _Optional[str] = ..., final: _Optional[bool] = ...) -> None: ...
+    recipients: _containers.RepeatedScalarFieldContainer[str]
+    incident: str
+    def __init__(self, id: _Optional[str] = ..., at: _Optional[float] = ..., topic: _Optional[str] = ..., stack: _Optional[str] = ..., level: _Optional[str] = ..., title: _Optional[str] = ..., body: _Optional[str] = ..., final: _Optional[bool] = ..., recipients: _Optional[_Iterable[str]] = ..., incident: _Optional[str] = ...) -> None: ...
 
 class Channel(_message.Message):
-    __slots__ = ("id", "meta", "added_at", "url", "service", "topics", "stacks", "outbox", "delivered_at", "error", "dropped", "heartbeat", "attempted_at")
+    __slots__ = ("id", "meta", "added_at", "url", "service", "topics", "stacks", "outbox", "delivered_at", "error", "dropped", "heartbeat", "attempted_at", "refusal")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     ADDED_AT_FIELD_NUMBER: _ClassVar[int]
@@ -2567,6 +2571,7 @@ class Channel(_message.Message):
     DROPPED_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     ATTEMPTED_AT_FIELD_NUMBER: _ClassVar[int]
+    REFUSAL_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     added_at: float
@@ -2580,7 +2585,8 @@ class Channel(_message.Message):
     dropped: int
     heartbeat: float
     attempted_at: float
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., added_at: _Optional[float] = ..., url: _Optional[bytes] = ..., service: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., stacks: _Optional[_Iterable[str]] = ..., outbox: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ..., delivered_at: _Optional[float] = ..., error: _Optional[str] = ..., dropped: _Optional[int] = ..., heartbeat: _Optional[float] = ..., attempted_at: _Optional[float] = ...) -> None: ...
+    refusal: str
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., added_at: _Optional[float] = ..., url: _Optional[bytes] = ..., service: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., stacks: _Optional[_Iterable[str]] = ..., outbox: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ..., delivered_at: _Optional[float] = ..., error: _Optional[str] = ..., dropped: _Optional[int] = ..., heartbeat: _Optional[float] = ..., attempted_at: _Optional[float] = ..., refusal: _Optional[str] = ...) -> None: ...
 
 class Incident(_message.Message):
     __slots__ = ("id", "meta", "notice", "channels")

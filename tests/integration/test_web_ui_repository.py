@@ -41,6 +41,9 @@ def test_a_stack_shows_its_repository_builds_and_channels_and_a_canary_is_promot
     swarm("network", "create", "--ingress", "ingress")
     swarm._call(lambda tx: [tx.put(each) for each in (SOURCE, *CHANNELS)])
     with open_web_ui({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
+        expect(page.get_by_role("region", name="Problems")).to_contain_text(
+            re.compile("channel ops.*Connection refused.*notification test ops")
+        )
         page.get_by_role("link", name="Stacks").click()
         channels = page.get_by_role("region", name="Notification channels")
         expect(channels.get_by_role("row")).to_have_count(4)

@@ -9,6 +9,7 @@ import { icon } from "./icons.js";
 import { alive, badge, conditionOf, conditionOfNode, conditionOfSummary, linkTo, listTable, nodeMeters, plural, shouldRun, stackOf, stacks, stateOf, stateOfNode, updateOf, withCode, withRemedies } from "./parts.js";
 import { Poll } from "./poll.js";
 import { go } from "./router.js";
+import { may } from "./session.js";
 import { addressList, revisionText } from "./summary.js";
 import { View } from "./view.js";
 
@@ -37,11 +38,13 @@ customElements.define(
     ticks = true;
     #showDismissed = false;
     #repositories = new Poll(this, "/api/repositories", () => 5000);
+    #channels = new Poll(this, "/api/channels", () => 5000);
     #marked = "";
     #drawn = 0; // the number of nodes whose tasks are drawn: visible ones first, the others later
 
     opened() {
       this.#repositories.refresh();
+      if (may("admin")) this.#channels.refresh();
       const stops = [follow(), followDomains()];
       this.closed = () => stops.forEach((stop) => stop());
       this.addEventListener("pointerover", (event) => this.#mark(event.target.closest?.("[data-service]")?.dataset.service ?? ""));
@@ -114,7 +117,8 @@ customElements.define(
 
     #problems() {
       const repositories = this.#repositories.value.filter(({ failed, state }) => failed || state === "retrying").map((repository) => ({ ...repository, kind: "repository" }));
-      const all = [...cluster.problems(), ...domainProblems(), ...repositories];
+      const channels = this.#channels.value.filter(({ problem }) => problem).map((channel) => ({ ...channel, kind: "channel" }));
+      const all = [...cluster.problems(), ...domainProblems(), ...channels, ...repositories];
       const dismissed = dismissedAmong(all);
       const shown = all.filter((each) => !dismissed.includes(each));
       if (dismissed.length === 0) this.#showDismissed = false;
@@ -167,7 +171,7 @@ customElements.define(
       return h(
         "section",
         { class: `problems ${group}`, key: group, "aria-label": label },
-        h("ul", {}, listed.map((each) => (each.kind === "domain" ? this.#domainProblem(each, dismissed) : each.kind === "repository" ? this.#repositoryProblem(each) : this.#problem(each, dismissed)))),
+        h("ul", {}, listed.map((problem) => this.#item(problem, dismissed))),
         found.length > listed.length && h("p", { class: "muted" }, `and ${found.length - listed.length} more`),
       );
     }
@@ -177,6 +181,18 @@ customElements.define(
       const description = [h("p", {}, summary, live && ` Commit ${live} is live.`), ...(failed ? error : trouble).split("\n").map((line) => h("p", { class: "break" }, withCode(line)))];
       const link = failed && h("a", { class: "button", href: `${linkTo.history(stack)}/${revision || commit}` }, "Show history");
       return h("li", { key: `repository/${stack}` }, icon("warn"), h("a", { class: "name", href: linkTo.stack(stack) }, stack), h("div", { class: "description" }, withRemedies(description, { advice: [] }, link)));
+    }
+
+    #item(problem, dismissed) {
+      if (problem.kind === "domain") return this.#domainProblem(problem, dismissed);
+      if (problem.kind === "repository") return this.#repositoryProblem(problem);
+      if (problem.kind === "channel") return this.#channelProblem(problem);
+      return this.#problem(problem, dismissed);
+    }
+
+    #channelProblem({ name, problem, remedy }) {
+      const details = withRemedies(h("p", { class: "break" }, problem), { advice: [remedy] });
+      return h("li", { key: `channel/${name}` }, icon("warn"), h("a", { class: "name", href: "/stacks" }, `channel ${name}`), h("div", { class: "description" }, details));
     }
 
     #domainProblem(domain, dismissed) {

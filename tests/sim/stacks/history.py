@@ -260,7 +260,7 @@ def _fakes(team: Team) -> dict[str, object]:
         "manager.git.remote.opened": team.repository.opened,
         "manager.child_process.run": _run_git_job,
         "manager.control.backups.prepare_destination": AsyncMock(return_value=True),
-        "manager.notifications.delivery.send": AsyncMock(return_value="JSON"),
+        "manager.notifications.delivery.identify": AsyncMock(return_value="JSON"),
         "manager.control.variables.SystemRandom": lambda: random,
         "cli.releases.run.has_input": lambda: False,
         "cli.releases.run.terminals": lambda: False,

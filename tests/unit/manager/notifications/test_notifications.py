@@ -248,6 +248,15 @@ def test_a_dead_channel_keeps_its_messages_and_does_not_block_others(swarm):
         assert dead.titles == ["One", "Two"]
 
 
+def test_a_problem_and_its_end_name_their_incident_so_that_they_stay_in_order(swarm):
+    add(swarm)
+    for state in (NodeState.DOWN, NodeState.READY):
+        change_node(swarm, status={"state": state})
+        told(swarm)
+    problem, resolved = channel(swarm).outbox
+    assert problem.incident == resolved.incident != ""
+
+
 def test_mail_and_the_test_message(swarm):
     with inbox.mail() as server:
         swarm("notification", "add", "ops", server.url)
