@@ -12,13 +12,14 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from compose.errors import ComposeErrors
+from compose.errors import NOWHERE, ComposeErrors, Problem
 from compose.load import load_name
 from compose.start import shown_path
 from deployer.binds import device_volumes
 from deployer.binds.content import DiskReader
 from deployer.builds.images import log_line
 from deployer.checkout import Checkout
+from deployer.decrypted_values import hidden_in_errors, hide_in_problems
 from deployer.deployment import Deployment, Options
 from deployer.events import BindDecided, Event, Notice
 from deployer.fetching import fetch_inputs, load_stack
@@ -105,7 +106,13 @@ async def _load(client: Client, job: GitJob, checkout: Checkout) -> Stack:
         # As under Compose, a variable from `--env-file` reaches only the services that read that file.
         unedited = frozenset(job.inputs.variables).difference(job.inputs.edited)
         inputs = StackInputs(stored=job.inputs.variables, key_owner=stack_name, interpolate_only=unedited)
-    stack = await load_stack(client, loader, inputs)
+    # The loader quotes values, and a deploy's errors and warnings reach the notification channels.
+    hidden = list(inputs.stored.values()) if job.plan is None else []
+    with hidden_in_errors(hidden):
+        stack = await load_stack(client, loader, inputs)
+    stack = replace(
+        stack, specs=replace(stack.specs, warnings=hide_in_problems(stack.specs.warnings, hidden))
+    )
     if not stack.specs.services:
         raise Invalid("the Compose file has no services")
     assert stack.project is not None
@@ -113,6 +120,11 @@ async def _load(client: Client, job: GitJob, checkout: Checkout) -> Stack:
     privileged = settings.privileged or bool(job.source.preview_of)
     checkout.check(device_volumes.as_binds(stack.project, stack.specs, running=()), privileged=privileged)
     return replace(stack, compose_defaults=settings.compose_defaults, reader=DiskReader(directory, checkout))
+
+
+def _without_position(warning: Problem) -> Problem:
+    """Leave only the key's path to locate a warning, which would otherwise count as new whenever its line moves."""
+    return replace(warning, position=NOWHERE, related=()) if warning.path else warning
 
 
 class _Messages:
@@ -123,9 +135,8 @@ class _Messages:
         self._job = job
         files = _with_relative_paths(" and ".join(stack.project.given_files), job)
         self.notes = [f"Using {files} of commit {job.source.preparing[:7]}"]
-        self.warnings = [
-            _with_relative_paths(text, job) for text in (*checkout.warnings(), *stack.load_warnings)
-        ]
+        problems = stack.load_warnings if job.plan else map(_without_position, stack.load_warnings)
+        self.warnings = [_with_relative_paths(text, job) for text in (*checkout.warnings(), *problems)]
 
     def collect(self, event: Event) -> None:
         if line := log_line(event):

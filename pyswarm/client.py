@@ -697,6 +697,8 @@ class Client:
 
     async def connect_git(self, request: api.ConnectGitRequest) -> None:
         """Have the managers deploy a stack from a repository. Raises Invalid if they cannot read it."""
+        if self.consent is not None and request.inputs.variables:
+            await self.consent.expect([_build_variable_change(request.stack, request.inputs.variables, ())])
         await self._stub.unary(methods.CONNECT_GIT, request, timeout=120)
 
     async def plan_git(self, request: api.PlanGitRequest) -> api.PlanReport:

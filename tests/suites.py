@@ -24,6 +24,7 @@ LONG = (
     "unit/manager/auth/test_sso.py",
     "unit/manager/git/test_branch_previews.py",
     "unit/manager/git/test_git_deploys.py",
+    "unit/manager/git/test_git_warnings.py",
     "unit/manager/releases/test_autoscaled_services.py",
     "unit/manager/releases/test_order_and_scope.py",
     "unit/manager/test_request_cost.py",

@@ -10,7 +10,7 @@ from aiohttp import web
 
 from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs, SourceFile
 from pyswarm.client import Client
-from pyswarm.errors import AlreadyExists, Invalid, NotFound, PermissionDenied
+from pyswarm.errors import AlreadyExists, Invalid, NotFound, PermissionDenied, Unconfirmed
 from pyswarm.objects import GitSettings, GitSource
 from pyswarm.specs import SecretSpec
 from pyswarm.stack_names import stack_labels
@@ -71,7 +71,7 @@ async def _save(call: Call, previous: GitSettings) -> None:
         raise Invalid(f"{settings.url} needs an SSH key: paste the private half of a deploy key")
     try:
         await call.client.connect_git(ConnectGitRequest(stack=stack, settings=settings, inputs=inputs))
-    except (Invalid, NotFound, PermissionDenied):
+    except (Invalid, NotFound, PermissionDenied, Unconfirmed):
         if credentials:
             await _remove_unused_credentials(call.client, settings.secret)
         raise

@@ -59,7 +59,7 @@ def _serialize(revision: StackRevision) -> dict[str, Any]:
         "applied": bool(revision.applied_at),
         "started_at": revision.started_at,
         "author": author_of(revision),
-        "warnings": warnings(revision),
+        "warnings": revision.update_warnings or warnings(revision),
         "commit": short_commit(revision),
         "description": description(revision),
         "error": failure_text(revision),

@@ -13,6 +13,7 @@ from cli.app import current_app
 from cli.backups.rehearsal import warn_if_rehearsal
 from cli.completers import complete
 from cli.lazy import GoCommand
+from cli.output.status import deploy_warnings
 from cli.output.wrap import paragraph
 from cli.project import Meaning, full_name, given_project, name_argument
 from cli.summaries import fetch_snapshot
@@ -20,6 +21,8 @@ from pyswarm.api.history import MAX_FAILURES
 from pyswarm.backups.volume_state import with_settings
 from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.explanations import Answer, Snapshot
+from pyswarm.diagnosis.stacks import list_deploy_warnings
+from pyswarm.diagnosis.stacks import names as stack_names
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Node, Reason, Service, Task, TaskState, Volume
@@ -62,6 +65,9 @@ def why(names: tuple[str, ...]) -> int:
         answers = answers if names else explanations.everything(cluster)
         for answer in answers:
             await _show(client, answer)
+        for name in names or stack_names(cluster):
+            for line in deploy_warnings(name, list_deploy_warnings(name, cluster)):
+                click.echo(line)
         for name in names:
             await _show_notes(client, name, cluster)
             await _show_failures(client, name, cluster, answers)

@@ -82,6 +82,7 @@ def cluster_screen(overview: Overview, now: float) -> str:
         _job_table({service.name: service for service in (*members, *overview.services)}, now),
         [] if stack_rows or service_rows else [empty],
         *(_problem(problem, ()) for problem in dict.fromkeys(problems)),
+        *(deploy_warnings(stack.name, stack.warnings) for stack in overview.stacks),
         *(waiting_branches(stack) for stack in overview.stacks),
     )
 
@@ -112,6 +113,7 @@ def stack_screen(stack: StackSummary, now: float, logs: Mapping[str, Sequence[st
         _job_table({service.short_name: service for service in stack.services}, now),
         _table(("VOLUME", "NODE", "BACKED UP", "COPIED"), volumes),
         *(_problem(problem, logs.get(problem.log_of, ())) for problem in stack.problems),
+        deploy_warnings(stack.name, stack.warnings),
         preview_table(stack.previews, now),
         *preview_problems(stack.previews),
         waiting_branches(stack),
@@ -138,6 +140,10 @@ def preview_table(previews: Sequence[StackSummary], now: float) -> Iterator[str]
 
 def preview_problems(previews: Sequence[StackSummary]) -> list[Iterator[str]]:
     return [_problem(problem, ()) for stack in previews for problem in _root_problems(stack)[:1]]
+
+
+def deploy_warnings(stack: str, warnings: Iterable[str]) -> list[str]:
+    return [paragraph(f"{stack}: {text}", rest="  ") for text in warnings]
 
 
 def waiting_branches(stack: StackSummary) -> Iterator[str]:
@@ -215,6 +221,7 @@ def _revision(stack: StackSummary, now: float) -> Iterator[str]:
         yield paragraph(
             f"Revision {revision.number}{outcome}, {when}{author}: {revision.description}{commit}", rest="  "
         )
+        yield from (paragraph(text, "  ", "    ") for text in revision.image_changes)
 
 
 def _root_problems(stack: StackSummary) -> Sequence[Problem]:

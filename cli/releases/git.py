@@ -21,6 +21,7 @@ from cli.lazy import LazyGroup
 from cli.output.activity import activity
 from cli.output.deploy import deploy_display
 from cli.output.outcome import show_outcome
+from cli.output.status import deploy_warnings
 from cli.output.table import Layout, formatted, is_fitted, row
 from cli.project import stack_argument
 from cli.releases.project import show_target
@@ -35,14 +36,15 @@ from pyswarm.api import (
     RunningBuild,
 )
 from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis.repositories import CommitStatus, commit_status, state_of
+from pyswarm.diagnosis.repositories import CommitStatus, commit_status, list_warnings, state_of
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Invalid, NotFound, PyswarmError
-from pyswarm.objects import GitSettings, GitSource, Reason
+from pyswarm.objects import GitSettings, GitSource, Reason, StackRevision
 from pyswarm.remote import releases
 from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
 from pyswarm.remote.volume_warnings import anonymous_volume_warnings, reporting_left_data
+from pyswarm.rules.revisions import describe_image_changes
 from pyswarm.status.notes import select_new
 from pyswarm.validation.git import check_settings
 from pyswarm.validation.stacks import check_name
@@ -54,7 +56,7 @@ if TYPE_CHECKING:
 
 LAYOUT = Layout(
     columns=("Stack", "Repository", "Ref", "State", "Live", "Commit", "Outcome", "Revision", "Error"),
-    others=("Path", "Poll", "Author"),
+    others=("Path", "Poll", "Author", "Warnings", "Images"),
     quiet="Stack",
 )
 
@@ -277,15 +279,30 @@ def git() -> None:
 async def list_sources(client: Client, format: str, no_trunc: bool, quiet: bool) -> None:
     """List the stacks that are deployed from git, with their live and newest commits."""
     full = no_trunc or format in ("json", "yaml")
-    rows = [
-        _row(source, commit_status(source, await client.revisions(source.id)), full, is_fitted(format))
-        for source in await client.git_sources()
-    ]
+    rows: list[Row] = []
+    footer: list[str] = []
+    for source in await client.git_sources():
+        history = await client.revisions(source.id)
+        images = _describe_images(source, history)
+        rows.append(_row(source, commit_status(source, history), images, full, is_fitted(format)))
+        footer += (*deploy_warnings(source.id, list_warnings(source)), *images)
     click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
+    if footer and format in ("", "table") and not quiet:
+        warn("\n".join(footer))
     await warn_if_rehearsal(client)
 
 
-def _row(source: GitSource, status: CommitStatus, full: bool, whole_error: bool) -> Row:
+def _describe_images(source: GitSource, history: Sequence[StackRevision]) -> Sequence[str]:
+    """Describe the images that the newest commit changed. One that changed nothing shares an earlier revision."""
+    for revision in history:
+        if revision.number == source.revision and revision.commit == source.commit:
+            return describe_image_changes(revision)
+    return ()
+
+
+def _row(
+    source: GitSource, status: CommitStatus, images: Sequence[str], full: bool, whole_error: bool
+) -> Row:
     error, digits = source.trouble or status.error, None if full else 7
     one_line = " ".join(error.split())
     return row(
@@ -295,6 +312,8 @@ def _row(source: GitSource, status: CommitStatus, full: bool, whole_error: bool)
         Path=source.settings.path,
         Poll=f"{source.settings.poll:g}s",
         Author=source.author,
+        Warnings="; ".join(source.warnings),
+        Images="; ".join(images),
         State=f"{state_of(source)} {source.preparing[:7]}".strip(),
         Live=status.live[:digits] + (" (failed)" if status.live_failed else ""),
         Commit=status.newest[:digits],

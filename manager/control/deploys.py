@@ -26,7 +26,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.git import sources as git_sources
 from manager.notifications import protection
 from manager.planner import Transaction
-from manager.releases import deploys, order
+from manager.releases import deploys, order, unattended
 from manager.releases.supervisor import RevisionSupervisor
 from pyswarm.api import (
     AbandonDeployRequest,
@@ -70,6 +70,9 @@ class DeployService:
             stage = partial(self.stage_deploy, request=request, peer=peer)
             response = self.permissions.authorized(peer, stage, request.accepted_risks)(tx)
             order.note_pinned_services(tx, as_written)
+            response = replace(response, image_warnings=tuple(warnings))
+            if request.release.git_attempt and not request.dry_run:
+                unattended.record_commit(tx, request, response)
             if response.kept_protection:
                 protection.report(tx, request.stack, "a domain stays private", response.kept_protection)
             return response
@@ -88,7 +91,6 @@ class DeployService:
         response = replace(
             response,
             warnings=(*response.warnings, *existing),
-            image_warnings=tuple(warnings),
             keeps_revisions=True,
             revision=self.controller.state.revision,
         )

@@ -138,14 +138,15 @@ class GitService:
             author=access.name,
             author_id=access.user_id,
             inputs=self.factory.seal(to_bytes(inputs)),
-            webhook_key=self._new_key(),
+            # A repository that is renamed or moved keeps its webhooks, so a new URL keeps the key.
+            webhook_key=previous.webhook_key if previous else self._new_key(),
             requested=True,
             authors=authors.credited(recorded, access, request.stack, given),
         )
         if previous is None or previous.settings.url != request.settings.url:
             return source
         return replace(
-            source, webhook_key=previous.webhook_key, host_keys=previous.host_keys, broken=previous.broken
+            source, host_keys=previous.host_keys, broken=previous.broken, warnings=previous.warnings
         )
 
     def _new_key(self) -> bytes:

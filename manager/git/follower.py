@@ -28,7 +28,7 @@ from manager.git.remote import GitFailed, Remote
 from manager.notifications import outbox
 from manager.notifications.deploys import broken_commit
 from manager.planner import Transaction
-from manager.releases import deploys, logs
+from manager.releases import deploys, logs, unattended
 from manager.state import Changed, View
 from pyswarm.api import GitInputs, GitJob, GitJobResult, PlanGitRequest, PlanReport
 from pyswarm.backups.rehearsal import is_rehearsal
@@ -342,13 +342,18 @@ class GitFollower:
             result = await self._run_job(source, pending, directory / "files")
         if result.outcome == "interrupted":
             raise GitFailed(f"the deployment of commit {commit[:7]} was interrupted: {result.error}")
-        await self._change(source, self._recorder(source.attempt, pending, result))
+        if result.outcome == "deployed":
+            await self._change(
+                source, partial(unattended.with_late_warnings, result.warnings, source.warnings)
+            )
+        else:
+            await self._change(source, self._recorder(source.attempt, pending, result))
 
     def _recorder(
         self, attempt: str, pending: Preparation, result: GitJobResult
     ) -> Callable[[GitSource, Transaction], GitSource]:
-        output = logs.pack_build(self._factory, pending.log.text) if result.outcome == "broken" else b""
-        return partial(_with_result, attempt, pending.subject, result, author=pending.author, output=output)
+        output = logs.pack_build(self._factory, pending.log.text)
+        return partial(_with_failure, attempt, pending.subject, result, author=pending.author, output=output)
 
     async def _run_job(
         self, source: GitSource, pending: Preparation, checkout: Path, plan: PlanGitRequest | None = None
@@ -443,7 +448,7 @@ def _with_error(error: str, source: GitSource, tx: Transaction) -> GitSource:
     )
 
 
-def _with_result(
+def _with_failure(
     attempt: str,
     subject: str,
     result: GitJobResult,
@@ -453,13 +458,7 @@ def _with_result(
     author: str = "",
     output: bytes = b"",
 ) -> GitSource:
-    """Return the stack's `GitSource` record, updated with the result of deploying a commit.
-
-    After a success, the deploy's warnings are recorded. After a failure, the error is recorded and a notification is
-    posted.
-    """
-    if result.outcome == "deployed":
-        return replace(source, warnings=sources.stored_warnings(result.warnings))
+    """Return the stack's `GitSource` record, updated with the error of a broken commit, and post a notification."""
     if source.attempt != attempt:
         return source
     failure = _shorten(result.error)
@@ -483,7 +482,6 @@ def _with_result(
         commit=entry.commit,
         revision=0,
         failure=failure,
-        warnings=(),
         trouble="",
         broken=(*earlier, entry)[-MAX_BROKEN:],
     )

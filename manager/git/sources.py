@@ -3,7 +3,6 @@ which permissions its commits are deployed, and how deploys and rollbacks update
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 
 from manager.auth import counts
@@ -21,7 +20,6 @@ from pyswarm.rules.revisions import in_progress
 from pyswarm.transport.rpc import Peer
 
 MAX_NOTES, MAX_NOTE_LENGTH = 100, 500
-MAX_WARNINGS, MAX_WARNING_LENGTH = 20, 500
 
 
 def following(source: GitSource) -> bool:
@@ -121,17 +119,11 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
             commit=source.preparing,
             revision=number,
             failure="",
-            warnings=stored_warnings(request.release.git_warnings),
             notes=notes,
             trouble="",
         )
     )
     return response
-
-
-def stored_warnings(warnings: Sequence[str]) -> tuple[str, ...]:
-    """Return a deploy's warnings within the limits of a `GitSource` record."""
-    return tuple(text[:MAX_WARNING_LENGTH] for text in warnings[:MAX_WARNINGS])
 
 
 def _deploy(

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
+from manager.changes.data_warnings import anonymous_volume_notes
 from manager.notifications.quoting import body_of
 from manager.state import View
 from pyswarm.diagnosis.failed_releases import advice_for, failure_text, output_origin, rollback_hint
@@ -11,7 +12,15 @@ from pyswarm.docker import human
 from pyswarm.objects import GitSource, Notice, Service, StackRevision
 from pyswarm.rules.exposure import list_guards
 from pyswarm.rules.jobs import has_replicas
-from pyswarm.rules.revisions import author_of, description, in_progress, short_commit
+from pyswarm.rules.revisions import (
+    author_of,
+    describe_image_changes,
+    description,
+    in_progress,
+    is_unattended,
+    short_commit,
+)
+from pyswarm.stack_kinds import REPORTS_PROBLEMS
 
 LOG_LINES = 5
 
@@ -21,7 +30,7 @@ def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, Notice
 
     A failed deploy is not yielded until its automatic rollback has finished, so that one notification can report both.
     """
-    ended = (each for each in view.all(StackRevision) if each.state in ("succeeded", "failed"))
+    ended = filter(_has_news, view.all(StackRevision))
     due = (
         each
         for each in ended
@@ -31,12 +40,45 @@ def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, Notice
         history = view.revisions(revision.stack)
         rollback = next((each for each in history if each.number == revision.rolled_back_by), None)
         if rollback is None or not in_progress(rollback):
-            yield (
-                revision,
-                _succeeded(view, revision)
-                if revision.state == "succeeded"
-                else _failed(view, revision, rollback),
-            )
+            yield revision, _write_notice(view, revision, rollback)
+
+
+def _has_news(revision: StackRevision) -> bool:
+    if revision.state == "superseded":
+        return bool(revision.new_warnings)
+    return revision.state in ("succeeded", "failed")
+
+
+def _write_notice(view: View, revision: StackRevision, rollback: StackRevision | None) -> Notice:
+    if revision.state == "succeeded":
+        return _succeeded(view, revision)
+    is_failure_sent = revision.state == "failed" and REPORTS_PROBLEMS.holds(view.stack(revision.stack).kind)
+    if revision.new_warnings and not is_failure_sent:  # the next deploy will not repeat them
+        return warnings_notice(view, revision.stack, f"revision {revision.number}", revision.new_warnings)
+    return _failed(view, revision, rollback)
+
+
+def warnings_notice(view: View, stack: str, subject: str, warnings: Sequence[str]) -> Notice:
+    """Return the notification for the warnings of a commit or revision that has no outcome to report."""
+    return Notice(
+        topic="deploy",
+        stack=view.stack(stack).owner,
+        level="warning",
+        title=f"{stack}: {subject} has new warnings",
+        body=body_of(*_label_warnings(warnings)),
+    )
+
+
+def _label_warnings(warnings: Sequence[str]) -> list[str]:
+    return [f"Warning: {text}" for text in dict.fromkeys(warnings)]
+
+
+def _find_revealed_warnings(view: View, revision: StackRevision) -> list[str]:
+    """Return the warnings that a terminal shows after the rollout: only running tasks reveal an image's volumes."""
+    if not is_unattended(revision):
+        return []
+    created = list(filter(None, map(view.service_named, revision.created)))
+    return [note.text for note in anonymous_volume_notes(view, created)]
 
 
 def _summary(revision: StackRevision) -> str:
@@ -67,6 +109,8 @@ def _succeeded(view: View, revision: StackRevision) -> Notice:
             {route.url for spec in specs for route in spec.domains}, key=lambda url: (len(url), url)
         )
     lines += [_summary(revision), f"{changed}, and took {took}.", *_idle_notes(view, revision)]
+    lines += _label_warnings([*revision.new_warnings, *_find_revealed_warnings(view, revision)])
+    lines += describe_image_changes(revision)
     return Notice(topic="deploy", stack=revision.stack, level="success", title=title, body=body_of(*lines))
 
 
@@ -78,6 +122,8 @@ def _failed(view: View, revision: StackRevision, rollback: StackRevision | None)
         *_list_private_domains(view, revision),
         advice_for(revision),
         log_excerpt(revision.output, f"Last log lines of {output_origin(revision)}:"),
+        *_label_warnings(revision.new_warnings),
+        *describe_image_changes(revision),
     )
     return Notice(
         topic="deploy-failure",

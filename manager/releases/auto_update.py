@@ -17,7 +17,7 @@ from manager.changes.factory import ObjectFactory
 from manager.controller import Controller
 from manager.image_lookup import Images
 from manager.planner import Transaction
-from manager.releases import deploys, order, retries
+from manager.releases import deploys, order, retries, unattended
 from manager.releases.content import services_of
 from manager.releases.digests import choose_digests, image_of, read_candidate, tag_of
 from manager.releases.rejected_images import SKIPPED, find_fallbacks, tracked_services, watch_of
@@ -219,7 +219,7 @@ class ImageUpdater:
                 services=tuple(specs),
                 release=Release(trigger="image", message=message, atomic=True),
             )
-            deploys.deploy(tx, self.factory, request, Access())
+            unattended.record_image_update(tx, deploys.deploy(tx, self.factory, request, Access()))
         return {
             seen.id: SKIPPED.format(image_of(spec))
             for seen, spec in moved

@@ -95,7 +95,7 @@ def deploy(
     else:
         revision = updated(revision, RevisionProgress.of(revision).applied(tx.now))
         revision = history.record(tx, factory, revision, before, staged.content)
-    if release.trigger != "image":  # nobody reads an image update's warnings
+    if release.trigger != "image":  # an image update finds only the notes of its own services
         lasting_notes.remember(tx, stack, staged.response.notes, release.notes)
     response = replace(staged.response, stack_revision=history.summary(revision))
     return _with_warnings(response, warnings(revision))
@@ -117,9 +117,10 @@ def _stage_against_files(
         content = replace(
             content, declared=declared.without_kept_changes(content, request.services, services)
         )
-    notes = outside_changes.warnings(in_files, before.running, content.services)
-    response = _with_warnings(staged.response, (*notes, *(notice.text for notice in kept)))
-    return replace(staged, content=content, response=replace(response, kept_protection=kept))
+    undone = tuple(outside_changes.warnings(in_files, before.running, content.services))
+    response = _with_warnings(staged.response, (*undone, *(notice.text for notice in kept)))
+    response = replace(response, kept_protection=kept, undone_changes=undone)
+    return replace(staged, content=content, response=response)
 
 
 def _protect_commit(

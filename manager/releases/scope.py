@@ -10,9 +10,9 @@ from dataclasses import dataclass, replace
 
 from manager.releases.content import comparable_spec
 from manager.releases.views import RevisionScope, RevisionViews, updated, views
-from pyswarm.objects import InheritedChanges, Rescaling, StackRevision
+from pyswarm.objects import ImageChange, InheritedChanges, Rescaling, StackRevision
 from pyswarm.rules.change_sentences import summarize_service
-from pyswarm.rules.revisions import SHOWN_HEADLINES, good_services
+from pyswarm.rules.revisions import SHOWN_HEADLINES, good_services, is_unattended
 from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import member_key
 
@@ -106,7 +106,18 @@ def scoped(revision: StackRevision, baseline: Baseline, after: Specs) -> StackRe
     still_good = good_services(previous) & same_versions(baseline.recorded, after)
     revision = updated(revision, scope, new.outcome.with_worked(still_good))
     revision = replace(revision, headlines=list_headlines(revision.stack, before, after))
+    if is_unattended(revision):
+        revision = replace(revision, image_changes=_list_image_changes(before, after))
     return replace(revision, timeout=new.request.timeout or (previous.timeout if guard else 0.0))
+
+
+def _list_image_changes(before: Specs, after: Specs) -> tuple[ImageChange, ...]:
+    changes: list[ImageChange] = []
+    for name in sorted(before.keys() & after.keys()):
+        old, new = before[name].task.container.image, after[name].task.container.image
+        if old != new:
+            changes.append(ImageChange(service=name, old=old, new=new))
+    return tuple(changes)
 
 
 def _is_another_attempt(new: RevisionViews, previous: RevisionViews) -> bool:

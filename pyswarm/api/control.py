@@ -330,6 +330,8 @@ class DeployResponse(Message):
     """The risks that have no field of their own. `warnings` has the texts too."""
     plain_warnings: tuple[str, ...] | None = None
     """The `warnings` that are neither risks nor `image_warnings`. Managers before 0.8.0 send None."""
+    undone_changes: tuple[str, ...] = ()
+    """The `warnings` about changes outside the files that this deploy undoes."""
 
     @property
     def risks(self) -> tuple[Reason, ...]:

@@ -24,6 +24,16 @@ def state_of(source: GitSource) -> State:
     return "paused" if source.paused else "retrying" if source.trouble else "following"
 
 
+def list_warnings(source: GitSource) -> list[str]:
+    """Return what a user should know about a repository that works: its pause, and its last deploy's warnings."""
+    warnings = [f"last deploy from git: {text}" for text in source.warnings]
+    if source.paused and source.settings.follow:
+        warnings.insert(
+            0, f"deploys from git are paused: `pyswarm stack git resume {source.id}` resumes them"
+        )
+    return warnings
+
+
 @dataclass(frozen=True, slots=True)
 class CommitStatus:
     """The commit that a stack runs, and what became of the repository's newest commit."""

@@ -12,7 +12,7 @@ from typing import Literal
 
 from pyswarm.api import Domain
 from pyswarm.backups.volume_state import copied_at
-from pyswarm.diagnosis import addresses, explanations, health
+from pyswarm.diagnosis import addresses, explanations, health, repositories
 from pyswarm.diagnosis.addresses import Address, Entrance
 from pyswarm.diagnosis.convergence.causes import Cause, obstacles, root_cause
 from pyswarm.diagnosis.convergence.progress import Progress
@@ -129,6 +129,7 @@ class RevisionSummary:
     description: str
     author: str
     commit: str
+    image_changes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -166,6 +167,8 @@ class StackSummary:
     waiting_branches: tuple[str, ...] = ()
     """The branches that should have a preview. `preview_obstacle` says why they have none."""
     preview_obstacle: str = ""
+    warnings: tuple[str, ...] = ()
+    """See `list_deploy_warnings`. They do not count towards its `level`."""
 
 
 def worst(levels: Iterable[Level]) -> Level:
@@ -245,8 +248,7 @@ def _summarize(name: str, cluster: Snapshot, entrance: Entrance) -> StackSummary
         if stack_of(service) == name and workload_of(service.spec) is not ONE_OFF
     ]
     services = [summarize_service(service, cluster, entrance) for service in members]
-    own_revisions = (revision for revision in cluster.revisions if revision.stack == name)
-    revision = max(own_revisions, key=lambda revision: revision.number, default=None)
+    revision = _find_newest_revision(name, cluster)
     volumes = _volumes(name, members, cluster)
     problems = [service.problem for service in services if service.problem]
     release_problem = None if problems or revision is None else _release_problem(revision)
@@ -273,7 +275,22 @@ def _summarize(name: str, cluster: Snapshot, entrance: Entrance) -> StackSummary
         ),
         services=tuple(services),
         volumes=tuple(_volume_summary(volume, cluster) for volume in volumes),
+        warnings=tuple(list_deploy_warnings(name, cluster)),
     )
+
+
+def list_deploy_warnings(stack: str, cluster: Snapshot) -> Iterator[str]:
+    """Yield the warnings about a stack's automatic deploys, which no terminal has shown."""
+    for source in cluster.repositories:
+        if source.id == stack and (source.settings.follow or source.preview_of):
+            yield from repositories.list_warnings(source)
+    if revision := _find_newest_revision(stack, cluster):
+        yield from (f"last image update: {text}" for text in revision.update_warnings)
+
+
+def _find_newest_revision(stack: str, cluster: Snapshot) -> StackRevision | None:
+    own = (revision for revision in cluster.revisions if revision.stack == stack)
+    return max(own, key=lambda revision: revision.number, default=None)
 
 
 def _stack_state(
@@ -502,6 +519,7 @@ def _revision_summary(revision: StackRevision) -> RevisionSummary:
         description=revisions.description(revision),
         author=revisions.author_of(revision),
         commit=revisions.short_commit(revision),
+        image_changes=revisions.describe_image_changes(revision),
     )
 
 

@@ -86,6 +86,13 @@ class Rescaling(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ImageChange(Message):
+    service: str = ""
+    old: str = ""
+    new: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StackRevision(Message):
     """One deploy or rollback of a stack. All revisions with the same `stack` form that stack's history. See
     `manager.releases`."""
@@ -179,6 +186,12 @@ class StackRevision(Message):
     """Its first changes, such as `Set GREETING`. Empty in a stack's first revision, and before 0.7.0."""
     missed_attempts: int = 0
     """If an outage kept this commit or image update from running: how many attempts in a row have ended that way."""
+    image_changes: tuple[ImageChange, ...] = ()
+    """For a deploy from git or an image update: the images that it replaces."""
+    update_warnings: tuple[str, ...] = ()
+    """For an image update: its warnings. Those of a commit are in `GitSource`, since it may create no revision."""
+    new_warnings: tuple[str, ...] = ()
+    """The warnings to send with the revision's outcome. See `manager.releases.unattended`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -270,7 +283,7 @@ class GitSource(Message):
     failure: str = ""
     """Why `commit` could not be deployed."""
     warnings: tuple[str, ...] = ()
-    """The warnings about the files of `commit`."""
+    """The warnings of the last deploy. A commit that cannot be deployed leaves them as they are."""
     trouble: str = ""
     """Why the last check of the repository failed, such as a network error. The next check tries again. Errors in a
     commit's own files go into `failure` instead."""

@@ -24,6 +24,11 @@ def in_progress(revision: StackRevision) -> bool:
     return revision.state in ("pre_deploy", "deploying")
 
 
+def is_unattended(revision: StackRevision) -> bool:
+    """Return whether the managers deployed the revision, from git or as an image update."""
+    return revision.trigger in ("git", "image")
+
+
 def current(history: Sequence[StackRevision]) -> StackRevision | None:
     """Return the newest revision whose specs were applied to the services. A revision whose `pre_deploy` command failed
     was never applied."""
@@ -141,6 +146,18 @@ def description(revision: StackRevision) -> str:
     if revision.trigger == "service":
         return "Changed " + ", ".join(member_key(revision.stack, name) for name in revision.changed)
     return revision.message or _TRIGGERS.get(revision.trigger, "Deploy")
+
+
+def describe_image_changes(revision: StackRevision) -> tuple[str, ...]:
+    return tuple(
+        f"Image of {change.service}: {_short_image(change.old)} -> {_short_image(change.new)}"
+        for change in revision.image_changes
+    )
+
+
+def _short_image(reference: str) -> str:
+    name, separator, digest = reference.partition("@sha256:")
+    return name + separator + digest[:12]
 
 
 def short_commit(revision: StackRevision) -> str:

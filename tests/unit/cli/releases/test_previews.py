@@ -163,7 +163,7 @@ def test_removal_and_expiry_leave_no_object(manager, project):
     assert {tuple(arguments["volumes"]) for arguments in forgotten} == {("shop--a_data",), ("shop--b_data",)}
 
 
-def test_only_a_previews_successes_are_notified_with_their_links(manager, project):
+def test_only_a_previews_links_and_warnings_are_notified(manager, project):
     manager("notification", "add", "--stack", "shop", "team", "json://localhost:9/")
     write_shop(project)
     deploy_preview(manager, "a")
@@ -173,6 +173,12 @@ def test_only_a_previews_successes_are_notified_with_their_links(manager, projec
     (notice,) = manager.objects(lambda view: next(view.all(Channel)).outbox)
     assert notice.title == "shop: preview a is live"
     assert notice.body.startswith("https://a-shop.try.test\nhttps://a-shop-api.try.test\n")
+
+    (failed,) = manager.objects(lambda view: view.revisions("shop--b"))
+    manager._call(lambda tx: tx.put(replace(failed, reported=False, new_warnings=("KEY is not set",))))
+    manager._call(_report_deploys)
+    _, notice = manager.objects(lambda view: next(view.all(Channel)).outbox)
+    assert (notice.title, notice.body) == ("shop--b: revision 1 has new warnings", "Warning: KEY is not set")
 
 
 def test_an_exported_preview_is_deployed_as_that_preview(manager, project, monkeypatch):

@@ -8,6 +8,7 @@ import pytest
 
 from manager.auth.rbac import Access
 from manager.control.pinning import ImagePinning
+from manager.notifications.deploys import unreported
 from manager.releases import auto_update, deploys, retries
 from manager.releases.auto_update import ImageUpdater
 from manager.releases.rejected_images import find_fallbacks
@@ -105,6 +106,18 @@ def test_a_release_whose_migration_ran_is_not_retried(swarm, project, monkeypatc
     check(swarm)
     unreachable.clear()
     assert check(swarm)[0] == pinned(1)
+
+
+def test_an_update_tells_its_images_and_its_new_warnings(swarm, project):
+    write(project, {"mail": service(1, image=f"mail@sha256:{'a' * 64}", **stack_releases.CRASH)})
+    swarm("stack", "deploy", "shop", code=1)
+    for version in (2, 3):
+        push(swarm, version)
+        check(swarm)
+    *_, first, second = swarm.objects(lambda view: [notice.body for _, notice in unreported(view, 0)])
+    assert "Warning: service shop_mail was already unhealthy" in first
+    assert "Image of shop_web: app:latest@sha256:" in second and "Warning" not in second
+    assert "last image update: service shop_mail" in swarm("status", "shop").stdout
 
 
 def test_a_tag_is_checked_once_in_its_period(swarm):

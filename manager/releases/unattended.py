@@ -1,0 +1,81 @@
+"""Records the warnings of deploys from git and of image updates, which no terminal shows. Does no I/O.
+
+All warnings of the last such deploy are stored, for `status`. Those that the deploy before it lacked are also sent."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+
+from manager.notifications import outbox
+from manager.notifications.deploys import warnings_notice
+from manager.planner import Transaction
+from manager.releases import history
+from pyswarm.api import DeployRequest, DeployResponse
+from pyswarm.objects import GitSource
+from pyswarm.rules.revisions import in_progress
+from pyswarm.status.note_codes import NoteCode
+
+MAX_WARNINGS, MAX_WARNING_LENGTH = 50, 500
+
+
+def record_commit(tx: Transaction, request: DeployRequest, response: DeployResponse) -> None:
+    """Record the warnings of a deploy from git. Call it after the authorization: users may not write channels."""
+    source = tx.view.stack(request.stack).repository
+    assert source is not None
+    warnings = _bound((*_list_warnings(response), *request.release.git_warnings))
+    tx.put(replace(source, warnings=warnings))
+    sent_separately = (reason.text for reason in response.kept_protection)
+    known = {*source.warnings, *sent_separately} - _find_effects(response)
+    _send(tx, source, [text for text in warnings if text not in known])
+
+
+def with_late_warnings(
+    reported: Sequence[str], previous: Collection[str], source: GitSource, tx: Transaction
+) -> GitSource:
+    """Return the record with the warnings that a git job found after submitting its commit, and send the new ones.
+
+    `reported` has all the job's warnings, and `previous` those of the deploy before it."""
+    warnings = _bound((*source.warnings, *reported))
+    known = {*source.warnings, *previous}
+    _send(tx, source, [text for text in warnings if text not in known])
+    return replace(source, warnings=warnings)
+
+
+def record_image_update(tx: Transaction, response: DeployResponse) -> None:
+    assert response.stack_revision is not None
+    stack, number = response.stack_revision.stack, response.stack_revision.number
+    updates = [old for old in tx.view.revisions(stack) if old.trigger == "image" and old.number < number]
+    known = set(updates[-1].update_warnings if updates else ()) - _find_effects(response)
+    warnings = _bound(_list_warnings(response))
+    new = tuple(text for text in warnings if text not in known)
+    tx.put(replace(history.find(tx.view, stack, number), update_warnings=warnings, new_warnings=new))
+
+
+def _send(tx: Transaction, source: GitSource, warnings: Sequence[str]) -> None:
+    if not warnings:
+        return
+    for revision in tx.view.revisions(source.id):
+        if revision.number == source.revision and in_progress(revision):
+            tx.put(replace(revision, new_warnings=_bound((*revision.new_warnings, *warnings))))
+            return
+    # The commit changed nothing or its rollout has ended, so no later message could carry the warnings.
+    outbox.post(tx, warnings_notice(tx.view, source.id, f"commit {source.commit[:7]}", warnings))
+
+
+def _list_warnings(response: DeployResponse) -> list[str]:
+    """Return the leader's warnings. Risks come first, because a long message is cut."""
+    reasons = (*response.all_risks, *response.image_warnings)
+    return [*(reason.text for reason in reasons), *response.warnings]
+
+
+def _find_effects(response: DeployResponse) -> set[str]:
+    """Return the warnings about what this deploy does. They are new even if the previous deploy did the same."""
+    emptied = (note for note in response.notes if note.code == NoteCode.ANONYMOUS_VOLUME_EMPTIED)
+    texts = (reason.text for reason in (*response.risks, *emptied))
+    return set(_bound((*texts, *response.undone_changes)))
+
+
+def _bound(warnings: Iterable[str]) -> tuple[str, ...]:
+    distinct = dict.fromkeys(text[:MAX_WARNING_LENGTH] for text in warnings)
+    return tuple(distinct)[:MAX_WARNINGS]
