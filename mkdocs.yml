@@ -101,6 +101,7 @@ nav:
           - reference/risks.md
           - reference/volumes.md
           - reference/backups.md
+          - reference/alarms.md
           - reference/builds.md
           - reference/nodes.md
           - reference/notifications.md
@@ -159,3 +160,4 @@ nav:
           - adr/0210-previews.md
           - adr/0220-risks.md
           - adr/0230-drains.md
+          - adr/0240-alarms.md

@@ -6,7 +6,6 @@ opened or resolved only after a delay. The timers for these delays are kept in m
 from __future__ import annotations
 
 import asyncio
-import hashlib
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -14,13 +13,13 @@ from functools import partial
 
 from manager.controller import Controller
 from manager.data_path.paths import tunnel_paths
-from manager.notifications import deploys, outbox, problems
+from manager.notifications import deploys, incidents, outbox, problems
+from manager.notifications.alarms.alarm import Alarm
 from manager.planner import Transaction
 from manager.state import Changed, View
 from pyswarm.api import StateBackup
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
-from pyswarm.docker import human
 from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Channel, Incident, Notice, PathReport, ProxyReport, StackRevision
 
@@ -45,10 +44,8 @@ class Watcher:
     path_reports: Mapping[str, PathReport] = field(default_factory=dict[str, PathReport])
     state_backup: Callable[[], StateBackup | None] = lambda: None
     _changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
-    _seen: dict[str, tuple[float, problems.Problem]] = field(
-        init=False, default_factory=dict[str, tuple[float, problems.Problem]]
-    )
-    """By incident id: when the problem was first seen, and its latest state."""
+    _seen: dict[str, float] = field(init=False, default_factory=dict[str, float])
+    """By incident id: when the problem was first seen."""
     _gone: dict[str, float] = field(init=False, default_factory=dict[str, float])
     """By incident id: when the problem disappeared."""
 
@@ -82,39 +79,41 @@ class Watcher:
         except Exception:  # a bug here must not stop the leader
             log.exception("checking the cluster for events that need a notification failed unexpectedly")
 
+    def _find_alarms(self, view: View) -> tuple[dict[str, Alarm], list[Incident]]:
+        paths = [*tunnel_paths(view, self.path_reports)]
+        alarms = problems.find(view, self.reports, self.clock.now(), paths, self.state_backup())
+        return incidents.match(view, alarms.values()), list(view.all(Incident))
+
     async def _report_problems(self) -> None:
-        found, incidents = await self.controller.read(
-            lambda view: (
-                problems.find(
-                    view,
-                    self.reports,
-                    self.clock.now(),
-                    [*tunnel_paths(view, self.path_reports)],
-                    self.state_backup(),
-                ),
-                [each.id for each in view.all(Incident)],
-            )
-        )
-        now, present = self.clock.monotonic(), {_id(key): problem for key, problem in found.items()}
+        alarms, stored = await self.controller.read(self._find_alarms)
+        now = self.clock.monotonic()
         self._seen = {
-            id: (self._seen[id][0] if id in self._seen else now, problem)
-            for id, problem in present.items()
-            if problem.notice is not None or id in self._seen
+            id: self._seen.get(id, now) for id, alarm in alarms.items() if alarm.notice or id in self._seen
         }
-        self._gone = {id: self._gone.get(id, now) for id in incidents if id not in present}
-        for id, (since, problem) in self._seen.items():
-            if problem.notice is not None and now - since >= OPEN_AFTER:
-                for notice in (problem.notice, *problem.other_stacks):
-                    await self._report(id, notice, problem.log_task_id, now - since)
+        self._gone = {
+            incident.id: self._gone.get(incident.id, now) for incident in stored if incident.id not in alarms
+        }
+        for incident in stored:
+            if (alarm := alarms.get(incident.id)) and alarm.subject_id and not incident.subject_id:
+                await self.controller.submit(partial(incidents.record_subject, incident.id, alarm))
+        for id, since in self._seen.items():
+            await self._report(id, alarms[id], now - since)
         for id, since in self._gone.items():
             if now - since >= RESOLVE_AFTER:
-                await self.controller.submit(partial(_resolve, id, now - since))
+                await self.controller.submit(partial(incidents.close, id, now - since))
 
-    async def _report(self, id: str, notice: Notice, log_task_id: str, duration: float) -> None:
-        if await self.controller.read(partial(_not_notified, id, notice)):
-            excerpt = deploys.log_excerpt(await self.last_lines(log_task_id)) if log_task_id else ""
-            notice = replace(notice, body=f"{notice.body}\n{excerpt}".strip())
-            await self.controller.submit(partial(_open, id, notice, duration))
+    async def _report(self, id: str, alarm: Alarm, duration: float) -> None:
+        if alarm.notice is None:
+            return
+        if alarm.failed_deploy and await self.controller.read(partial(incidents.told_by_deploy, id, alarm)):
+            await self.controller.submit(partial(incidents.take_over_from_deploy, id, alarm))
+        if duration < OPEN_AFTER + alarm.extra_grace:
+            return
+        for notice in (alarm.notice, *alarm.other_stacks):
+            if await self.controller.read(partial(incidents.not_notified, id, notice)):
+                output = await self.last_lines(alarm.log_task_id) if alarm.log_task_id else ""
+                message = replace(notice, body=f"{notice.body}\n{deploys.log_excerpt(output)}".strip())
+                await self.controller.submit(partial(incidents.report, id, alarm, message, duration))
 
 
 def report_manager_return(tx: Transaction, node_id: str) -> None:
@@ -129,10 +128,6 @@ def report_manager_return(tx: Transaction, node_id: str) -> None:
         outbox.post(tx, Notice(topic="node", level="warning", title=title, body=body))
 
 
-def _id(key: str) -> str:
-    return hashlib.sha256(key.encode()).hexdigest()[:25]
-
-
 def _first_added(view: View) -> float:
     return min((channel.added_at for channel in view.all(Channel)), default=float("inf"))
 
@@ -143,35 +138,3 @@ def _report_deploys(tx: Transaction) -> None:
             tx, notice, (each for each in tx.view.all(Channel) if each.added_at <= revision.finished_at)
         )
         tx.put(replace(revision, reported=True))
-
-
-def _not_notified(id: str, notice: Notice, view: View) -> list[Channel]:
-    """Return the channels whose filters match an incident and that have not been notified of it yet."""
-    notified = incident.channels if (incident := view.get(Incident, id)) is not None else ()
-    return [each for each in view.all(Channel) if each.id not in notified and outbox.wants(each, notice)]
-
-
-def _open(id: str, notice: Notice, duration: float, tx: Transaction) -> None:
-    notice = replace(notice, incident=id)
-    incident = tx.view.get(Incident, id) or Incident(
-        id=id, notice=replace(notice, body="", at=tx.now - duration)
-    )
-    channels = _not_notified(id, notice, tx.view)
-    outbox.post(tx, notice, channels)
-    tx.put(replace(incident, channels=(*incident.channels, *(each.id for each in channels))))
-
-
-def _resolve(id: str, gone_for: float, tx: Transaction) -> None:
-    if (incident := tx.view.get(Incident, id)) is None:
-        return
-    opened = incident.notice
-    duration = human.duration(max(0.0, tx.now - gone_for - opened.at)).lower()
-    notice = replace(
-        opened,
-        level="success",
-        title=f"Resolved: {opened.title}",
-        body=f"The problem ended after {duration}.",
-    )
-    if not opened.final:
-        outbox.queue(tx, notice, (each for each in tx.view.all(Channel) if each.id in incident.channels))
-    tx.delete(incident)

@@ -26,6 +26,7 @@ from pyswarm.diagnosis.convergence.causes import obstacles, root_cause
 from pyswarm.diagnosis.convergence.progress import Progress, Verb
 from pyswarm.diagnosis.failed_releases import advice_for, failure_text, rollback_command
 from pyswarm.diagnosis.health import Health
+from pyswarm.diagnosis.lapses import Lapse, find_lapse
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.diagnosis.reboots import describe_reboot
 from pyswarm.diagnosis.schedule_summary import summarize_schedule
@@ -100,6 +101,8 @@ class Answer:
     """Whether a service that is `well` runs only since its latest of several crashes."""
     explained: tuple[Reason, ...] = ()
     """The reasons that a service's diagnosis states, and that further output need not repeat."""
+    lapse: Lapse | None = None
+    """How a service that is `well` fails to do its work nevertheless."""
 
     @property
     def summary(self) -> str:
@@ -217,7 +220,7 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: S
         skipped = (*notes_on_sockets(nodes, [found]), *notes_on_platforms(nodes, [found.spec]))
         recent = [task for task in failed if cluster.now - task.status.timestamp < RECENT]
         details = (*notes, *map(_sentence, skipped), *_recent_failures(recent, cluster), *failovers)
-        return Answer(
+        answer = Answer(
             about=name,
             well=True,
             said=(_healthy(found, progress, cluster), *details),
@@ -225,6 +228,7 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: S
             health=state,
             explained=(*notices, *map(end_reason, recent[:1])),
         )
+        return _with_lapse(answer, find_lapse(found, tasks, progress, cluster.now))
     causes = dict(_shortfall_causes(found, progress, state))
     shortfall = (_shortfall(found, progress, state, cluster), *causes)
     explained = [cause for cause in causes.values() if cause is not None]
@@ -245,6 +249,13 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: S
         health=state,
         explained=(*explained, *notices),
     )
+
+
+def _with_lapse(answer: Answer, lapse: Lapse | None) -> Answer:
+    if lapse is None:
+        return answer
+    said, todo = (_sentence(lapse.cause), *answer.said[1:]), (lapse.remedy,) if lapse.remedy else ()
+    return replace(answer, lapse=lapse, said=said, todo=todo, log_of=lapse.log_of)
 
 
 def _find_notices(
@@ -291,13 +302,13 @@ def _suggest_remedies(
     held_back = (obstacle for task in tasks for obstacle in obstacles(task, cluster.now))
     image_lost = failed is not None and _lacks_built_image(failed, service)
     yield _REBUILD if image_lost else advice(*reasons, name=name) or advice(*held_back, name=name)
-    if unmet := _find_reason(state, Code.DEPENDENCY_UNMET):
+    if unmet := state.find(Code.DEPENDENCY_UNMET):
         yield f"Check {unmet.argument('service')} first: `pyswarm why {unmet.argument('service')}`."
-    if _find_reason(state, Code.WAITING_FOR_CLUSTER_RESTORE):
+    if state.find(Code.WAITING_FOR_CLUSTER_RESTORE):
         return  # the cluster's restore brings the data back
     yield from restores
     # A rollback brings back neither a volume's node nor an image.
-    if can_roll_back(service) and not image_lost and not _find_reason(state, Code.WAITING_FOR_VOLUME_NODE):
+    if can_roll_back(service) and not image_lost and not state.find(Code.WAITING_FOR_VOLUME_NODE):
         yield f"To return to the previous version, run `{rollback_command(service)}`."
 
 
@@ -309,10 +320,6 @@ def _is_held_back(task: Task, now: float) -> bool:
     if waiting is not None and now - waiting.since >= startup.USUAL_START:
         return True
     return any(obstacles(task, now))
-
-
-def _find_reason(state: Health, code: Code) -> Reason | None:
-    return next(filter(None, (reason.find(code) for reason in state.reasons)), None)
 
 
 def _notice(notice: Reason) -> str:
@@ -564,7 +571,7 @@ def repository(found: GitSource) -> Answer:
 
 
 def waits_for_others(answer: Answer) -> bool:
-    return _find_reason(answer.health, Code.WAITING_FOR_DEPENDENCIES) is not None
+    return answer.health.find(Code.WAITING_FOR_DEPENDENCIES) is not None
 
 
 def everything(cluster: Snapshot) -> list[Answer]:
@@ -595,7 +602,11 @@ def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
     Those of unhealthy objects come first, then those of healthy objects with a notice for the user. If there are
     neither, `all_healthy` takes their place.
     """
-    notices = [each for each in answers if each.well and (each.restarting or each.health.notice is not None)]
+    notices = [
+        each
+        for each in answers
+        if each.well and (each.restarting or each.lapse or each.health.notice is not None)
+    ]
     return [*(each for each in answers if not each.well), *notices] or [all_healthy]
 
 

@@ -51,6 +51,10 @@ class Health:
     def healthy(self) -> bool:
         return self.level == "healthy"
 
+    def find(self, code: Code) -> Reason | None:
+        """Return the first of the reasons or their causes that has this code."""
+        return next(filter(None, (why.find(code) for why in self.reasons)), None)
+
 
 def progress_of(service: Service, tasks: Iterable[Task], now: float, known: Known) -> Progress:
     """Return the service's progress towards its current spec, for judging its health.

@@ -15,7 +15,7 @@ from pyswarm.backups.volume_state import copied_at
 from pyswarm.diagnosis import addresses, explanations, health, repositories
 from pyswarm.diagnosis.addresses import Address, Entrance
 from pyswarm.diagnosis.convergence.causes import Cause, obstacles, root_cause
-from pyswarm.diagnosis.convergence.progress import Progress
+from pyswarm.diagnosis.convergence.progress import Progress, start_is_overdue
 from pyswarm.diagnosis.explanations import Answer, Snapshot
 from pyswarm.diagnosis.failed_releases import advice_for, failure_text
 from pyswarm.diagnosis.health import Level
@@ -85,6 +85,21 @@ class Problem:
     """The id of the task whose last log lines have the details; "" for none."""
     indirect: bool = False
     """Whether the service only waits for another service."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServiceVerdict:
+    """How a service is doing, with the evidence. `status` shows it as a `ServiceSummary`, and notifications send it."""
+
+    service: Service
+    tasks: Sequence[Task]
+    progress: Progress
+    answer: Answer
+    level: Level
+    state: State
+    running: int
+    desired: int
+    problem: Problem | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -328,37 +343,63 @@ def _stack_state(
 # ---------------------------------------------------------------------------------------------- services
 
 
+def judge_service(service: Service, tasks: Sequence[Task], cluster: Snapshot) -> ServiceVerdict:
+    """Return the verdict on a service, given its own tasks."""
+    spec = service.spec
+    progress = health.progress_of(service, tasks, cluster.now, cluster.known)
+    answer = explanations.with_cut_off_tasks(
+        explanations.judged(service, tasks, progress, cluster), tasks, cluster
+    )
+    idle = is_job(service) or spec.stopped or service.pending_delete
+    desired = 0 if idle else max(0, progress.desired - count_tasks(service, tasks).completed)
+    up = min(desired, len({task.slot or task.node_id for task in _serving(tasks, cluster)}))
+    level, state = _service_state(service, progress, answer, up, desired)
+    problem = _service_problem(answer, level, tasks) if level in ("warning", "unhealthy") else None
+    if problem is None and desired and (problem := _crash_loop(spec.name, tasks, cluster.now)):
+        level, state = problem.level, State.RESTARTING
+    if problem is None and desired:
+        problem = _obstacle(spec.name, tasks, cluster.now) or _overdue_start(service, tasks, cluster.now)
+        if problem:
+            level, state = problem.level, State.NOT_READY
+    return ServiceVerdict(
+        service=service,
+        tasks=tasks,
+        progress=progress,
+        answer=answer,
+        level=level,
+        state=state,
+        running=up,
+        desired=desired,
+        problem=problem,
+    )
+
+
+def _serving(tasks: Sequence[Task], cluster: Snapshot) -> list[Task]:
+    return [
+        task
+        for task in tasks
+        if running(task) and wanted(task) and not lost(cluster.known.node(task.node_id))
+    ]
+
+
 def summarize_service(
     service: Service, cluster: Snapshot, entrance: Entrance = _NO_ENTRANCE
 ) -> ServiceSummary:
     spec, nodes = service.spec, cluster.known.nodes
     tasks = [task for task in cluster.tasks if task.service_id == service.id]
-    progress = health.progress_of(service, tasks, cluster.now, cluster.known)
-    answer = explanations.with_cut_off_tasks(
-        explanations.judged(service, tasks, progress, cluster), tasks, cluster
-    )
-    serving = [task for task in tasks if running(task) and wanted(task) and not lost(nodes.get(task.node_id))]
-    idle = is_job(service) or spec.stopped or service.pending_delete
-    desired = 0 if idle else max(0, progress.desired - count_tasks(service, tasks).completed)
-    up = min(desired, len({task.slot or task.node_id for task in serving}))
-    level, state = _service_state(service, progress, answer, up, desired)
-    problem = _service_problem(answer, level, tasks) if level in ("warning", "unhealthy") else None
-    if problem is None and desired and (problem := _crash_loop(spec.name, tasks, cluster.now)):
-        level, state = problem.level, State.RESTARTING
-    if problem is None and desired and (problem := _obstacle(spec.name, tasks, cluster.now)):
-        level, state = problem.level, State.NOT_READY
+    verdict, serving = judge_service(service, tasks, cluster), _serving(tasks, cluster)
     return ServiceSummary(
         id=service.id,
         name=spec.name,
         short_name=member_key(stack_of(spec), spec.name),
-        level=level,
-        state=state,
-        running=up,
-        desired=desired,
+        level=verdict.level,
+        state=verdict.state,
+        running=verdict.running,
+        desired=verdict.desired,
         image=human.image(spec.task.container.image),
         nodes=tuple(sorted({cluster.host(task.node_id) for task in serving}, key=human.natural)),
         addresses=() if service.pending_delete else addresses.of_service(service, tasks, nodes, entrance),
-        problem=problem,
+        problem=verdict.problem,
         schedule=summarize_schedule(service, cluster.now),
     )
 
@@ -383,6 +424,8 @@ def _service_state(
         return level, State.UPDATING if updating(service) or progress.outdated else State.STARTING
     if not answer.well:
         return "unhealthy", State.CUT_OFF
+    if answer.lapse is not None:
+        return "warning", State.RESTARTING if answer.lapse.kind == "crashes" else State.DOWN
     if notice is not None:
         if notice.code == Code.UPDATE_ROLLED_BACK:
             return "warning", State.ROLLED_BACK
@@ -404,7 +447,7 @@ def _service_problem(answer: Answer, level: Level, tasks: Sequence[Task]) -> Pro
     state, remedy = answer.health, next(iter(answer.todo), "")
     if not state.healthy:
         cause = _service_cause(state.reasons, tasks) or answer.said[0]
-    elif not answer.well or state.notice is None:
+    elif not answer.well or answer.lapse or state.notice is None:
         cause = answer.said[0]
     elif state.notice.code == Code.UPDATE_ROLLED_BACK:
         cause = f"its update was rolled back: {cause_text(state.notice)}"
@@ -444,6 +487,21 @@ def _obstacle(name: str, tasks: Sequence[Task], now: float) -> Problem | None:
                 level="warning",
                 cause=": ".join(filter(None, (cause.symptom, cause.detail))),
                 remedy=cause.remedy,
+                log_of=task.id if task.status.container_id else "",
+            )
+    return None
+
+
+def _overdue_start(service: Service, tasks: Sequence[Task], now: float) -> Problem | None:
+    """Return a problem for a task that does not get ready, although it reports no error."""
+    name = service.spec.name
+    for task in tasks:
+        if start_is_overdue(service, task, now) and not task.waiting_for:
+            return Problem(
+                about=name,
+                level="warning",
+                cause=f"a task is still {task.status.state.name.lower()} after the progress deadline",
+                remedy=f"Follow its progress with `pyswarm service ps {name}`.",
                 log_of=task.id if task.status.container_id else "",
             )
     return None

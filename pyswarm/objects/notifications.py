@@ -69,3 +69,5 @@ class Incident(Message):
     """The notification about the problem, without its body. Its `at` field is the time at which the problem began."""
     channels: tuple[str, ...] = ()
     """The notification channels that were notified of the problem."""
+    subject_id: str = ""
+    """The id of the service, node or volume that has the problem, if it is about one."""

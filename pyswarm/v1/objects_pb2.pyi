@@ -2605,16 +2605,18 @@ class Channel(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., added_at: _Optional[float] = ..., url: _Optional[bytes] = ..., service: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., stacks: _Optional[_Iterable[str]] = ..., outbox: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ..., delivered_at: _Optional[float] = ..., error: _Optional[str] = ..., dropped: _Optional[int] = ..., heartbeat: _Optional[float] = ..., attempted_at: _Optional[float] = ..., refusal: _Optional[str] = ...) -> None: ...
 
 class Incident(_message.Message):
-    __slots__ = ("id", "meta", "notice", "channels")
+    __slots__ = ("id", "meta", "notice", "channels", "subject_id")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     NOTICE_FIELD_NUMBER: _ClassVar[int]
     CHANNELS_FIELD_NUMBER: _ClassVar[int]
+    SUBJECT_ID_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     notice: Notice
     channels: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., notice: _Optional[_Union[Notice, _Mapping]] = ..., channels: _Optional[_Iterable[str]] = ...) -> None: ...
+    subject_id: str
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., notice: _Optional[_Union[Notice, _Mapping]] = ..., channels: _Optional[_Iterable[str]] = ..., subject_id: _Optional[str] = ...) -> None: ...
 
 class JoinTokens(_message.Message):
     __slots__ = ("worker", "manager")

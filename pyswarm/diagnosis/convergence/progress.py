@@ -166,6 +166,14 @@ def progress_deadline(service: Service) -> float:
     return DEADLINE if configured is None else configured
 
 
+def start_is_overdue(service: Service, task: Task, now: float) -> bool:
+    """Return whether a task that is meant to run has been at one step of its start for the progress deadline."""
+    if not live(task) or running(task) or awaits_data(task):
+        return False
+    since = task.status.started_at or task.status.timestamp
+    return since > 0 and 0 < progress_deadline(service) < now - since
+
+
 def assess(
     service: Service,
     tasks: Iterable[Task],

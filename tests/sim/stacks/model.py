@@ -24,6 +24,12 @@ def require(rule: str, condition: object, problem: str) -> None:
         raise Violated(f"{rule}: {problem}")
 
 
+def _server_in(title: str) -> str | None:
+    """Return the service that a message is about, if it is one that clients use."""
+    match = re.match(rf"Service ({STACK}_(?:web|db|store)) ", title)
+    return match[1] if match else None
+
+
 @dataclass(frozen=True, slots=True)
 class Promise:
     command: str
@@ -39,17 +45,51 @@ class Model:
         self._open_problems: dict[str, str] = {}
         self._failed_deploys = ""
         self._idle_since: dict[str, float] = {}
+        self._has_failed_deploy = False
+        self._working: set[str] = set()
+        self._changed_at: dict[str, float] = {}
+        """When each service last began or ceased to answer its clients."""
+
+    def observe_clients(self) -> None:
+        working = {
+            c.service for c in self._outside.containers if c.serves and not c.version.startswith("crash")
+        }
+        self._changed_at.update(dict.fromkeys(working ^ self._working, self._now()))
+        self._working = working
+
+    def _is_steady(self, service: str) -> bool:
+        return self._now() - self._changed_at.get(service, 0.0) > NOTICE_DELAY
 
     def notified(self, topic: str, title: str, body: str) -> None:
-        if title.startswith("Resolved: "):
-            opened = self._open_problems.pop(title.removeprefix("Resolved: "), None)
-            require("notified once", opened is not None, f"{title!r} ends a problem that was never sent")
+        outcome, _, problem = title.partition(": ")
+        if outcome in ("Resolved", "Closed"):
+            self._problem_ended(problem, is_resolved=outcome == "Resolved")
         elif topic == "deploy-failure":
             self._failed_deploys += f"{title} {body}"
+            self._has_failed_deploy = True
             self._open_problems[title] = ""
         elif topic != "deploy":
             require("notified once", title not in self._open_problems, f"{title!r} is sent again")
+            if server := _server_in(title):
+                self._check_alarm(server, title)
             self._open_problems[title] = body
+
+    def _check_alarm(self, server: str, title: str) -> None:
+        self._open_problems.pop(f"Service {server} is degraded", None)  # an outage replaces this warning
+        earlier = [sent for sent in self._open_problems if _server_in(sent) == server]
+        require("notified once", not earlier, f"{title!r} is sent while {earlier} is open")
+        if title.endswith(("is down", "has no running task")):
+            works = server in self._working and self._is_steady(server)
+            require("false alarm", not works, f"{title!r} is sent, but it answers")
+
+    def _problem_ended(self, title: str, is_resolved: bool) -> None:
+        was_sent = self._open_problems.pop(title, None) is not None
+        follows_deploy = self._has_failed_deploy and title.startswith("Service ")
+        require("notified once", was_sent or follows_deploy, f"{title!r} ends, but was never sent")
+        if server := _server_in(title):
+            self._open_problems.pop(f"Service {server} is degraded", None)
+            is_down = server not in self._working and self._is_steady(server)
+            require("resolved", not (is_resolved and is_down), f"{title!r} is resolved, but nothing answers")
 
     def check_promises(self, subjects: Iterable[str]) -> None:
         for subject in subjects:

@@ -157,6 +157,7 @@ class Team:
         )
 
     def read_notifications(self, *_: object) -> None:
+        self.model.observe_clients()
         channel: Channel | None = self.cluster.server.get("channel", "chat")
         for notice in channel.outbox if channel else ():
             self.previews.notified(notice)

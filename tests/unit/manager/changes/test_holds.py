@@ -7,6 +7,7 @@ import pytest
 from manager.changes import desired, holds
 from manager.changes.retry import retry_failed
 from manager.notifications import problems
+from manager.notifications.alarms.services import LONG_HOLD
 from manager.orchestrator.reaper import TaskReaper
 from manager.orchestrator.services import ServiceOrchestrator
 from manager.planner import Transaction
@@ -82,11 +83,12 @@ def test_only_a_long_hold_causes_a_notification():
         return [problem.notice for problem in found if problem.notice]
 
     assert not notices_after(600)
-    (notice,) = notices_after(problems.LONG_HOLD + 1)
+    stack.advance(LONG_HOLD + 1)
+    (notice,) = notices_after(0)
     assert notice.title == "Service db has a stopped replica"
     assert "stopped by ada" in notice.body and f"docker start {stack.first.name}" in notice.body
     stack.request(holds.release_all)
-    assert not notices_after(problems.LONG_HOLD + 1)
+    assert not notices_after(0)
 
 
 def test_a_hold_cancels_a_pending_restart():

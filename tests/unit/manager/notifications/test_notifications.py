@@ -14,9 +14,9 @@ import pytest
 
 from manager.auth import contexts
 from manager.notifications import delivery, heartbeat, outbox, watcher
-from manager.notifications.problems import CRASH_LOOP_THRESHOLD
 from pyswarm.api import Empty
 from pyswarm.clock import SystemClock
+from pyswarm.diagnosis.lapses import CRASH_LOOP_THRESHOLD
 from pyswarm.errors import Unavailable
 from pyswarm.objects import (
     Certificate,
@@ -224,7 +224,10 @@ def test_a_crash_loop_is_reported_with_its_log_unless_a_failed_deploy_already_wa
     assert told(swarm) == ["shop: revision 1 failed", "Service api keeps crashing"]
     assert "out of cheese" in channel(swarm).outbox[1].body
     swarm("service", "rm", "api")
-    assert told(swarm)[2:] == ["Resolved: Service api keeps crashing"]
+    assert told(swarm)[2:] == ["Closed: Service api keeps crashing"]
+    write(project, {"web": service(2)})
+    swarm("stack", "deploy", "shop")
+    assert told(swarm)[3:] == ["shop: revision 2 is live", "Resolved: Service shop_web keeps crashing"]
 
 
 def test_a_dead_channel_keeps_its_messages_and_does_not_block_others(swarm):
@@ -322,6 +325,7 @@ def test_crashes_over_a_minute_apart(swarm):
         swarm.note(task, status=replace(ran, state=TaskState.FAILED, exit_code=1))
     assert running_task().backoff == 1
     assert told(swarm) == ["Service api keeps crashing"]
+    assert "keeps crashing" in swarm("status").stdout
 
 
 def test_only_a_lone_manager_reports_its_return(swarm):

@@ -41,8 +41,10 @@ class Job:
             self.runs = iteration_of(self.service)
             own = {k: p.notice for k, p in problems.find(view, {}, now).items() if self.service.id in k}
             self.notified += [notice.title for key, notice in own.items() if notice and key not in self.open]
+            was_open = bool(self.open)
             self.open = {key for key, notice in own.items() if notice or key in self.open}
-            assert bool(self.open) == bool(self.summary.problem), f"{command}: {self.why}"
+            is_unproven = was_open and self.summary.level == "converging"
+            assert bool(self.open) == bool(self.summary.problem or is_unproven), f"{command}: {self.why}"
         return self
 
 

@@ -1,0 +1,68 @@
+"""The alarms for data that a service has left behind, which `why` tells about a volume even if it is healthy."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from manager.notifications.alarms.alarm import Alarm
+from manager.state import View
+from pyswarm.diagnosis import domains, explanations
+from pyswarm.diagnosis.explanations import Snapshot
+from pyswarm.objects import (
+    Notice,
+)
+from pyswarm.risks import left_data
+from pyswarm.stack_names import read_stack_label, stack_of
+from pyswarm.volume_owners import display_name
+
+
+def data_alarms(view: View, cluster: Snapshot) -> Iterator[Alarm]:
+    yield from _empty_starts(cluster)
+    yield from _failovers(view, cluster)
+    yield from _left_data(cluster)
+
+
+def _empty_starts(cluster: Snapshot) -> Iterator[Alarm]:
+    for volume in cluster.volumes:
+        if notices := left_data.notices(volume, cluster.known.nodes):
+            labels = volume.spec.labels
+            title = (
+                f"Volume {display_name(volume)} started on {cluster.host(volume.node_id)} without its data"
+            )
+            if volume.owner and not volume.other_data:
+                title = f"Replica {volume.owner.service}.{volume.owner.replica} started with an empty volume"
+            notice = Notice(
+                topic="service",
+                level="warning",
+                stack=read_stack_label(labels),
+                title=title,
+                body="\n".join(reason.text for reason in notices),
+            )
+            yield Alarm(f"volume/{volume.id}/left/{volume.node_id}", notice)
+
+
+def _failovers(view: View, cluster: Snapshot) -> Iterator[Alarm]:
+    for volume in cluster.volumes:
+        if volume.started_from and volume.failed_over_from:
+            newest = view.revisions(stack_of(volume))[-1:]
+            notice = Notice(
+                topic="service",
+                level="warning",
+                stack=stack_of(volume),
+                title=f"Volume {display_name(volume)} failed over to its copy from {domains.utc(volume.started_from)}",
+                body=explanations.lost_writes(volume, replace(cluster, revisions=newest)),
+                final=True,
+            )
+            yield Alarm(f"volume/{volume.id}/failover/{volume.node_id}", notice)
+
+
+def _left_data(cluster: Snapshot) -> Iterator[Alarm]:
+    for volume in cluster.volumes:
+        for use in volume.uses:
+            if use.left is not None:
+                title = f"The data of {use.service} at {use.path} was left in volume {display_name(volume)}"
+                notice = Notice(
+                    topic="service", level="warning", stack=use.stack, title=title, body=use.left.text
+                )
+                yield Alarm(f"volume/{volume.id}/left/{use.service}{use.path}", notice)

@@ -1,0 +1,99 @@
+"""The alarms of nodes, and of the paths between them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from manager.notifications.alarms.alarm import MINOR_GRACE, Alarm, notice_of
+from manager.notifications.quoting import body_of
+from manager.state import View
+from pyswarm.diagnosis import explanations
+from pyswarm.diagnosis.explanations import Answer, Snapshot
+from pyswarm.diagnosis.peer_paths import PathMap
+from pyswarm.diagnosis.reboots import describe_reboot
+from pyswarm.grouping import group_by
+from pyswarm.objects import (
+    Node,
+    NodeState,
+    Notice,
+    Topic,
+)
+from pyswarm.objects.nodes import CLONE_CHECK
+from pyswarm.status.codes import Code
+
+_CHECKS: Mapping[str, Topic] = {
+    "disk": "disk",
+    "etcd": "disk",
+    "etcd-data": "disk",
+    "state-backup": "backup",
+    "backup-destination": "backup",
+    "certificate": "certificate",
+    CLONE_CHECK: "node",
+    "records": "disk",
+}
+"""The topics of the health checks whose warnings are urgent. Other checks have the topic `node`."""
+
+
+def node_alarms(view: View, cluster: Snapshot) -> Iterator[Alarm]:
+    for node in view.nodes():
+        answer = explanations.node(node, replace(cluster, tasks=view.tasks_of_node(node.id)))
+        if not answer.well or node.is_expected_back:
+            alarms = [*_absence_alarms(node, answer), *_finding_alarms(node)]
+            if not alarms and not cluster.paths.outages_of(node.id):
+                notice = notice_of("node", f"Node {answer.about} needs attention", answer)
+                alarms = [
+                    Alarm(f"node/{node.id}/other", replace(notice, level="warning"), extra_grace=MINOR_GRACE)
+                ]
+            yield from (replace(alarm, subject_id=node.id) for alarm in alarms)
+    yield from _path_alarms(cluster.paths)
+    yield from _failed_reboots(view)
+
+
+def _absence_alarms(node: Node, answer: Answer) -> Iterator[Alarm]:
+    key = f"node/{node.id}"
+    # The state is unknown while the node has not yet connected to a new leader.
+    if node.status.state == NodeState.UNKNOWN or node.is_expected_back:
+        yield from (Alarm(key), Alarm(f"{key}/paths"), Alarm(f"{key}/other"))
+    elif node.status.state != NodeState.READY:
+        yield Alarm(key, notice_of("node", f"Node {answer.about} is down", answer))
+        yield from (Alarm(f"{key}/paths"), Alarm(f"{key}/other"))
+    elif answer.health.find(Code.MANAGER_UNREACHABLE):
+        yield Alarm(key, notice_of("node", f"The manager on {answer.about} is unreachable", answer))
+
+
+def _finding_alarms(node: Node) -> Iterator[Alarm]:
+    for check, findings in group_by(node.description.findings, lambda finding: finding.check).items():
+        is_severe = any(finding.severe for finding in findings)
+        notice = Notice(
+            topic=_CHECKS.get(check, "node"),
+            level="failure" if is_severe else "warning",
+            title=f"Node {node.description.hostname}: {findings[0].text.partition(': ')[0]}",
+            body="\n".join(text for finding in findings for text in (finding.text, finding.remedy) if text),
+        )
+        yield Alarm(
+            f"node/{node.id}/{check}",
+            notice if node.status.state == NodeState.READY else None,
+            extra_grace=0.0 if is_severe or check in _CHECKS else MINOR_GRACE,
+        )
+
+
+def _path_alarms(paths: PathMap) -> Iterator[Alarm]:
+    outages = paths.outages()
+    unreported = {
+        node_id for pair, path in paths.tunnels.items() if path.state == "unknown" for node_id in pair
+    }
+    yield from (Alarm(f"node/{node_id}/paths") for node_id in sorted(unreported - outages.keys()))
+    for node_id, findings in outages.items():
+        lines = (*(finding.text for finding in findings[:10]), *(finding.remedy for finding in findings))
+        title = f"Node {paths.names[node_id]} has no path to {'another node' if len(findings) == 1 else 'other nodes'}"
+        body = "\n".join(filter(None, dict.fromkeys(lines)))
+        yield Alarm(f"node/{node_id}/paths", Notice(topic="node", title=title, body=body))
+
+
+def _failed_reboots(view: View) -> Iterator[Alarm]:
+    for node in view.nodes():
+        if node.reboot and node.reboot.phase == "failed":
+            title = f"The reboots have stopped at node {node.hostname_or_id}"
+            notice = Notice(topic="node", title=title, body=body_of(describe_reboot(node.reboot)), final=True)
+            yield Alarm(f"node/{node.id}/reboot", notice)

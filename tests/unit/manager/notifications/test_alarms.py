@@ -1,0 +1,128 @@
+"""The messages that a channel gets over time, with the real reconcilers and the real grace periods."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from manager.notifications import watcher
+from manager.notifications.incidents import incident_id
+from pyswarm.diagnosis import explanations, stacks
+from pyswarm.objects import Channel, Finding, Incident, Notice, Service, TaskState
+from tests.golden.stage import Stage
+from tests.unit.pyswarm.diagnosis.staged_diagnosis import snapshot
+
+DOWN, NO_TASK = "Service web is down", "Service web has no running task"
+
+
+class Watched(Stage):
+    """A stage that stands in for the watcher's controller. While `hangs` is set, no task gets ready."""
+
+    hangs = False
+
+    def __init__(self, *commands: str) -> None:
+        super().__init__()
+        self._put(Channel(id="ops"))
+        self._watcher = watcher.Watcher(self, StageClock(self), {}, self._last_lines)
+        assert self.after("node n1", *commands) == []
+
+    def after(self, *commands: str, seconds: int = 60) -> list[str]:
+        """Return the titles that are sent within so many seconds after the commands."""
+        for command in commands:
+            self.do(command)
+        for _ in range(0, seconds, 10):
+            self.tick(10)
+            asyncio.run(self._watcher._report_problems())
+        channel = self.view.get(Channel, "ops")
+        self._put(replace(channel, outbox=()))
+        return [notice.title for notice in channel.outbox]
+
+    @property
+    def web(self) -> Service:
+        return self.view.by_name(Service, "web")
+
+    async def read(self, query):
+        return query(self.view)
+
+    async def submit(self, mutation):
+        self._change(mutation)
+
+    async def _last_lines(self, task_id):
+        return ""
+
+    def _next_state(self, task):
+        state = super()._next_state(task)
+        return None if self.hangs and state == TaskState.RUNNING else state
+
+
+class StageClock:
+    def __init__(self, stage: Stage) -> None:
+        self.now = self.monotonic = lambda: stage.now
+
+
+def test_an_outage_gets_one_message_whatever_its_causes_and_is_resolved_only_when_it_ends():
+    stage = Watched("create web image=a")
+    stage.hangs = True
+    assert stage.after("fail web.1") == [DOWN]
+    assert stage.after("availability n1 drain") == stage.after("availability n1 active") == []
+    stage.hangs = False
+    assert stage.after() == [f"Resolved: {DOWN}"]
+
+
+def test_a_slow_start_is_reported_and_shown_only_after_its_deadline():
+    stage = Watched()
+    assert stage.after("create web image=hang", seconds=590) == []
+    assert stage.after() == [DOWN]
+    assert stacks.summarize_service(stage.web, snapshot(stage)).state == "not ready"
+
+
+@pytest.mark.parametrize("command", ["availability n1 drain", "update web image=b", "scale web 0"])
+def test_planned_work_with_a_slow_start_raises_no_alarm(command):
+    stage = Watched("create web image=a", "node n2")
+    stage.hangs = True
+    assert stage.after(command, seconds=300) == []
+    stage.hangs = False
+    assert stage.after() == []
+
+
+@pytest.mark.parametrize("command", ["remove web", "scale web 0"])
+def test_giving_up_on_a_service_does_not_resolve_its_outage(command):
+    stage = Watched("create web image=a")
+    assert stage.after("availability n1 drain") == [NO_TASK]
+    assert stage.after(command) == [f"Closed: {NO_TASK}"]
+
+
+def test_a_warning_does_not_hide_a_later_outage():
+    stage = Watched("create web image=a replicas=2")
+    stage.hangs = True
+    assert stage.after("fail web.1", seconds=660) == ["Service web is degraded"]
+    assert stage.after("fail web.2") == [DOWN]
+
+
+def test_a_server_that_exits_with_0_is_reported_and_shown():
+    stage = Watched("create web image=a restart.condition=on-failure host_port=8080")
+    assert stage.after("complete web.1") == ["Service web has exited"]
+    assert "nothing answers" in stacks.summarize_service(stage.web, snapshot(stage)).problem.cause
+    assert "nothing answers" in explanations.everything(snapshot(stage))[0].said[0]
+
+
+def test_an_unknown_check_of_a_node_is_reported():
+    stage = Watched()
+    node = stage.view.node("n1")
+    findings = (Finding(check="fan", text="the fan stands still"),)
+    stage._put(replace(node, description=replace(node.description, findings=findings)))
+    assert stage.after(seconds=660) == ["Node n1: the fan stands still"]
+
+
+@pytest.mark.parametrize("suffix", ["", "/unplaced", "/held", "/unreachable"])
+@pytest.mark.parametrize(
+    ("command", "end"), [("availability n1 active", "Resolved"), ("remove web", "Closed")]
+)
+def test_an_incident_of_0_7_0_goes_on(suffix, command, end):
+    stage = Watched("create web image=a")
+    notice = Notice(topic="service", title="Old")
+    stage._put(Incident(id=incident_id(f"service/{stage.web.id}{suffix}"), notice=notice, channels=("ops",)))
+    assert stage.after("availability n1 drain") == []
+    assert stage.after(command) == [f"{end}: Old"]
