@@ -28,19 +28,13 @@ ROUTINES = (
     Routine("image-update", in_projects(releases.follow_image, ["blog", "chat"])),
     Routine("git-connect", in_projects(releases.connect_repository)),
     Routine("git-commit", in_projects(releases.commit_new_version), needs=["git-connect"]),
-    Routine(
-        "readme-commit",
-        in_projects(releases.commit_readme, ["blog", "shop"]),
-        needs=["git-connect"],
-        known_fault=KnownFault(
-            "any commit updates the database to its tag's newest image", ["restarts", "requests"]
-        ),
-    ),
+    Routine("readme-commit", in_projects(releases.commit_readme, ["blog", "shop"]), needs=["git-connect"]),
     Routine("git-disconnect", in_projects(releases.disconnect_repository), needs=["git-connect"]),
     Routine("database-update", in_projects(releases.update_database, ["blog", "shop"])),
     Routine("password", in_projects(daily_work.change_password, ["shop"])),
     Routine("staging", in_projects(daily_work.copy_to_staging, ["shop"])),
     Routine("crash", in_projects(data.crash_database)),
+    Routine("wrong-setting", data.misconfigure_database),
     Routine("power-cut", servers.cut_all_power),
     Routine("backup", data.back_up),
     Routine("restore", in_projects(data.restore), needs=["backup"]),

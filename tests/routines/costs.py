@@ -10,7 +10,7 @@ from typing import Literal
 
 from tests.routines.visitors import Visit, longest_outage
 
-Kind = Literal["step", "requests", "writes", "restarts", "warning"]
+Kind = Literal["step", "requests", "writes", "restarts", "warning", "alarm"]
 _WARNING = re.compile(r"^(?:warning|note)\b.*(?:\n +.*)*", re.MULTILINE | re.IGNORECASE)
 
 
@@ -56,6 +56,7 @@ class Cost:
     """For each service that restarted, the most restarts of one replica."""
     warnings: Sequence[str] = ()
     failed_steps: Sequence[str] = ()
+    wrong_alarms: Sequence[str] = ()
 
     @property
     def outage(self) -> float:
@@ -68,6 +69,8 @@ class Cost:
     def faults(self) -> Iterator[Fault]:
         for step in self.failed_steps:
             yield Fault("step", step)
+        for text in self.wrong_alarms:
+            yield Fault("alarm", text)
         for traffic in self.traffic:
             if traffic.errors and not self._may_fail(traffic):
                 yield Fault(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 
+from pyswarm.objects import Task
 from tests.e2e.cluster import until
 from tests.routines import manual
 from tests.routines.lab import DEADLINE
@@ -16,16 +17,37 @@ _ANONYMOUS_VOLUMES = {"blog": ("wordpress", "/var/www/html"), "shop": ("redis", 
 
 def crash_database(project: Project) -> None:
     project.may_restart("db")
-    lab, service = project.lab, f"{project.app.name}_db"
-    state = lab.state()
-    (task,), (server,) = state.running(service), state.servers_of(service)
-    assert task.status.pid > 1
-    lab.machine(server).run("kill", "-9", str(task.status.pid))
+    killed = _kill_database(project)
     until(
-        lambda: [new for new in lab.state().running(service) if new.id != task.id],
-        f"{service} restarts",
+        lambda: [new for new in project.lab.state().running(killed.service_name) if new.id != killed.id],
+        f"{killed.service_name} restarts",
         DEADLINE,
     )
+
+
+def _kill_database(project: Project) -> Task:
+    state, service = project.lab.state(), f"{project.app.name}_db"
+    (task,), (server,) = state.running(service), state.servers_of(service)
+    assert task.status.pid > 1
+    project.lab.machine(server).run("kill", "-9", str(task.status.pid))
+    return task
+
+
+def misconfigure_database(team: Team) -> None:
+    """Postgres restarts on a wrong port, and so never gets healthy again. The team learns of it only by mail."""
+    team.is_accident = True
+    in_projects(_change_port_until_alarm, ["shop"])(team)
+
+
+def _change_port_until_alarm(shop: Project) -> None:
+    shop.may_restart("db", times=2)
+    mailboxes = shop.lab.mailboxes
+    shop.run("pyswarm exec db psql -U postgres -c 'ALTER SYSTEM SET port = 5433'")
+    _kill_database(shop)
+    (alarm,) = until(lambda: mailboxes.read("ops"), "the outage is reported", 3 * DEADLINE)
+    assert "shop_db" in alarm.subject
+    shop.run("pyswarm exec db psql -U postgres -p 5433 -c 'ALTER SYSTEM RESET port'")
+    shop.run("pyswarm service update --force shop_db")
 
 
 def back_up(team: Team) -> None:

@@ -16,7 +16,7 @@ from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import in_network
 from tests.e2e.ssh_site import Site, address_of
 from tests.e2e.systemd_machine import SystemdMachine
-from tests.routines import downloads, registry
+from tests.routines import downloads, mailbox, registry
 from tests.routines.apps import APPS, App
 from tests.routines.laptop import Laptop
 from tests.routines.visitors import Browser
@@ -67,6 +67,7 @@ class Lab:
     site: Site
     laptop: Laptop
     browser: Browser
+    mailboxes: mailbox.Mailboxes
     apps: list[App]
     manager_count: int
     servers: list[str] = field(default_factory=list)
@@ -136,7 +137,7 @@ def open_lab(app_names: Sequence[str], *, servers: int, managers: int) -> Iterat
         stack.enter_context(laptop.serving_git())
         browser = stack.enter_context(closing(Browser()))
         apps = [kind(laptop, browser, site.copy_to_laptop(kind.source, kind.name)) for kind in kinds]
-        lab = Lab(site, laptop, browser, apps, managers)
+        lab = Lab(site, laptop, browser, stack.enter_context(mailbox.serving()), apps, managers)
         try:
             yield lab
         finally:

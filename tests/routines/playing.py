@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from tests.e2e.cluster import until
+from tests.routines import alarms
 from tests.routines.apps import APPS, App
 from tests.routines.costs import Cost, KnownFault, Traffic, problems
 from tests.routines.lab import DEADLINE, Lab, State
@@ -63,7 +64,11 @@ def play(lab: Lab, routine: Routine) -> Result:
         _wait_until_settled(lab)
         after = lab.state()
         costs = {project.app.name: _measure(project, before, after) for project in team.projects}
-        costs[SERVERS] = Cost(team.allowed, warnings=team.warnings, failed_steps=team.failed_steps)
+        writes = {app: cost.traffic[-1].visits for app, cost in costs.items() if cost.traffic}
+        wrong_alarms = list(alarms.faults(lab.mailboxes.take("ops"), writes, is_accident=team.is_accident))
+        costs[SERVERS] = Cost(
+            team.allowed, warnings=team.warnings, failed_steps=team.failed_steps, wrong_alarms=wrong_alarms
+        )
     except Exception:
         error = traceback.format_exc()
         lab.laptop.attempt("pyswarm status; pyswarm why")
@@ -82,6 +87,8 @@ def _wait_until_settled(lab: Lab) -> None:
             except AssertionError as error:
                 error.add_note(f"The last visits: {visitor.visits[-4:]}")
                 raise
+    if lab.managers:
+        until(lambda: not alarms.unresolved(lab.mailboxes.read("ops")), "each alarm is resolved", DEADLINE)
 
 
 def _measure(project: Project, before: State, after: State) -> Cost:

@@ -92,6 +92,7 @@ def commit_readme(project: Project) -> None:
     _move_tag(project, "db")
     project.app.write("README.md", "Push to deploy.\n")
     _push_and_wait(project, "Add a README")
+    _wait_for_mail(project, "newer")
 
 
 def disconnect_repository(project: Project) -> None:
@@ -126,6 +127,14 @@ def _wait_for_revision(project: Project, is_awaited: Callable[[StackRevision], b
         return is_awaited(revision) and revision.state == "succeeded"
 
     until(has_succeeded, f"{project.app.name} deploys by itself", DEADLINE)
+
+
+def _wait_for_mail(project: Project, text: str) -> None:
+    def has_arrived() -> bool:
+        mails = project.lab.mailboxes.read("developers")
+        return any(project.app.name in mail.subject and text in mail.body for mail in mails)
+
+    until(has_arrived, f"a mail about {project.app.name} says {text!r}", DEADLINE)
 
 
 def _check_version(project: Project, version: str) -> None:

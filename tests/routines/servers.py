@@ -29,6 +29,13 @@ def set_up(team: Team) -> None:
         team.run(f"pyswarm node promote {server}")
         lab.managers.append(server)
     lab.point_domains_at(lab.servers)
+    _add_channel(team, "ops", "service", "node", "disk", "backup", "certificate")
+    _add_channel(team, "developers", "deploy", "deploy-failure")
+
+
+def _add_channel(team: Team, name: str, *topics: str) -> None:
+    options = " ".join(f"--on {topic}" for topic in topics)
+    team.run(f"pyswarm notification add {options} {name} '{team.lab.mailboxes.url(name)}'")
 
 
 def _add(team: Team, *servers: str) -> None:
@@ -189,6 +196,7 @@ def move_to_bigger_server(team: Team) -> None:
 
 def uninstall(team: Team) -> None:
     lab = team.lab
+    team.run("pyswarm notification rm ops")
     for server in sorted(lab.servers, key=lambda server: server in lab.managers):
         team.may_warn("empties this node's volume trash")
         team.follow("Uninstall", {"server2": server})

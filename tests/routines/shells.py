@@ -104,6 +104,8 @@ class Team(Shell):
     def __init__(self, lab: Lab) -> None:
         super().__init__(lab)
         self.projects = [Project(lab, app) for app in lab.apps]
+        self.is_accident = False
+        """Whether something breaks in this routine. Otherwise it must raise no alarm."""
 
     def may_restart_services_on(self, *servers: str) -> None:
         state = self.lab.state()
@@ -113,5 +115,6 @@ class Team(Shell):
                     project.may_restart(service)
 
     def may_fail_any_request(self) -> None:
+        self.is_accident = True
         for project in self.projects:
             project.allowed.any_request_fails = True

@@ -5,7 +5,8 @@ import re
 import pytest
 
 from tests.e2e.example_stacks import ROOT
-from tests.routines import manual
+from tests.routines import alarms, manual
+from tests.routines.alarms import Mail
 from tests.routines.catalog import ROUTINES, select
 from tests.routines.costs import Allowance, Cost, KnownFault, Traffic, problems, warnings_in
 from tests.routines.visitors import Visit, longest_outage
@@ -41,6 +42,26 @@ def test_a_known_fault_must_occur_and_excuses_no_other():
     assert "remove its known fault" in passes
     (loses,) = problems({"shop": Cost(Allowance(), lost_writes={"record": 5}, restarts={"db": 1})}, known)
     assert "writes are lost" in loses
+
+
+DOWN, RESOLVED = "Service shop_db is down", "Resolved: Service shop_db is down"
+
+
+@pytest.mark.parametrize(
+    ("mails", "is_accident", "fault"),
+    [
+        ([Mail(60, DOWN), Mail(230, RESOLVED)], True, ""),
+        ([], False, ""),
+        ([Mail(60, DOWN), Mail(230, RESOLVED)], False, f"false alarm: {DOWN}"),
+        ([], True, "nobody was told that shop was down for 201 s"),
+        ([Mail(60, DOWN), Mail(90, DOWN)], True, f"sent 2 times: {DOWN}"),
+        ([Mail(60, DOWN), Mail(100, RESOLVED)], True, "shop was still down after the last Resolved"),
+        ([Mail(230, RESOLVED)], True, f"resolved, but never reported: {DOWN}"),
+    ],
+)
+def test_alarms_must_match_what_visitors_saw(mails, is_accident, fault):
+    writes = [Visit(0, 1, "500"), Visit(190, 191, "500"), Visit(200, 201, None)]
+    assert "".join(alarms.faults(mails, {"shop": writes}, is_accident=is_accident)) == fault
 
 
 def test_an_outage_lasts_from_the_first_unanswered_request_to_the_next_answer():

@@ -26,6 +26,7 @@ from pyswarm.validation.address_pools import checked_pools
         (errors.NoSuchObject("image", "x"), errors.NotFound, errors.NoSuchObject),
         (errors.Locked("x"), errors.Locked, errors.Locked),
         (errors.invalid_field(("a",), "x"), errors.Invalid, errors.Invalid),
+        (errors.UnknownRequest("x"), errors.PyswarmError, errors.UnknownRequest),
         (errors.Untrusted("x"), errors.Unavailable, errors.Outage),
     ],
 )
