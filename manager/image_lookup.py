@@ -22,7 +22,7 @@ from pyswarm.specs import Platform, ServiceSpec, with_container
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport.rpc import Peer
-from pyswarm.validation.constraints import has_platform, node_matches, platform_name
+from pyswarm.validation.constraints import has_platform, node_matches, normal_architecture, platform_name
 
 RESOLVE_TIMEOUT = 30.0
 """The timeout in seconds for pinning one image to its digest."""
@@ -141,6 +141,31 @@ class Images:
         moved = {spec.name: _with_platforms(_with_pin(spec, pin), None, platforms) for spec in outdated}
         await self._controller.read(lambda view: _refuse_unsupported_platforms(moved.values(), view.nodes()))
         return [moved.get(spec.name, spec) for spec in specs]
+
+    async def find_equivalents(self, specs: Sequence[ServiceSpec]) -> dict[str, str]:
+        """Map each new digest in `specs` to the running one, if they differ only for architectures that no node has."""
+        services, nodes = await self._controller.read(
+            lambda view: (_services(view, specs), list(view.nodes()))
+        )
+        architectures = {normal_architecture(node.description.platform.architecture) for node in nodes}
+        moves: set[tuple[str, str, str]] = set()
+        for spec in (spec for spec in specs if spec.name in services):
+            new, auth = _key(spec)
+            old = services[spec.name].spec.task.container.image
+            if old != new and old.startswith(f"{new.partition('@')[0]}@"):
+                moves.add((old, new, auth))
+        equivalents: dict[str, str] = {}
+        for old, new, auth in sorted(moves):
+            members = await self._members_for(architectures, new, auth)
+            if members and members == await self._members_for(architectures, old, auth):
+                equivalents[new] = old
+        return equivalents
+
+    async def _members_for(self, architectures: Collection[str], image: str, auth: str) -> set[str]:
+        """Return the digests that a multi-platform image has for these architectures; none if they are unknown."""
+        answer = await self._resolve(image, auth)
+        members = {} if isinstance(answer, PyswarmError) else answer.get("members", {})
+        return {digest for digest, name in members.items() if normal_architecture(name) in architectures}
 
     async def _refuse_missing(
         self, specs: Sequence[ServiceSpec], failures: Mapping[Key, PyswarmError]

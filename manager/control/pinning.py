@@ -9,7 +9,7 @@ from functools import partial
 from manager.control.permissions import Permissions
 from manager.controller import Controller
 from manager.image_lookup import Images, RegistryDown, marked_as_built
-from manager.releases.digests import Choice, choose_digests, image_of, read_candidate, tag_of
+from manager.releases.digests import choose_digests, image_of, mention_newer_image, read_candidate
 from manager.releases.rejected_images import SKIPPED, find_fallbacks
 from manager.state import View
 from pyswarm.api import DeployRequest
@@ -93,7 +93,12 @@ class ImagePinning:
         self, request: DeployRequest, newest: Sequence[ServiceSpec]
     ) -> tuple[list[ServiceSpec], list[Reason]]:
         """Give a commit's services the images that `choose_digests` picks, and warn of those that it passes over."""
-        choices = await self.controller.read(partial(_choose_for_commit, request, newest))
+        written = {spec.name: image_of(spec) for spec in request.services}
+        fixed = {name for name, image in written.items() if "@" in image or image in request.built_images}
+        by_tag = [spec for spec in newest if spec.name not in fixed]
+        candidates = await self.controller.read(lambda view: [read_candidate(view, spec) for spec in by_tag])
+        fallbacks = await self.controller.read(lambda view: find_fallbacks(view, request.stack, newest))
+        choices = choose_digests(candidates, fallbacks, await self.images.find_equivalents(by_tag))
         specs, warnings = list(newest), list[str]()
         for index, spec in enumerate(newest):
             choice = choices.get(spec.name)
@@ -103,7 +108,8 @@ class ImagePinning:
             if choice.why == "rejected":
                 warnings.append(SKIPPED.format(image_of(spec)))
             elif choice.why == "database" and "@" in image_of(spec):  # without a digest, the lookup failed
-                warnings.append(_mention_newer_image(request, spec))
+                # `stack git deploy` would not help a preview, since all its deploys count as automatic.
+                warnings.append(mention_newer_image(spec, None if request.preview else request.stack))
         return specs, [reason(Code.ERROR, detail=text) for text in dict.fromkeys(warnings)]
 
 
@@ -113,24 +119,3 @@ def _is_automatic(request: DeployRequest, view: View) -> bool:
     if not source or not source.attempt or source.attempt != request.release.git_attempt:
         return False
     return not source.requested or bool(source.preview_of)  # each push requests a preview's deploy
-
-
-def _choose_for_commit(
-    request: DeployRequest, newest: Sequence[ServiceSpec], view: View
-) -> dict[str, Choice]:
-    """Choose the digests, except for the images that the commit builds or pins."""
-    written = {spec.name: image_of(spec) for spec in request.services}
-    fixed = {name for name, image in written.items() if "@" in image or image in request.built_images}
-    candidates = [read_candidate(view, spec) for spec in newest if spec.name not in fixed]
-    return choose_digests(candidates, find_fallbacks(view, request.stack, newest))
-
-
-def _mention_newer_image(request: DeployRequest, spec: ServiceSpec) -> str:
-    if request.preview:  # all its deploys count as automatic
-        command = f"pyswarm service update --image {tag_of(image_of(spec))} {spec.name}"
-    else:
-        command = f"pyswarm stack git deploy {request.stack}"
-    return (
-        f"service {spec.name} holds a database, so it keeps its image: `{command}` updates it to "
-        f"the newer {image_of(spec)}"
-    )

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -180,7 +180,8 @@ class ImageUpdater:
                 moved += [(s, spec) for s, spec in zip(users, specs, strict=True) if spec != s.spec]
         try:
             if moved:
-                errors |= await self.controller.submit(partial(self._update, stack, moved))
+                equivalents = await self.images.find_equivalents([spec for _, spec in moved])
+                errors |= await self.controller.submit(partial(self._update, stack, moved, equivalents))
         except PyswarmError as error:
             errors |= {service.id: str(error) for service, _ in moved}
         for service in services:
@@ -199,7 +200,11 @@ class ImageUpdater:
             await self.controller.submit(partial(_record_error, id, error[:1000]))
 
     def _update(
-        self, stack: str, moved: Sequence[tuple[Service, ServiceSpec]], tx: Transaction
+        self,
+        stack: str,
+        moved: Sequence[tuple[Service, ServiceSpec]],
+        equivalents: Mapping[str, str],
+        tx: Transaction,
     ) -> dict[str, str]:
         """Deploy the new digests. Returns, by service id, why one is skipped."""
         current = {service.id: service.spec for service in services_of(tx.view, stack)}
@@ -210,7 +215,7 @@ class ImageUpdater:
             return {}
         newest = [spec for _, spec in moved]
         candidates = [read_candidate(tx.view, spec) for spec in newest]
-        choices = choose_digests(candidates, find_fallbacks(tx.view, stack, newest))
+        choices = choose_digests(candidates, find_fallbacks(tx.view, stack, newest), equivalents)
         specs = [spec for spec in newest if choices[spec.name].why == "newest"]
         if specs and not _awaits_retry(tx.view, stack, tx.now):
             message = f"Update {', '.join(sorted({tag_of(image_of(spec)) for spec in specs}))}"

@@ -28,13 +28,16 @@ class Candidate:
 @dataclass(frozen=True, slots=True)
 class Choice:
     image: str
-    why: Literal["newest", "database", "with database", "rejected"]
+    why: Literal["newest", "database", "with database", "rejected", "equivalent"]
 
 
-def choose_digests(candidates: Sequence[Candidate], fallbacks: Mapping[str, str]) -> dict[str, Choice]:
+def choose_digests(
+    candidates: Sequence[Candidate], fallbacks: Mapping[str, str], equivalents: Mapping[str, str]
+) -> dict[str, Choice]:
     """Return the image for each of a stack's services, by name.
 
-    `fallbacks` maps each rejected image to the one that the stack runs in its place."""
+    `fallbacks` maps each rejected image to the one that the stack runs in its place. `equivalents` does the same for
+    the images that are new only for other architectures."""
     wanted_tags = {tag_of(service.newest) for service in candidates if service.wants_newest}
     database_images = {
         tag_of(service.newest): service.running
@@ -44,6 +47,8 @@ def choose_digests(candidates: Sequence[Candidate], fallbacks: Mapping[str, str]
 
     def choose(service: Candidate) -> Choice:
         tag = tag_of(service.newest)
+        if service.running and service.running == equivalents.get(service.newest):
+            return Choice(service.running, "equivalent")
         # A new version may convert the files, which no rollback undoes.
         if service.holds_database and service.running and not service.wants_newest:
             return Choice(service.running, "database")
@@ -52,6 +57,8 @@ def choose_digests(candidates: Sequence[Candidate], fallbacks: Mapping[str, str]
             return Choice(database_images[tag], "with database")
         if service.newest in fallbacks:
             return Choice(service.running or fallbacks[service.newest], "rejected")
+        if service.running is None and service.newest in equivalents:
+            return Choice(equivalents[service.newest], "equivalent")
         return Choice(service.newest, "newest")
 
     return {service.name: choose(service) for service in candidates}
@@ -69,6 +76,19 @@ def read_candidate(view: View, spec: ServiceSpec) -> Candidate:
         running=running if running and tag_of(running) == tag_of(newest) else None,
         holds_database=any(task.status.database_paths for task in tasks),
         wants_newest=bool(spec.auto_update) or spec.task.container.pull_policy == "always",
+    )
+
+
+def mention_newer_image(spec: ServiceSpec, git_stack: str | None = None) -> str:
+    """Return the warning for a database that does not get the image in `spec`. The command in it updates the whole
+    `git_stack`, with its backup jobs, or else the one service."""
+    if git_stack:
+        command = f"pyswarm stack git deploy {git_stack}"
+    else:
+        command = f"pyswarm service update --image {tag_of(image_of(spec))} {spec.name}"
+    return (
+        f"service {spec.name} holds a database, so it keeps its image: `{command}` updates it to "
+        f"the newer {image_of(spec)}"
     )
 
 

@@ -238,6 +238,7 @@ async def test_a_rate_limit_and_an_expired_login(
             pin = await images.transfer.lookups.pin(name, auth)
             assert images.store.library.store.find(pin.digest) == images.store.library.store.find(old)
             assert "may be out of date" in pin.warning and reason in pin.warning
+            assert ("--with-registry-auth" in pin.warning) == (auth != LOGIN)
 
 
 async def test_a_mirror_serves_docker_hubs_images(lab: Lab, registry: LocalRegistry, proxy: Proxy) -> None:
@@ -266,6 +267,7 @@ async def test_each_node_gets_its_own_member_of_an_index(
         node(lab, proxy, "own", mirror, fetch=other.transfer.copies.export) as own,
     ):
         assert await own.transfer.lookups.platforms(pinned) == sorted([node_platform(), "linux/s390x"])
+        assert {"s390x", node_architecture()} <= set(own.transfer.lookups.known_members(digest).values())
         await other.transfer.pulls.pull("app:1", platform="linux/s390x")
         assert await other.transfer.lookups.platforms(pinned) == sorted([node_platform(), "linux/s390x"]), (
             "the platforms are read from the local store"

@@ -75,6 +75,7 @@ class RegistryCommands:
             "platforms": platforms,
             "warning": pin.warning,
             "built": build is not None,
+            "members": self._lookups.known_members(pin.digest),
         }
 
     async def _locate(self, request: ask.LocateImages, exchange: Exchange) -> ask.Located:

@@ -17,10 +17,11 @@ from node_agent.images.store.platforms import known_platforms, node_platforms
 from node_agent.images.store.registry import MANIFEST_TYPES, Manifest, Registry
 from node_agent.threads import in_thread
 from pyswarm.api.node_commands import Located
-from pyswarm.errors import PyswarmError
+from pyswarm.errors import PermissionDenied, PyswarmError
 from pyswarm.images.references import HUB_INDEX, Reference, parse
 
 _PLATFORMS_CACHED = 1_000
+_RENEW_LOGIN = "A service keeps its old login until you deploy it with `--with-registry-auth`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,10 +35,16 @@ class Pin:
     """If `digest` is that of this node's image, the Unix time at which it got the name."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Contents:
+    platforms: Sequence[str]
+    members: Mapping[str, str]
+
+
 class Lookups:
     def __init__(self, library: Library) -> None:
         self._library = library
-        self._platforms: dict[str, Sequence[str]] = {}
+        self._contents: dict[str, _Contents] = {}
         """A cache by digest, because Docker Hub counts each download of a manifest against its rate limit."""
 
     async def resolve(self, reference: str, auth: str = "") -> str:
@@ -61,8 +68,10 @@ class Lookups:
                 await asyncio.to_thread(self._library.registry(wanted, decode_header(auth)).digest, wanted)
             )
         except PyswarmError as error:
+            if auth and isinstance(error, PermissionDenied):
+                error = PermissionDenied(f"{error}. {_RENEW_LOGIN}")
             if (local := await in_thread(self.pin_local, reference)) is None:
-                raise
+                raise error from None
             return replace(local, warning=f"image {reference} may be out of date, because {error}")
 
     def pin_local(self, reference: str) -> Pin | None:
@@ -79,15 +88,21 @@ class Lookups:
         `reference` must include the image's digest. The result is empty if the platforms are unknown.
         """
         wanted = parse(reference)
-        if wanted.digest not in self._platforms:
+        if wanted.digest not in self._contents:
             try:
                 manifest, platforms = await self._manifest(wanted, wanted.digest, auth)
             except PyswarmError:
                 return ()
-            if len(self._platforms) >= _PLATFORMS_CACHED:
-                self._platforms.clear()
-            self._platforms[wanted.digest] = node_platforms(platforms, index=bool(members_of(manifest.data)))
-        return self._platforms[wanted.digest]
+            if len(self._contents) >= _PLATFORMS_CACHED:
+                self._contents.clear()
+            listed = members_of(manifest.data).items()
+            members = {digest: str(platform.get("architecture", "")) for digest, platform in listed}
+            self._contents[wanted.digest] = _Contents(node_platforms(platforms, index=bool(members)), members)
+        return self._contents[wanted.digest].platforms
+
+    def known_members(self, digest: str) -> dict[str, str]:
+        """Return the architecture of each image in an index that `platforms` has read, by the image's digest."""
+        return dict(self._contents[digest].members) if digest in self._contents else {}
 
     async def described(self, reference: str, auth: str = "") -> Mapping[str, Any]:
         """Return the Engine API's DistributionInspect for the image that `resolve` finds."""

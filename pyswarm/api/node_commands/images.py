@@ -143,6 +143,8 @@ class Resolved(TypedDict):
     nor `warning`."""
     warning: NotRequired[str]
     built: NotRequired[bool]
+    members: NotRequired[dict[str, str]]
+    """For a multi-platform image: each member's architecture, by its digest. Agents before 0.8.0 do not send it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,7 +13,7 @@ from manager.releases import auto_update, deploys, retries
 from manager.releases.auto_update import ImageUpdater
 from manager.releases.rejected_images import find_fallbacks
 from pyswarm.api import DeployRequest, Release
-from pyswarm.objects import GitSource, ImageWatch
+from pyswarm.objects import GitSource, ImageWatch, NodeState
 from pyswarm.specs import with_container
 from pyswarm.transport.rpc import Peer
 from tests.unit import stack_releases
@@ -94,6 +94,19 @@ def test_a_digest_that_could_not_be_pulled_is_retried_after_a_delay_and_reported
     assert [(revision.missed_attempts, revision.reported) for revision in failed] == [(1, False), (2, True)]
     unreachable.clear()
     assert check(swarm)[0] == pinned(2)
+
+
+def test_a_digest_is_not_blamed_while_the_nodes_are_down(swarm, project):
+    settings = {"auto_update": {"every": "1h"}, "progress_deadline": "1s"}
+    write(project, {"web": service(image="app", **{"x-pyswarm": settings})})
+    swarm("stack", "deploy", "--prune", "--timeout", "60s", "shop")
+    for node in swarm.objects(lambda view: list(view.nodes())):
+        swarm.note(node, status=replace(node.status, state=NodeState.DOWN))
+    push(swarm, 2)
+    with part(swarm, swarm.workers["image updates"]):
+        eventually(lambda: any(revision.state == "failed" for revision in history(swarm)))
+    assert history(swarm)[2].missed_attempts == 1, history(swarm)[2].reason
+    assert swarm.objects(lambda view: find_fallbacks(view, "shop", [])) == {}
 
 
 def test_a_release_whose_migration_ran_is_not_retried(swarm, project, monkeypatch):
@@ -283,6 +296,20 @@ def test_an_image_for_another_architecture_is_not_rolled_out(swarm):
         swarm.note(node, description=replace(node.description, platform=platform))
     push(swarm, 2, platforms=["linux/s390x"])
     assert check(swarm) == [pinned(1)] * 3 and len(history(swarm)) == 1
+
+
+def test_a_rebuild_for_another_architecture_restarts_nothing(swarm, monkeypatch):
+    own = stack_releases.NODES[0].description.platform.architecture
+    members = {pinned(1): {"a": own, "b": "s390x"}, pinned(2): {"a": own, "c": "s390x"}}
+
+    async def resolve(image, auth):
+        pin = image if "@" in image else max(members)
+        return {"pinned": pin, "members": members[pin]}
+
+    monkeypatch.setattr(swarm.parts.images, "_resolve", resolve)
+    assert check(swarm)[0] == pinned(1)
+    members[pinned(3)] = {"d": own, "c": "s390x"}
+    assert check(swarm)[0] == pinned(3)
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.releases.digests import Candidate, choose_digests
+from manager.releases.digests import Candidate, Choice, choose_digests
 
 OLDER, OLD, NEW = (f"app:1@sha256:{digit * 64}" for digit in "012")
 OTHER_TAG = NEW.replace("app:1", "app:2")
@@ -41,4 +41,9 @@ CASES = {
 
 @pytest.mark.parametrize(("services", "fallbacks", "images"), CASES.values(), ids=CASES)
 def test_the_digest_of_each_service(services, fallbacks, images):
-    assert [choice.image for choice in choose_digests(services, fallbacks).values()] == images
+    assert [choice.image for choice in choose_digests(services, fallbacks, {}).values()] == images
+
+
+def test_an_image_that_is_new_only_for_other_architectures_moves_nothing():
+    choices = choose_digests([following(APP), added(JOB), DB], {}, {NEW: OLD})
+    assert set(choices.values()) == {Choice(OLD, "equivalent")}

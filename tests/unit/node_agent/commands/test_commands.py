@@ -54,6 +54,9 @@ class Images:
     async def platforms(self, reference: str, auth: str) -> list[str]:
         return []
 
+    def known_members(self, digest: str) -> dict[str, str]:
+        return {}
+
 
 async def run(
     commands: Commands, verb: str, args: object, pieces: list[bytes] | None = None
