@@ -19,7 +19,7 @@ from manager.image_lookup import Images
 from manager.planner import Transaction
 from manager.releases import deploys, order, retries, unattended
 from manager.releases.content import services_of
-from manager.releases.digests import choose_digests, image_of, read_candidate, tag_of
+from manager.releases.digests import choose_digests, image_of, mention_newer_image, read_candidate, tag_of
 from manager.releases.rejected_images import SKIPPED, find_fallbacks, tracked_services, watch_of
 from manager.state import Changed, View
 from pyswarm.api import DeployRequest, Release
@@ -224,7 +224,9 @@ class ImageUpdater:
                 services=tuple(specs),
                 release=Release(trigger="image", message=message, atomic=True),
             )
-            unattended.record_image_update(tx, deploys.deploy(tx, self.factory, request, Access()))
+            response = deploys.deploy(tx, self.factory, request, Access())
+            mentions = [mention_newer_image(spec) for spec in newest if choices[spec.name].why == "database"]
+            unattended.record_image_update(tx, replace(response, warnings=(*response.warnings, *mentions)))
         return {
             seen.id: SKIPPED.format(image_of(spec))
             for seen, spec in moved

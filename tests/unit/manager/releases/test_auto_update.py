@@ -81,6 +81,10 @@ def test_a_migration_step_moves_with_its_app_but_a_database_or_privileged_servic
     assert check(swarm) == [pinned(2), pinned(2), pinned(1)]
     started = [task.service_name for task in swarm.started if task.spec.container.image == pinned(2)]
     assert started == ["shop_worker", "shop_web"]
+    command = "service update --image app:latest shop_db"
+    assert any(f"`pyswarm {command}`" in text for text in history(swarm)[-1].new_warnings)
+    swarm(*command.split())
+    assert check(swarm) == [pinned(2)] * 3
 
 
 def test_a_digest_that_could_not_be_pulled_is_retried_after_a_delay_and_reported_once(swarm, monkeypatch):
