@@ -161,3 +161,4 @@ nav:
           - adr/0220-risks.md
           - adr/0230-drains.md
           - adr/0240-alarms.md
+          - adr/0250-digests.md
