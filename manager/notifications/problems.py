@@ -22,6 +22,7 @@ from pyswarm.grouping import group_by
 from pyswarm.objects import (
     DnsAddress,
     DnsName,
+    GitSource,
     Node,
     PathReport,
     ProxyReport,
@@ -59,6 +60,8 @@ def is_retired(view: View, subject_id: str) -> bool:
     """Return whether an alarm's subject was removed or stopped, which ends its problem without solving it."""
     if service := view.get(Service, subject_id):
         return is_switched_off(service)
+    if source := view.get(GitSource, subject_id):
+        return bool(source.paused) or not source.settings.follow
     return view.get(Node, subject_id) is None and view.get(Volume, subject_id) is None
 
 

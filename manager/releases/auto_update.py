@@ -178,16 +178,18 @@ class ImageUpdater:
                 errors |= {service.id: str(error) for service in users}
             else:
                 moved += [(s, spec) for s, spec in zip(users, specs, strict=True) if spec != s.spec]
+        skipped: dict[str, str] = {}
         try:
             if moved:
                 equivalents = await self.images.find_equivalents([spec for _, spec in moved])
-                errors |= await self.controller.submit(partial(self._update, stack, moved, equivalents))
+                skipped = await self.controller.submit(partial(self._update, stack, moved, equivalents))
         except PyswarmError as error:
             errors |= {service.id: str(error) for service, _ in moved}
         for service in services:
-            await self._note_result(stack, service.id, errors[service.id])
+            error = skipped.get(service.id, errors[service.id])
+            await self._note_result(stack, service.id, error, skips_newest=service.id in skipped)
 
-    async def _note_result(self, stack: str, id: str, error: str) -> None:
+    async def _note_result(self, stack: str, id: str, error: str, *, skips_newest: bool) -> None:
         """Store or clear the error of a service's check, unless it is still being retried in silence."""
         self._failures[id] = self._failures.get(id, 0) + 1 if error else 0
         stored = await self.controller.read(lambda view: view.get(ImageWatch, id))
@@ -197,7 +199,7 @@ class ImageUpdater:
         ):
             level = logging.WARNING if error else logging.INFO
             log.log(level, "image updates of service %s of stack %s: %s", id, stack, error or "resumed")
-            await self.controller.submit(partial(_record_error, id, error[:1000]))
+            await self.controller.submit(partial(_record_error, id, error[:1000], skips_newest=skips_newest))
 
     def _update(
         self,
@@ -234,5 +236,7 @@ class ImageUpdater:
         }
 
 
-def _record_error(id: str, error: str, tx: Transaction) -> None:
-    tx.put(replace(tx.view.get(ImageWatch, id) or ImageWatch(id=id), trouble=error))
+def _record_error(id: str, error: str, tx: Transaction, *, skips_newest: bool) -> None:
+    tx.put(
+        replace(tx.view.get(ImageWatch, id) or ImageWatch(id=id), trouble=error, skips_newest=skips_newest)
+    )

@@ -5,7 +5,7 @@ the stack's operators. The values of secrets are for administrators who ask for 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from manager.auth.rbac import Access
@@ -28,7 +28,7 @@ from pyswarm.api import (
 from pyswarm.api.node_commands import PruneImages, read
 from pyswarm.errors import NoSuchObject, PermissionDenied
 from pyswarm.generated_values import hide_values
-from pyswarm.objects import Config, Secret, StackRevision
+from pyswarm.objects import Config, ImageWatch, Secret, StackRevision
 
 
 def revisions(view: View, stack: str, access: Access) -> tuple[StackRevision, ...]:
@@ -37,12 +37,18 @@ def revisions(view: View, stack: str, access: Access) -> tuple[StackRevision, ..
     Stacks that the user may not view are left out.
     """
     stacks = [stack] if stack else sorted({each.stack for each in view.all(StackRevision)})
-    histories = (view.revisions(name) for name in stacks if access.may("viewer", name))
-    return tuple(
-        replace(each, content=b"", log=b"")
-        for found in histories
-        for each in (found if stack else found[-1:])
-    )
+    listed: list[StackRevision] = []
+    for name in stacks:
+        if access.may("viewer", name) and (history := view.revisions(name)):
+            listed += history[:-1] if stack else ()
+            listed.append(replace(history[-1], update_obstacles=tuple(_list_update_obstacles(view, name))))
+    return tuple(replace(each, content=b"", log=b"") for each in listed)
+
+
+def _list_update_obstacles(view: View, stack: str) -> Iterator[str]:
+    for service in contents.services_of(view, stack):
+        if (watch := view.get(ImageWatch, service.id)) and watch.trouble:
+            yield f"the image of {service.spec.name} is not updated: {watch.trouble}"
 
 
 def revision(

@@ -301,6 +301,7 @@ def list_deploy_warnings(stack: str, cluster: Snapshot) -> Iterator[str]:
             yield from repositories.list_warnings(source)
     if revision := _find_newest_revision(stack, cluster):
         yield from (f"last image update: {text}" for text in revision.update_warnings)
+        yield from revision.update_obstacles
 
 
 def _find_newest_revision(stack: str, cluster: Snapshot) -> StackRevision | None:

@@ -192,6 +192,8 @@ class StackRevision(Message):
     """For an image update: its warnings. Those of a commit are in `GitSource`, since it may create no revision."""
     new_warnings: tuple[str, ...] = ()
     """The warnings to send with the revision's outcome. See `manager.releases.unattended`."""
+    update_obstacles: tuple[str, ...] = ()
+    """Not stored. In a listing, a stack's newest revision says why `auto_update` does not replace it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -324,7 +326,9 @@ class ImageWatch(Message):
     rejected: tuple[str, ...] = ()
     """The pinned images that failed or were rolled back, oldest first. They are not tried again."""
     trouble: str = ""
-    """Why the image's tag cannot be checked in the registry."""
+    """Why the service does not get its tag's newest image."""
+    skips_newest: bool = False
+    """Whether the `trouble` is only that this image is rejected, which the deploy or rollback has reported."""
 
 
 # Aliases for the names that earlier releases used.

@@ -2305,7 +2305,7 @@ class ImageChange(_message.Message):
     def __init__(self, service: _Optional[str] = ..., old: _Optional[str] = ..., new: _Optional[str] = ...) -> None: ...
 
 class StackRevision(_message.Message):
-    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content", "log", "commit_author", "min_wait", "start", "digest", "live_commit", "excused", "worked", "created", "rescaled", "declared_replicas", "guard", "automatic", "not_started", "build_node", "from_watch", "headlines", "missed_attempts", "image_changes", "update_warnings", "new_warnings")
+    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content", "log", "commit_author", "min_wait", "start", "digest", "live_commit", "excused", "worked", "created", "rescaled", "declared_replicas", "guard", "automatic", "not_started", "build_node", "from_watch", "headlines", "missed_attempts", "image_changes", "update_warnings", "new_warnings", "update_obstacles")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
@@ -2358,6 +2358,7 @@ class StackRevision(_message.Message):
     IMAGE_CHANGES_FIELD_NUMBER: _ClassVar[int]
     UPDATE_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     NEW_WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    UPDATE_OBSTACLES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     stack: str
@@ -2410,7 +2411,8 @@ class StackRevision(_message.Message):
     image_changes: _containers.RepeatedCompositeFieldContainer[ImageChange]
     update_warnings: _containers.RepeatedScalarFieldContainer[str]
     new_warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ..., log: _Optional[bytes] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[DeployStart, _Mapping]] = ..., digest: _Optional[str] = ..., live_commit: _Optional[str] = ..., excused: _Optional[_Iterable[str]] = ..., worked: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., rescaled: _Optional[_Iterable[_Union[Rescaling, _Mapping]]] = ..., declared_replicas: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., guard: _Optional[_Union[InheritedChanges, _Mapping]] = ..., automatic: _Optional[bool] = ..., not_started: _Optional[_Iterable[str]] = ..., build_node: _Optional[str] = ..., from_watch: _Optional[bool] = ..., headlines: _Optional[_Iterable[str]] = ..., missed_attempts: _Optional[int] = ..., image_changes: _Optional[_Iterable[_Union[ImageChange, _Mapping]]] = ..., update_warnings: _Optional[_Iterable[str]] = ..., new_warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    update_obstacles: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ..., log: _Optional[bytes] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[DeployStart, _Mapping]] = ..., digest: _Optional[str] = ..., live_commit: _Optional[str] = ..., excused: _Optional[_Iterable[str]] = ..., worked: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., rescaled: _Optional[_Iterable[_Union[Rescaling, _Mapping]]] = ..., declared_replicas: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., guard: _Optional[_Union[InheritedChanges, _Mapping]] = ..., automatic: _Optional[bool] = ..., not_started: _Optional[_Iterable[str]] = ..., build_node: _Optional[str] = ..., from_watch: _Optional[bool] = ..., headlines: _Optional[_Iterable[str]] = ..., missed_attempts: _Optional[int] = ..., image_changes: _Optional[_Iterable[_Union[ImageChange, _Mapping]]] = ..., update_warnings: _Optional[_Iterable[str]] = ..., new_warnings: _Optional[_Iterable[str]] = ..., update_obstacles: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class GitSettings(_message.Message):
     __slots__ = ("url", "ref", "path", "files", "profiles", "secret", "follow", "poll", "prune", "privileged", "compose_defaults", "timeout", "previews")
@@ -2537,16 +2539,18 @@ class StackVariables(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., values: _Optional[bytes] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ..., age_key: _Optional[bytes] = ...) -> None: ...
 
 class ImageWatch(_message.Message):
-    __slots__ = ("id", "meta", "rejected", "trouble")
+    __slots__ = ("id", "meta", "rejected", "trouble", "skips_newest")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     REJECTED_FIELD_NUMBER: _ClassVar[int]
     TROUBLE_FIELD_NUMBER: _ClassVar[int]
+    SKIPS_NEWEST_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     rejected: _containers.RepeatedScalarFieldContainer[str]
     trouble: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., rejected: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ...) -> None: ...
+    skips_newest: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., rejected: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., skips_newest: _Optional[bool] = ...) -> None: ...
 
 class Notice(_message.Message):
     __slots__ = ("id", "at", "topic", "stack", "level", "title", "body", "final", "recipients", "incident")

@@ -30,13 +30,16 @@ def update_alarms(view: View) -> Iterator[Alarm]:
             yield Alarm(
                 f"git/{source.id}",
                 Notice(topic="deploy-failure", stack=source.id, title=title, body=body_of(source.trouble)),
+                subject_id=source.id,
             )
     for watch in view.all(ImageWatch):
-        if watch.trouble and (service := view.get(Service, watch.id)) is not None:
+        service = view.get(Service, watch.id)
+        if service and watch.trouble and not watch.skips_newest:
             title, stack = f"The image of {service.spec.name} cannot be updated", recorded_stack(service.spec)
             yield Alarm(
                 f"image/{watch.id}",
                 Notice(topic="deploy-failure", stack=stack, title=title, body=body_of(watch.trouble)),
+                subject_id=service.id,
             )
 
 

@@ -10,7 +10,7 @@ import pytest
 from manager.notifications import watcher
 from manager.notifications.incidents import incident_id
 from pyswarm.diagnosis import explanations, stacks
-from pyswarm.objects import Channel, Finding, Incident, Notice, Service, TaskState
+from pyswarm.objects import Channel, Finding, ImageWatch, Incident, Notice, Service, TaskState
 from tests.golden.stage import Stage
 from tests.unit.pyswarm.diagnosis.staged_diagnosis import snapshot
 
@@ -92,6 +92,13 @@ def test_giving_up_on_a_service_does_not_resolve_its_outage(command):
     stage = Watched("create web image=a")
     assert stage.after("availability n1 drain") == [NO_TASK]
     assert stage.after(command) == [f"Closed: {NO_TASK}"]
+
+
+def test_removing_a_service_does_not_resolve_its_registrys_outage():
+    stage = Watched("create web image=a")
+    stage._put(ImageWatch(id=stage.web.id, trouble="the registry is down"))
+    (title,) = stage.after()
+    assert stage.after("remove web") == [f"Closed: {title}"]
 
 
 def test_a_warning_does_not_hide_a_later_outage():

@@ -8,6 +8,7 @@ import pytest
 
 from manager.auth.rbac import Access
 from manager.control.pinning import ImagePinning
+from manager.notifications.alarms.deploying import update_alarms
 from manager.notifications.deploys import unreported
 from manager.releases import auto_update, deploys, retries
 from manager.releases.auto_update import ImageUpdater
@@ -170,6 +171,8 @@ def test_a_stale_local_image_is_not_deployed_while_the_registry_is_down(swarm, m
     push(swarm, 2, warning="the registry is down")
     assert check(swarm, rounds=auto_update.SILENT_RETRIES + 1) == [pinned(1)] * 3
     assert troubles() == {"the registry is down"}
+    assert "shop_web is not updated: the registry is down" in swarm("status").output
+    assert len(swarm.objects(lambda view: list(update_alarms(view)))) == 2
     push(swarm, 1)
     check(swarm)
     assert troubles() == {""}
@@ -287,6 +290,7 @@ def test_a_skipped_digest_is_reported_until_auto_update_is_removed(swarm, projec
     push(swarm, BAD)
     assert check(swarm) == check(swarm)
     assert swarm.objects(lambda view: [pinned(BAD) in w.trouble for w in view.all(ImageWatch)]) == [True] * 2
+    assert swarm.objects(lambda view: list(update_alarms(view))) == []
     push(swarm, 1)
     write(project, {"web": service(image="app"), "worker": service(image="app")})
     swarm("stack", "deploy", "--atomic", "shop")
