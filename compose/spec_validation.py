@@ -60,6 +60,7 @@ _ATTRIBUTES: Mapping[FieldPath, FieldPath] = {
 
 def check_service(name: str, spec: ServiceSpec, project: Project, report: Report) -> None:
     """Report each invalid field of a service at the attribute that sets it."""
+    deploy = project.services[name].deploy
     for problem in validate.invalid_service_fields(spec):
         field = problem.path[:2] if problem.path[:2] in _ATTRIBUTES else problem.path[:1]
         steps = _ATTRIBUTES.get(field, ())
@@ -69,6 +70,8 @@ def check_service(name: str, spec: ServiceSpec, project: Project, report: Report
                 steps = (*steps, index)
             case ("domains", *rest):
                 field, steps = problem.path, (*steps, *rest)
+            case ("update_config", *_) if not (deploy and deploy.update_config):
+                steps = ("x-pyswarm", "progress_deadline")  # the only other attribute that sets this field
             case _:
                 pass
         text = problem.text if steps and problem.path == field else str(problem)

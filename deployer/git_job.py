@@ -37,7 +37,7 @@ from pyswarm.api import (
     Release,
 )
 from pyswarm.client import Client
-from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Invalid, ManifestUnknown, PyswarmError, Unavailable
 from pyswarm.host import memory_cap
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import from_bytes, to_bytes
@@ -57,7 +57,11 @@ async def run(job: GitJob) -> GitJobResult:
         return GitJobResult(outcome="interrupted", error=_with_relative_paths(error, job))
     except PyswarmError as error:
         lines = (str(error), *_env_file_advice(error, job, checkout), *checkout.warnings())
-        return GitJobResult(outcome="broken", error=_with_relative_paths("\n".join(lines), job))
+        return GitJobResult(
+            outcome="broken",
+            error=_with_relative_paths("\n".join(lines), job),
+            lacks_image=isinstance(error, ManifestUnknown),
+        )
     except Exception as error:
         if not memory_cap.is_reached(error):
             raise

@@ -16,7 +16,7 @@ from manager.state import View
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import Answer, InspectImage, NodeRequest, Resolved, ResolveImage
 from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import Invalid, PyswarmError, Unavailable
+from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Node, Reason, Service, TaskState
 from pyswarm.specs import Platform, ServiceSpec, with_container
 from pyswarm.status.codes import Code
@@ -39,8 +39,16 @@ Key = tuple[str, str]
 """An image name as the user wrote it, and the credentials for its registry."""
 
 
-class RegistryDown(Invalid):
-    """A change was refused only because a registry did not answer."""
+class ImageRefused(Invalid):
+    """A change was refused because of its images. `problem` says why, without the advice for a terminal."""
+
+    def __init__(self, problem: str, advice: str) -> None:
+        super().__init__(f"{problem}\n{advice}")
+        self.problem = problem
+
+
+class ImageMissing(ImageRefused):
+    """The registries answered that they lack the images, which may yet be pushed."""
 
 
 class Images:
@@ -61,6 +69,7 @@ class Images:
         *,
         keep: bool = False,
         to_build: Collection[str] = (),
+        is_automatic: bool = False,
     ) -> tuple[list[ServiceSpec], list[Reason]]:
         """Pin each spec's image to a digest, and record the platforms that the image supports. Returns the new specs
         and a list of warnings.
@@ -70,7 +79,9 @@ class Images:
         that an image supports.
 
         `to_build` names the images that the caller will build. No registry is asked for them: each is pinned to its
-        last build, and need not have one."""
+        last build, and need not have one.
+
+        With `is_automatic`, raises Unavailable if a registry's outage would leave a service without a digest."""
         services = await self._controller.read(lambda view: _services(view, specs))
         if resolve == "never":
             return [_with_platforms(spec, services.get(spec.name), ()) for spec in specs], []
@@ -79,11 +90,16 @@ class Images:
         wanted = {_key(spec) for spec in specs if _must_pin(spec, resolve, pinned_before[spec.name])}
         explicit = {_key(spec) for spec in specs if _has_new_digest(spec, services.get(spec.name))}
         answers = await self._resolve_all(sorted(wanted | explicit), to_build, _with_policy(specs, "never"))
+        kept_pins = pinned_before if keep or resolve == "changed" else {}
+        unpinned = [spec for spec in specs if not kept_pins.get(spec.name)]
+        if is_automatic:
+            for spec in unpinned:
+                if _key(spec) in wanted and isinstance(outage := answers[_key(spec)], Unavailable):
+                    answers[_key(spec)] = await self._resolve_on_other_nodes(spec, outage)
         resolved = {key: answer for key, answer in answers.items() if not isinstance(answer, PyswarmError)}
         needed = {key: answers[key] for key in sorted(wanted) if key[0] not in to_build}
         failures = {key: error for key, error in needed.items() if isinstance(error, PyswarmError)}
-        kept_pins = pinned_before if keep or resolve == "changed" else {}
-        await self._refuse_missing([spec for spec in specs if not kept_pins.get(spec.name)], failures)
+        await self._refuse_missing(unpinned, failures)
         warnings = [warning async for warning in self._explain(needed, _with_policy(specs, "always"))]
         results: list[ServiceSpec] = []
         for spec in specs:
@@ -167,6 +183,17 @@ class Images:
         members = {} if isinstance(answer, PyswarmError) else answer.get("members", {})
         return {digest for digest, name in members.items() if normal_architecture(name) in architectures}
 
+    async def _resolve_on_other_nodes(self, spec: ServiceSpec, outage: Unavailable) -> Resolved:
+        """Resolve an image whose registry the leader's node could not reach, or raise Unavailable."""
+        preferred = await self._controller.read(lambda view: [*_running_nodes(view, spec), *_ready(view)])
+        node_ids = list(dict.fromkeys(preferred))[:MAX_FALLBACK_NODES]
+        image, auth = _key(spec)
+        request = ResolveImage(reference=image, auth=auth)
+        for answer in await asyncio.gather(*(self.ask_node(id, request, RESOLVE_TIMEOUT) for id in node_ids)):
+            if not isinstance(answer, PyswarmError) and not answer.get("warning"):  # not a stale copy
+                return answer
+        raise Unavailable(f"service {spec.name}: {outage}")
+
     async def _refuse_missing(
         self, specs: Sequence[ServiceSpec], failures: Mapping[Key, PyswarmError]
     ) -> None:
@@ -186,11 +213,12 @@ class Images:
         if errors:
             outage = all(isinstance(error, Unavailable) for error in errors.values())
             remedy = "Try again when the registry is available" if outage else "Specify an image that exists"
-            refusal = RegistryDown if outage else Invalid
+            missing = all(isinstance(error, NotFound) for error in errors.values())
+            refusal = ImageMissing if missing else ImageRefused
             raise refusal(
-                "".join(f"service {name}: {error}\n" for name, error in errors.items())
-                + f"Nothing was changed, so the running tasks are kept. {remedy}, "
-                "or skip this check with `--no-resolve-image` or `--resolve-image=never`"
+                "\n".join(f"service {name}: {error}" for name, error in errors.items()),
+                f"Nothing was changed, so the running tasks are kept. {remedy}, "
+                "or skip this check with `--no-resolve-image` or `--resolve-image=never`",
             )
 
     async def _found_on_any_node(self, key: Key, node_ids: Sequence[str]) -> bool:
@@ -214,7 +242,7 @@ class Images:
 
     async def _resolve_all(
         self, keys: Sequence[Key], to_build: Collection[str], never_pulled: Collection[Key]
-    ) -> Mapping[Key, Resolved | PyswarmError]:
+    ) -> dict[Key, Resolved | PyswarmError]:
         calls = _limited(
             partial(self._last_build, image)
             if image.partition("@")[0] in to_build
@@ -383,9 +411,9 @@ def _refuse_unsupported_platforms(specs: Iterable[ServiceSpec], nodes: Iterable[
             problems.append(f"service {spec.name}: image {image} is only available for {needs}")
             available.update(platform_name(node.description.platform) for node in allowed)
     if problems:
-        raise Invalid(
-            "\n".join(problems)
-            + f"\nNothing was changed, because the eligible nodes are {', '.join(sorted(available))}. Build the "
+        raise ImageRefused(
+            "\n".join(problems),
+            f"Nothing was changed, because the eligible nodes are {', '.join(sorted(available))}. Build the "
             "image for that platform. To run it under emulation, skip this check with `--no-resolve-image` or "
-            "`--resolve-image=never`"
+            "`--resolve-image=never`",
         )

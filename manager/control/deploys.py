@@ -67,12 +67,14 @@ class DeployService:
             # This comes first, because the caller's roles extend to the preview.
             if request.preview and (request.dry_run or may_reopen):
                 preview_deploys.open_preview(tx, access, request.preview)
+            source_before = tx.view.stack(request.stack).repository
             stage = partial(self.stage_deploy, request=request, peer=peer)
             response = self.permissions.authorized(peer, stage, request.accepted_risks)(tx)
             order.note_pinned_services(tx, as_written)
             response = replace(response, image_warnings=tuple(warnings))
             if request.release.git_attempt and not request.dry_run:
                 unattended.record_commit(tx, request, response)
+                unattended.report_recovery(tx, source_before)
             if response.kept_protection:
                 protection.report(tx, request.stack, "a domain stays private", response.kept_protection)
             return response

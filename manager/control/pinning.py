@@ -8,12 +8,12 @@ from functools import partial
 
 from manager.control.permissions import Permissions
 from manager.controller import Controller
-from manager.image_lookup import Images, RegistryDown, marked_as_built
+from manager.image_lookup import ImageMissing, ImageRefused, Images, marked_as_built
 from manager.releases.digests import choose_digests, image_of, mention_newer_image, read_candidate
 from manager.releases.rejected_images import SKIPPED, find_fallbacks
 from manager.state import View
 from pyswarm.api import DeployRequest
-from pyswarm.errors import Unavailable
+from pyswarm.errors import Invalid, ManifestUnknown
 from pyswarm.objects import Reason
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.stack_names import stack_of
@@ -36,6 +36,7 @@ class ImagePinning:
         *,
         keep: bool = False,
         to_build: Collection[str] = (),
+        is_automatic: bool = False,
     ) -> tuple[list[ServiceSpec], list[Reason]]:
         """Look up the specs' images in their registries, and pin them to digests (see `Images.pinned`).
 
@@ -49,7 +50,9 @@ class ImagePinning:
             return all(self.permissions.access(view, peer).may("operator", stack_of(each)) for each in found)
 
         allowed = peer.role != "user" or await self.controller.read(caller_owns_all)
-        return await self.images.pinned(specs, resolve if allowed else "never", keep=keep, to_build=to_build)
+        return await self.images.pinned(
+            specs, resolve if allowed else "never", keep=keep, to_build=to_build, is_automatic=is_automatic
+        )
 
     async def pinned_for_deploy(
         self, peer: Peer, request: DeployRequest
@@ -63,11 +66,13 @@ class ImagePinning:
         if request.resolve_image == "always":
             is_automatic = await self.controller.read(partial(_is_automatic, request))
             try:
-                specs, warnings = await pin(services, "always")
-            except RegistryDown as error:
-                if is_automatic:  # the commit is not at fault, so the follower must try it again
-                    raise Unavailable(str(error)) from None
-                raise
+                specs, warnings = await pin(services, "always", is_automatic=is_automatic)
+            except ImageRefused as error:
+                if not request.release.git_attempt:
+                    raise
+                # A deploy from git lacks the flags that the advice names. It is retried if its image is missing.
+                refusal = ManifestUnknown if isinstance(error, ImageMissing) else Invalid
+                raise refusal(error.problem) from None
             if is_automatic:
                 specs, held_back = await self._hold_back(request, specs)
                 warnings += held_back

@@ -28,7 +28,7 @@ from manager.git.remote import GitFailed, Remote
 from manager.notifications import outbox
 from manager.notifications.deploys import broken_commit
 from manager.planner import Transaction
-from manager.releases import deploys, logs, unattended
+from manager.releases import deploys, logs, retries, unattended
 from manager.state import Changed, View
 from pyswarm.api import GitInputs, GitJob, GitJobResult, PlanGitRequest, PlanReport
 from pyswarm.backups.rehearsal import is_rehearsal
@@ -213,7 +213,7 @@ class GitFollower:
                 await self._failed(source, str(error) or repr(error))
             else:
                 self._failures.pop(stack, None)
-                retry_at = await self._controller.read(partial(sources.retry_time, source))
+                retry_at = await self._controller.read(partial(_retry_time, stack))
                 until_retry = math.inf if retry_at is None else max(RETRY_DELAY, retry_at - self._clock.now())
                 self._schedule(stack, min(source.settings.poll or math.inf, until_retry))
                 if source.preview_of:  # a push during the deploy has requested nothing
@@ -413,6 +413,11 @@ def _wanted(view: View) -> tuple[dict[str, object], set[str]]:
     return {each.id: _connection(each) for each in found} | listed, ready
 
 
+def _retry_time(stack: str, view: View) -> float | None:
+    source = view.stack(stack).repository
+    return sources.retry_time(source, view) if source else None
+
+
 def _kind_of(source: GitSource) -> StackKind:
     return classify_stack(is_preview=bool(source.preview_of), from_git=True)
 
@@ -448,6 +453,14 @@ def _with_error(error: str, source: GitSource, tx: Transaction) -> GitSource:
     )
 
 
+def _count_missed_attempts(source: GitSource) -> int:
+    """Return `BrokenCommit.missed_attempts` for the attempt that has just found an image missing."""
+    if source.preview_of or not sources.following(source):
+        return 0
+    is_retry = source.failure and source.preparing == source.commit and not source.requested
+    return source.broken[-1].missed_attempts + 1 if is_retry else 1
+
+
 def _with_failure(
     attempt: str,
     subject: str,
@@ -475,6 +488,7 @@ def _with_failure(
         at=tx.now,
         author=deploys.one_line(author),
         log=output,
+        missed_attempts=_count_missed_attempts(source) if result.lacks_image else 0,
     )
     earlier = (each for each in source.broken if each.commit != entry.commit)
     broken = replace(
@@ -485,5 +499,7 @@ def _with_failure(
         trouble="",
         broken=(*earlier, entry)[-MAX_BROKEN:],
     )
-    outbox.post(tx, broken_commit(broken))
+    if entry.missed_attempts <= 1:  # the first attempt's notification covers the later ones
+        retry_seconds = sum(retries.MISSING_IMAGE_DELAYS) if entry.missed_attempts else 0.0
+        outbox.post(tx, broken_commit(broken, retry_seconds))
     return broken

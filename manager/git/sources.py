@@ -15,7 +15,7 @@ from manager.state import View
 from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, DeployResponse
 from pyswarm.backups.rehearsal import is_rehearsal
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
-from pyswarm.objects import GitSource, Grant, Secret
+from pyswarm.objects import GitSource, Grant, Secret, StackRevision
 from pyswarm.rules.revisions import in_progress
 from pyswarm.transport.rpc import Peer
 
@@ -39,14 +39,23 @@ def may_start(view: View, source: GitSource) -> bool:
 
 
 def retry_time(source: GitSource, view: View) -> float | None:
-    """Return when the last commit is tried again, if an outage kept it from running. A user's later change to the
-    stack ends the retries, since they would undo it."""
-    for revision in reversed(view.revisions(source.id)):
+    """Return when the last commit is tried again, if an outage or a missing image kept it from running. A user's later
+    change to the stack ends the retries, since they would undo it."""
+    revisions = view.revisions(source.id)
+    if source.failure and source.broken:
+        commit = source.broken[-1]
+        later = (revision for revision in revisions if revision.started_at > commit.at)
+        return None if any(map(_is_by_user, later)) else retries.missing_image_retry_time(commit)
+    for revision in reversed(revisions):
         if revision.number == source.revision:
             return retries.retry_time(revision)
-        if not revision.automatic and revision.trigger != "image":
+        if _is_by_user(revision):
             break
     return None
+
+
+def _is_by_user(revision: StackRevision) -> bool:
+    return not revision.automatic and revision.trigger != "image"
 
 
 def needs_deploy(source: GitSource, commit: str, now: float, view: View) -> bool:

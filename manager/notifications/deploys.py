@@ -162,12 +162,29 @@ def log_excerpt(output: str, heading: str = "Last log lines:") -> str:
     return "\n".join([heading, *lines]) if lines else ""
 
 
-def broken_commit(source: GitSource) -> Notice:
+def broken_commit(source: GitSource, retry_seconds: float = 0.0) -> Notice:
     """Return the notification for a commit that failed before any service was changed."""
+    advice = "Push a fix, or try again"
+    if retry_seconds:
+        advice = (
+            f"The commit is tried again for {retry_seconds / 60:g} minutes, in case its image is still being built. "
+            "If the name is wrong, push a fix. If the image comes later, deploy it"
+        )
     return Notice(
         topic="deploy-failure",
         stack=source.id,
         title=f"{source.id}: commit {source.commit[:7]} cannot be deployed",
-        body=f"{body_of(source.failure)}\nNothing was changed. Push a fix, or try again with "
+        body=f"{body_of(source.failure)}\nNothing was changed. {advice} with "
         f"`pyswarm stack git deploy {source.id}`.",
+    )
+
+
+def mended_commit(source: GitSource) -> Notice:
+    """Return the notification for a commit that follows a broken one, and has no rollout to report."""
+    return Notice(
+        topic="deploy-failure",
+        stack=source.id,
+        level="success",
+        title=f"{source.id}: commit {source.commit[:7]} is deployed",
+        body="The repository can be deployed again. No service had to change.",
     )

@@ -1,5 +1,5 @@
 """Decides whether and when a commit or an image update is tried again: only if it never ran, because a registry or a
-node was away. Does no I/O."""
+node was away, or its image was not pushed yet. Does no I/O."""
 
 from __future__ import annotations
 
@@ -9,12 +9,14 @@ from dataclasses import replace
 from manager.changes.factory import ObjectFactory
 from manager.changes.sealed import unpack
 from manager.state import View
-from pyswarm.objects import Reason, StackRevision
+from pyswarm.objects import BrokenCommit, Reason, StackRevision
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 
 DELAYS = (60.0, 300.0, 900.0, 3600.0, 4 * 3600.0)
 """Seconds before each retry; the last one repeats. They grow fast, because each attempt takes room in the history."""
+MISSING_IMAGE_DELAYS = (60.0, 60.0, 180.0, 300.0, 300.0, 900.0, 1800.0)
+"""Seconds before each retry of a commit whose image CI may still push. They end, because the tag may be a typo."""
 _NODE_AWAY = (Code.NODE_DOWN, Code.NODE_DISCONNECTED, Code.NODE_NOT_READY, Code.NODE_REBOOTING)
 
 
@@ -64,3 +66,10 @@ def retry_time(revision: StackRevision) -> float | None:
     if not revision.missed_attempts:
         return None
     return revision.finished_at + DELAYS[min(revision.missed_attempts, len(DELAYS)) - 1]
+
+
+def missing_image_retry_time(commit: BrokenCommit) -> float | None:
+    """Return the Unix time from which a commit that created no revision is tried again, or None if it is not."""
+    if not 0 < commit.missed_attempts <= len(MISSING_IMAGE_DELAYS):
+        return None
+    return commit.at + MISSING_IMAGE_DELAYS[commit.missed_attempts - 1]

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from manager.notifications import outbox
-from manager.notifications.deploys import warnings_notice
+from manager.notifications.deploys import mended_commit, warnings_notice
 from manager.planner import Transaction
 from manager.releases import history
 from pyswarm.api import DeployRequest, DeployResponse
@@ -28,6 +28,15 @@ def record_commit(tx: Transaction, request: DeployRequest, response: DeployRespo
     sent_separately = (reason.text for reason in response.kept_protection)
     known = {*source.warnings, *sent_separately} - _find_effects(response)
     _send(tx, source, [text for text in warnings if text not in known])
+
+
+def report_recovery(tx: Transaction, before: GitSource | None) -> None:
+    """Tell that a broken commit was mended, unless a rollout will. `before` is the record from before the deploy."""
+    if before is None or not before.failure or any(map(in_progress, tx.view.revisions(before.id))):
+        return
+    source = tx.view.stack(before.id).repository
+    assert source is not None
+    outbox.post(tx, mended_commit(source))
 
 
 def with_late_warnings(

@@ -135,8 +135,10 @@ class GitJob(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GitJobResult(Message):
     outcome: Literal["deployed", "broken", "interrupted", "planned"] = "interrupted"
-    """How the deploy of the commit ended. `broken`: it failed because of the commit, and is not retried. `interrupted`:
+    """How the deploy of the commit ended. `broken`: it failed because of the commit. `interrupted`:
     it failed because of a problem in the cluster, and is retried."""
     error: str = ""
     warnings: tuple[str, ...] = ()
     plan: PlanReport | None = None
+    lacks_image: bool = False
+    """Whether the commit is `broken` because a registry lacks its image. No other broken commit is retried."""

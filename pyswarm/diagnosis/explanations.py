@@ -59,6 +59,7 @@ from pyswarm.rules import startup
 from pyswarm.rules.generations import has_current_backup, outdated_replicas
 from pyswarm.rules.pending_reasons import end_reason
 from pyswarm.rules.restarts import STABLE
+from pyswarm.rules.revisions import recorded_stack
 from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
     WENT_WRONG,
@@ -307,6 +308,9 @@ def _suggest_remedies(
     if state.find(Code.WAITING_FOR_CLUSTER_RESTORE):
         return  # the cluster's restore brings the data back
     yield from restores
+    stack = recorded_stack(service.spec)
+    if any(newest.stack == stack and newest.automatic and newest.restores for newest in cluster.revisions):
+        return  # the previous version already runs
     # A rollback brings back neither a volume's node nor an image.
     if can_roll_back(service) and not image_lost and not state.find(Code.WAITING_FOR_VOLUME_NODE):
         yield f"To return to the previous version, run `{rollback_command(service)}`."

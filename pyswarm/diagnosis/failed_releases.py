@@ -18,7 +18,9 @@ def failure_text(revision: StackRevision) -> str:
     cause = recorded_cause(revision)
     if cause is None or not cause.service:
         return plain_text(revision.reason)
-    return ": ".join(filter(None, (summary(cause, revision.reason), _detail(cause.reason))))
+    pause_is_over = revision.rolled_back_by and revision.reason.find(Code.UPDATE_PAUSED)
+    headline = cause.headline if pause_is_over else summary(cause, revision.reason)
+    return ": ".join(filter(None, (headline, _detail(cause.reason))))
 
 
 def _detail(cause: Reason) -> str:

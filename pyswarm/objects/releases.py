@@ -238,6 +238,8 @@ class BrokenCommit(Message):
     author: str = ""
     log: bytes = b""
     """The output of its builds, in the form of `StackRevision.log`. Empty in every API response."""
+    missed_attempts: int = 0
+    """How many attempts in a row found its image missing from the registry; 0 if it does not wait for one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -808,16 +808,18 @@ class GitJob(_message.Message):
     def __init__(self, source: _Optional[_Union[_objects_pb2.GitSource, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ..., subject: _Optional[str] = ..., checkout: _Optional[str] = ..., control: _Optional[str] = ..., plan: _Optional[_Union[PlanGitRequest, _Mapping]] = ..., commit_author: _Optional[str] = ...) -> None: ...
 
 class GitJobResult(_message.Message):
-    __slots__ = ("outcome", "error", "warnings", "plan")
+    __slots__ = ("outcome", "error", "warnings", "plan", "lacks_image")
     OUTCOME_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     PLAN_FIELD_NUMBER: _ClassVar[int]
+    LACKS_IMAGE_FIELD_NUMBER: _ClassVar[int]
     outcome: str
     error: str
     warnings: _containers.RepeatedScalarFieldContainer[str]
     plan: PlanReport
-    def __init__(self, outcome: _Optional[str] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., plan: _Optional[_Union[PlanReport, _Mapping]] = ...) -> None: ...
+    lacks_image: bool
+    def __init__(self, outcome: _Optional[str] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., plan: _Optional[_Union[PlanReport, _Mapping]] = ..., lacks_image: _Optional[bool] = ...) -> None: ...
 
 class VariablesRequest(_message.Message):
     __slots__ = ("stack", "reveal")

@@ -2445,20 +2445,22 @@ class GitSettings(_message.Message):
     def __init__(self, url: _Optional[str] = ..., ref: _Optional[str] = ..., path: _Optional[str] = ..., files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., secret: _Optional[str] = ..., follow: _Optional[bool] = ..., poll: _Optional[float] = ..., prune: _Optional[bool] = ..., privileged: _Optional[bool] = ..., compose_defaults: _Optional[bool] = ..., timeout: _Optional[float] = ..., previews: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class BrokenCommit(_message.Message):
-    __slots__ = ("commit", "subject", "error", "at", "author", "log")
+    __slots__ = ("commit", "subject", "error", "at", "author", "log", "missed_attempts")
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     SUBJECT_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     AT_FIELD_NUMBER: _ClassVar[int]
     AUTHOR_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
+    MISSED_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     commit: str
     subject: str
     error: str
     at: float
     author: str
     log: bytes
-    def __init__(self, commit: _Optional[str] = ..., subject: _Optional[str] = ..., error: _Optional[str] = ..., at: _Optional[float] = ..., author: _Optional[str] = ..., log: _Optional[bytes] = ...) -> None: ...
+    missed_attempts: int
+    def __init__(self, commit: _Optional[str] = ..., subject: _Optional[str] = ..., error: _Optional[str] = ..., at: _Optional[float] = ..., author: _Optional[str] = ..., log: _Optional[bytes] = ..., missed_attempts: _Optional[int] = ...) -> None: ...
 
 class InputAuthor(_message.Message):
     __slots__ = ("name", "user_id", "grant", "inputs")

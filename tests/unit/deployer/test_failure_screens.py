@@ -14,7 +14,7 @@ from pyswarm.api import LogMessage
 from pyswarm.diagnosis.convergence.progress import assess
 from pyswarm.diagnosis.failed_releases import failure_text
 from pyswarm.errors import Invalid
-from pyswarm.objects import StackRevision, TaskState, TaskStatus
+from pyswarm.objects import NodeState, StackRevision, TaskState, TaskStatus
 from pyswarm.rules.up_to_date import Known
 from pyswarm.status import released, wording
 from pyswarm.status.codes import Code
@@ -261,6 +261,24 @@ def test_a_revision_that_fits_on_no_node_says_why():
     assert failure_text(StackRevision(id="r", applied_at=1.0, reason=failure)) == (
         f"web fits on no node, and its update is paused: {unplaced}"
     )
+    undone = StackRevision(id="r", applied_at=1.0, reason=failure, rolled_back_by=3)
+    assert failure_text(undone) == f"web fits on no node: {unplaced}"
+
+
+def test_a_deadline_on_a_job_is_refused_under_its_own_key(swarm, project):
+    settings = {"schedule": {"cron": "@daily"}, "progress_deadline": "5m"}
+    write(project, {"bill": {"image": "app", "x-pyswarm": settings}})
+    assert "bill.x-pyswarm.progress_deadline: jobs" in swarm("stack", "deploy", "shop", code=1).stderr
+
+
+def test_no_rollback_is_advised_after_an_automatic_one(swarm, project):
+    write(project, {"web": service(1)})
+    swarm("stack", "deploy", "shop")
+    write(project, {"web": service(2, environment=["CRASH=1"])})
+    swarm("stack", "deploy", "--atomic", "shop", code=1)
+    for node in swarm.objects(lambda view: list(view.nodes())):
+        swarm.note(node, status=replace(node.status, state=NodeState.DOWN))
+    assert "stack rollback" not in swarm("why", "shop_web", code=1).output
 
 
 def test_a_rollback_prints_no_service_id(swarm, project):

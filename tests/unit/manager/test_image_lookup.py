@@ -304,3 +304,17 @@ async def test_the_last_build_or_pull_on_any_manager_wins(pulled_at, policy, sou
         images = Images(leader.controller, answering(answer))
         (spec,), _ = await images.pinned([with_container(web("app"), pull_policy=policy)], "always")
     assert spec.task.container.image == f"app@{source}"
+
+
+@pytest.mark.parametrize("state", [TaskState.RUNNING, TaskState.FAILED])
+async def test_an_outage_leaves_no_automatic_deploy_without_a_digest(state: TaskState) -> None:
+    async with leading(objects=[service(f"app:1@{OLD}"), running(state), ready("n1")]) as leader:
+
+        async def pin(on_node: str) -> str:
+            images = Images(leader.controller, Nodes(Unavailable("answered 503"), n1=on_node))
+            [spec], _ = await images.pinned([web("app:2")], "always", keep=True, is_automatic=True)
+            return spec.task.container.image
+
+        assert await pin("registry") == f"app:2@{NEW}"
+        with pytest.raises(Unavailable, match="answered 503"):
+            await pin("app:2")

@@ -146,11 +146,8 @@ def test_a_commit_outlasts_outages_of_its_lookup_and_its_pull(moved_tag, swarm, 
     async def resolve(*_):
         return errors.pop() if errors else {"pinned": pinned(2)}
 
-    async def on_no_node(*_):
-        return False
-
     monkeypatch.setattr(swarm.parts.images, "_resolve", resolve)
-    monkeypatch.setattr(swarm.parts.images, "_found_on_any_node", on_no_node)
+    monkeypatch.setattr("manager.image_lookup.MAX_FALLBACK_NODES", 0)
     monkeypatch.setattr(retries, "DELAYS", (0.5,))
     unreachable = fail_pulls(monkeypatch, pinned(2))
     repository.push("New tag", compose(1, image="app:2"))

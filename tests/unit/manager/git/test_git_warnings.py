@@ -70,10 +70,11 @@ def test_a_commit_that_changes_nothing_sends_its_warning_once(swarm, repository)
     text = compose(1, environment=["KEY=${API_KEY}"])["compose.yml"]
     warned = push(swarm, repository, {"compose.yml": text})
     broken = push(swarm, repository, {"compose.yml": "["})
-    push(swarm, repository, {"compose.yml": f"# moves each line\n{text}"})
+    fixed = push(swarm, repository, {"compose.yml": f"# moves each line\n{text}"})
     assert [notice.title for notice in queued(swarm)] == [
         f"shop: commit {warned[:7]} has new warnings",
         f"shop: commit {broken[:7]} cannot be deployed",
+        f"shop: commit {fixed[:7]} is deployed",
     ]
     assert "API_KEY" in queued(swarm)[0].body
 
