@@ -185,6 +185,7 @@ async def _show_deploy(
         return
     quiet, timeout = options["quiet"], options.get("timeout") or None
     warn_once = cache(show_warning)
+    earlier = {revision.number for revision in await client.revisions(name) if revision.finished_at}
     async with (
         reporting_left_data(client, warn_once, stack=name),
         deploy_display(quiet=quiet, verify_lines=False) as show,
@@ -196,6 +197,9 @@ async def _show_deploy(
         if source.notes and not quiet:
             warn("\n".join(source.notes))
         revision = await releases.until(client, name, source.revision, lambda _: True)
+        if revision.number not in earlier:  # a deploy that changes nothing shares an earlier revision
+            for line in describe_image_changes(revision):
+                warn(line)
         await Rollout(client, show, timeout).follow(revision)
         for note in select_new(await anonymous_volume_warnings(client, revision.changed), known_notes):
             warn_once(note.text)

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.control.permissions import Permissions
 from manager.controller import Controller
 from manager.image_lookup import ImageMissing, ImageRefused, Images, marked_as_built
-from manager.releases.digests import choose_digests, image_of, mention_newer_image, read_candidate
-from manager.releases.rejected_images import SKIPPED, find_fallbacks
+from manager.releases.digests import Choice, choose_digests, image_of, mention_newer_image, read_candidate
+from manager.releases.rejected_images import SKIPPED, find_fallbacks, find_second_chances
 from manager.state import View
 from pyswarm.api import DeployRequest
+from pyswarm.diagnosis.repositories import commit_status
 from pyswarm.errors import Invalid, ManifestUnknown
-from pyswarm.objects import Reason
+from pyswarm.objects import GitSource, Reason
 from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
@@ -73,7 +74,7 @@ class ImagePinning:
                 # A deploy from git lacks the flags that the advice names. It is retried if its image is missing.
                 refusal = ManifestUnknown if isinstance(error, ImageMissing) else Invalid
                 raise refusal(error.problem) from None
-            if is_automatic:
+            if await self.controller.read(partial(_find_source, request)):
                 specs, held_back = await self._hold_back(request, specs)
                 warnings += held_back
             for index, spec in enumerate(specs):
@@ -101,9 +102,10 @@ class ImagePinning:
         written = {spec.name: image_of(spec) for spec in request.services}
         fixed = {name for name, image in written.items() if "@" in image or image in request.built_images}
         by_tag = [spec for spec in newest if spec.name not in fixed]
-        candidates = await self.controller.read(lambda view: [read_candidate(view, spec) for spec in by_tag])
-        fallbacks = await self.controller.read(lambda view: find_fallbacks(view, request.stack, newest))
-        choices = choose_digests(candidates, fallbacks, await self.images.find_equivalents(by_tag))
+        equivalents = await self.images.find_equivalents(by_tag)
+        choices = await self.controller.read(
+            partial(_choose_for_commit, request, newest, by_tag, equivalents)
+        )
         specs, warnings = list(newest), list[str]()
         for index, spec in enumerate(newest):
             choice = choices.get(spec.name)
@@ -118,9 +120,42 @@ class ImagePinning:
         return specs, [reason(Code.ERROR, detail=text) for text in dict.fromkeys(warnings)]
 
 
+def _choose_for_commit(
+    request: DeployRequest,
+    newest: Sequence[ServiceSpec],
+    by_tag: Sequence[ServiceSpec],
+    equivalents: Mapping[str, str],
+    view: View,
+) -> dict[str, Choice]:
+    """Choose the digests of the services in `by_tag`. One without a choice gets the newest."""
+    source = _find_source(request, view)
+    if source is None:
+        return {}
+    candidates = [read_candidate(view, spec) for spec in by_tag]
+    second_chances = find_second_chances(view, request.stack, newest)
+    fallbacks = find_fallbacks(view, request.stack, newest, second_chances)
+    choices = choose_digests(candidates, fallbacks, equivalents)
+    if _is_automatic(request, view):
+        return choices
+    # A user's request skips no digest. It updates databases only if it can have no other purpose.
+    last = commit_status(replace(source, preparing=""), view.revisions(request.stack))
+    is_live = last.live == source.preparing and last.outcome not in ("failed", "rolled back")
+    retries_image = any(choice.why == "rejected" for choice in choices.values())
+    applies_variables = source.keep_changes
+    if not is_live or retries_image or applies_variables:
+        return choose_digests(candidates, fallbacks={}, equivalents={})
+    return {}
+
+
+def _find_source(request: DeployRequest, view: View) -> GitSource | None:
+    """Return the git connection whose commit the request deploys, if any."""
+    source = view.stack(request.stack).repository
+    return source if source and source.attempt and source.attempt == request.release.git_attempt else None
+
+
 def _is_automatic(request: DeployRequest, view: View) -> bool:
     """Return whether the request deploys a commit that no user has asked for."""
-    source = view.stack(request.stack).repository
-    if not source or not source.attempt or source.attempt != request.release.git_attempt:
+    source = _find_source(request, view)
+    if source is None:
         return False
     return not source.requested or bool(source.preview_of)  # each push requests a preview's deploy

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from manager import replica_volumes
 from manager.data_path import addressing, admission, claims
+from manager.database_volumes import record_databases
 from manager.dispatcher import registration
 from manager.dispatcher.clones import with_clone_finding
 from manager.orchestrator.survivors import keep_survivors
@@ -158,6 +159,7 @@ def report(tx: Transaction, updates: Iterable[TaskStatusUpdate], peer: Peer) -> 
             ):
                 if volume.stored_on != volume.node_id:
                     tx.put(replace(volume, stored_on=volume.node_id))
+            record_databases(tx, reported)
 
 
 def merged(old: TaskStatus, new: TaskStatus) -> TaskStatus:

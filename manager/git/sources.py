@@ -11,6 +11,7 @@ from manager.auth.rbac import Access, access_of
 from manager.changes.factory import ObjectFactory
 from manager.planner import Transaction
 from manager.releases import deploys, retries
+from manager.releases.rejected_images import record_settings
 from manager.state import View
 from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, DeployResponse
 from pyswarm.backups.rehearsal import is_rehearsal
@@ -122,6 +123,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
     response = _deploy(tx, factory, request, access, privileged=source.settings.privileged)
     notes = tuple(line[:MAX_NOTE_LENGTH] for line in request.release.git_notes[:MAX_NOTES])
     number = response.stack_revision.number if response.stack_revision is not None else 0
+    record_settings(tx, request, number)
     tx.put(
         replace(
             idle(source),

@@ -26,7 +26,7 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.rules.revisions import recorded_stack
-from pyswarm.specs import ServiceSpec, domain_secrets, with_replicas
+from pyswarm.specs import ServiceSpec, domain_secrets, with_container, with_replicas
 from pyswarm.transport.wire import canonical_bytes, to_bytes
 
 MAX_SOURCES = 1 << 20
@@ -109,6 +109,13 @@ def comparable_spec(spec: ServiceSpec) -> ServiceSpec:
     in this form, so that those operations create no new stack revision."""
     task = replace(spec.task, force_update=0)
     return replace(spec, task=task, mode=replace(spec.mode, replicas=0), stopped=False)
+
+
+def hash_settings(spec: ServiceSpec) -> str:
+    """Return a hash of the spec without its scale, its image and what comes with the image."""
+    spec = with_container(comparable_spec(spec), image="")
+    task = replace(spec.task, registry_auth="", placement=replace(spec.task.placement, image_platforms=()))
+    return hashlib.sha256(canonical_bytes(replace(spec, task=task))).hexdigest()
 
 
 def stored_sources(request: DeployRequest, actions: Sequence[DeployAction]) -> StackSources | None:

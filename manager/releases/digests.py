@@ -6,8 +6,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from manager.database_volumes import find_database_volumes
 from manager.state import View
 from pyswarm.images.references import tagged
+from pyswarm.objects import Service
+from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import ServiceSpec
 
 
@@ -66,17 +69,28 @@ def choose_digests(
 
 def read_candidate(view: View, spec: ServiceSpec) -> Candidate:
     """Describe the service of a spec that is pinned to its tag's newest digest."""
-    service, newest = view.service_named(spec.name), image_of(spec)
+    newest, database_volumes = image_of(spec), find_database_volumes(view, spec)
+    service = view.service_named(spec.name) or _find_predecessor(view, spec, database_volumes)
     running = image_of(service.spec) if service else ""
-    # Ended tasks count too: a database may be restarting, or waiting for its node.
+    # Tasks count too: a volume may have no record, or one that an older manager did not mark.
     tasks = view.tasks_of_service(service.id) if service else ()
     return Candidate(
         name=spec.name,
         newest=newest,
         running=running if running and tag_of(running) == tag_of(newest) else None,
-        holds_database=any(task.status.database_paths for task in tasks),
+        holds_database=bool(database_volumes) or any(task.status.database_paths for task in tasks),
         wants_newest=bool(spec.auto_update) or spec.task.container.pull_policy == "always",
     )
+
+
+def _find_predecessor(view: View, spec: ServiceSpec, volumes: Sequence[str]) -> Service | None:
+    """Return the stack's service that has the spec's tag on one of the volumes, as it has before a rename."""
+    for volume in volumes:
+        for service in view.services_with_volume(volume):
+            same_stack = recorded_stack(service.spec) == recorded_stack(spec)
+            if same_stack and tag_of(image_of(service.spec)) == tag_of(image_of(spec)):
+                return service
+    return None
 
 
 def mention_newer_image(spec: ServiceSpec, git_stack: str | None = None) -> str:

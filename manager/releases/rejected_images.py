@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from manager.releases.content import services_of
+from manager.planner import Transaction
+from manager.releases.content import hash_settings, services_of
 from manager.releases.digests import image_of, tag_of
 from manager.releases.retries import is_outage
 from manager.state import View
+from pyswarm.api import DeployRequest
 from pyswarm.objects import ImageWatch, Service, StackRevision
 from pyswarm.rules.revisions import in_progress, recorded_stack
 from pyswarm.specs import ServiceSpec
@@ -45,7 +47,40 @@ def watch_of(view: View, service: Service) -> ImageWatch:
     return replace(watch, rejected=tuple(rejected[-MAX_REJECTED:]))
 
 
-def find_fallbacks(view: View, stack: str, specs: Sequence[ServiceSpec]) -> dict[str, str]:
+def record_settings(tx: Transaction, request: DeployRequest, number: int) -> None:
+    """Store what `find_second_chances` compares in the commit's revision.
+
+    Its content would not do: a deploy completes the specs, so they differ from those of the next request."""
+    for revision in tx.view.revisions(request.stack):
+        if revision.number == number and revision.image_changes and not revision.settings_hashes:
+            names = {change.service for change in revision.image_changes}
+            hashes = {spec.name: hash_settings(spec) for spec in request.services if spec.name in names}
+            tx.put(replace(revision, settings_hashes=hashes))
+
+
+def find_second_chances(view: View, stack: str, specs: Sequence[ServiceSpec]) -> set[str]:
+    """Return the images that last failed together with new settings, which a commit's `specs` may have corrected."""
+    hashes = {spec.name: hash_settings(spec) for spec in specs}
+    images: set[str] = set()
+    for revision in view.revisions(stack):
+        if revision.state == "succeeded":
+            images.difference_update(revision.images)
+        culprit = _culprit(view, revision)
+        if culprit is None or is_outage(revision.reason):
+            continue
+        name = culprit.spec.name
+        is_edited = name in revision.settings_hashes and revision.settings_hashes[name] != hashes.get(name)
+        for change in (change for change in revision.image_changes if change.service == name):
+            if change.with_settings and is_edited:
+                images.add(change.new)
+            else:
+                images.discard(change.new)
+    return images
+
+
+def find_fallbacks(
+    view: View, stack: str, specs: Sequence[ServiceSpec], second_chances: Collection[str] = ()
+) -> dict[str, str]:
     """Map each image that an automatic deploy of `specs` skips to the running image with the same tag.
 
     A digest that one service skips is skipped by the whole stack, since the others may need its `pre_deploy`."""
@@ -54,7 +89,7 @@ def find_fallbacks(view: View, stack: str, specs: Sequence[ServiceSpec]) -> dict
         image: image_of(service.spec)
         for service in tracked
         for image in watch_of(view, service).rejected
-        if tag_of(image) == _tag(service)
+        if tag_of(image) == _tag(service) and image not in second_chances
     }
     accepted = {spec.name: image_of(spec) for spec in specs if image_of(spec) not in fallbacks}
     running = {_tag(service): image_of(service.spec) for service in tracked}

@@ -8,6 +8,7 @@ from typing import Literal
 from pyswarm.message import Message, dataclass
 from pyswarm.objects.cluster import Grant
 from pyswarm.objects.meta import Meta, Reason
+from pyswarm.specs import StrMap
 
 RevisionTrigger = Literal["deploy", "web", "git", "image", "rollback", "service", "existing"]
 """What created a stack revision. `deploy`: `stack deploy`. `web`: the web UI. `git`: a deploy from the stack's git
@@ -90,6 +91,8 @@ class ImageChange(Message):
     service: str = ""
     old: str = ""
     new: str = ""
+    with_settings: bool = False
+    """Whether anything else of the service changed too, apart from its scale."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -192,6 +195,8 @@ class StackRevision(Message):
     """For an image update: its warnings. Those of a commit are in `GitSource`, since it may create no revision."""
     new_warnings: tuple[str, ...] = ()
     """The warnings to send with the revision's outcome. See `manager.releases.unattended`."""
+    settings_hashes: StrMap = field(default_factory=dict[str, str])
+    """For a deploy from git: by service in `image_changes`, the `hash_settings` of the spec that the commit gave."""
     update_obstacles: tuple[str, ...] = ()
     """Not stored. In a listing, a stack's newest revision says why `auto_update` does not replace it."""
 

@@ -269,6 +269,8 @@ class Volume(Message):
     """The ids of the nodes that the home node's drain does not try again, until the home node has been `active`."""
     moved_at: float = 0.0
     """When the last move to another node was completed."""
+    database_subpaths: tuple[str, ...] = ()
+    """The mounted parts, such as `/`, in which a task has found a known database's files."""
 
     @property
     def is_stranded(self) -> bool:

@@ -2143,7 +2143,7 @@ class VolumeUse(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., service: _Optional[str] = ..., slot: _Optional[int] = ..., path: _Optional[str] = ..., subpath: _Optional[str] = ..., since: _Optional[float] = ..., left: _Optional[_Union[Reason, _Mapping]] = ..., left_in_version: _Optional[int] = ..., settled: _Optional[bool] = ..., stack_removed: _Optional[bool] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home", "verification", "owner", "uses", "failed_over_from", "generation", "stored_on", "replaced_copies", "unchecked_nodes", "other_data", "replaced_at", "unchecked_epoch", "failed_targets", "moved_at")
+    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home", "verification", "owner", "uses", "failed_over_from", "generation", "stored_on", "replaced_copies", "unchecked_nodes", "other_data", "replaced_at", "unchecked_epoch", "failed_targets", "moved_at", "database_subpaths")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -2173,6 +2173,7 @@ class Volume(_message.Message):
     UNCHECKED_EPOCH_FIELD_NUMBER: _ClassVar[int]
     FAILED_TARGETS_FIELD_NUMBER: _ClassVar[int]
     MOVED_AT_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_SUBPATHS_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: VolumeSpec
@@ -2202,7 +2203,8 @@ class Volume(_message.Message):
     unchecked_epoch: int
     failed_targets: _containers.RepeatedScalarFieldContainer[str]
     moved_at: float
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ..., verification: _Optional[_Union[Verification, _Mapping]] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ..., uses: _Optional[_Iterable[_Union[VolumeUse, _Mapping]]] = ..., failed_over_from: _Optional[str] = ..., generation: _Optional[_Union[Generation, _Mapping]] = ..., stored_on: _Optional[str] = ..., replaced_copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., unchecked_nodes: _Optional[_Iterable[str]] = ..., other_data: _Optional[_Union[OtherData, _Mapping]] = ..., replaced_at: _Optional[_Iterable[float]] = ..., unchecked_epoch: _Optional[int] = ..., failed_targets: _Optional[_Iterable[str]] = ..., moved_at: _Optional[float] = ...) -> None: ...
+    database_subpaths: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ..., verification: _Optional[_Union[Verification, _Mapping]] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ..., uses: _Optional[_Iterable[_Union[VolumeUse, _Mapping]]] = ..., failed_over_from: _Optional[str] = ..., generation: _Optional[_Union[Generation, _Mapping]] = ..., stored_on: _Optional[str] = ..., replaced_copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., unchecked_nodes: _Optional[_Iterable[str]] = ..., other_data: _Optional[_Union[OtherData, _Mapping]] = ..., replaced_at: _Optional[_Iterable[float]] = ..., unchecked_epoch: _Optional[int] = ..., failed_targets: _Optional[_Iterable[str]] = ..., moved_at: _Optional[float] = ..., database_subpaths: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Secret(_message.Message):
     __slots__ = ("id", "meta", "spec", "operator", "reserved_for")
@@ -2295,17 +2297,26 @@ class Rescaling(_message.Message):
     def __init__(self, service: _Optional[str] = ..., before: _Optional[int] = ..., after: _Optional[int] = ...) -> None: ...
 
 class ImageChange(_message.Message):
-    __slots__ = ("service", "old", "new")
+    __slots__ = ("service", "old", "new", "with_settings")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     OLD_FIELD_NUMBER: _ClassVar[int]
     NEW_FIELD_NUMBER: _ClassVar[int]
+    WITH_SETTINGS_FIELD_NUMBER: _ClassVar[int]
     service: str
     old: str
     new: str
-    def __init__(self, service: _Optional[str] = ..., old: _Optional[str] = ..., new: _Optional[str] = ...) -> None: ...
+    with_settings: bool
+    def __init__(self, service: _Optional[str] = ..., old: _Optional[str] = ..., new: _Optional[str] = ..., with_settings: _Optional[bool] = ...) -> None: ...
 
 class StackRevision(_message.Message):
-    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content", "log", "commit_author", "min_wait", "start", "digest", "live_commit", "excused", "worked", "created", "rescaled", "declared_replicas", "guard", "automatic", "not_started", "build_node", "from_watch", "headlines", "missed_attempts", "image_changes", "update_warnings", "new_warnings", "update_obstacles")
+    __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content", "log", "commit_author", "min_wait", "start", "digest", "live_commit", "excused", "worked", "created", "rescaled", "declared_replicas", "guard", "automatic", "not_started", "build_node", "from_watch", "headlines", "missed_attempts", "image_changes", "update_warnings", "new_warnings", "settings_hashes", "update_obstacles")
+    class SettingsHashesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
@@ -2358,6 +2369,7 @@ class StackRevision(_message.Message):
     IMAGE_CHANGES_FIELD_NUMBER: _ClassVar[int]
     UPDATE_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     NEW_WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    SETTINGS_HASHES_FIELD_NUMBER: _ClassVar[int]
     UPDATE_OBSTACLES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
@@ -2411,8 +2423,9 @@ class StackRevision(_message.Message):
     image_changes: _containers.RepeatedCompositeFieldContainer[ImageChange]
     update_warnings: _containers.RepeatedScalarFieldContainer[str]
     new_warnings: _containers.RepeatedScalarFieldContainer[str]
+    settings_hashes: _containers.ScalarMap[str, str]
     update_obstacles: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ..., log: _Optional[bytes] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[DeployStart, _Mapping]] = ..., digest: _Optional[str] = ..., live_commit: _Optional[str] = ..., excused: _Optional[_Iterable[str]] = ..., worked: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., rescaled: _Optional[_Iterable[_Union[Rescaling, _Mapping]]] = ..., declared_replicas: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., guard: _Optional[_Union[InheritedChanges, _Mapping]] = ..., automatic: _Optional[bool] = ..., not_started: _Optional[_Iterable[str]] = ..., build_node: _Optional[str] = ..., from_watch: _Optional[bool] = ..., headlines: _Optional[_Iterable[str]] = ..., missed_attempts: _Optional[int] = ..., image_changes: _Optional[_Iterable[_Union[ImageChange, _Mapping]]] = ..., update_warnings: _Optional[_Iterable[str]] = ..., new_warnings: _Optional[_Iterable[str]] = ..., update_obstacles: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., stack: _Optional[str] = ..., number: _Optional[int] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., restores: _Optional[int] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., output: _Optional[str] = ..., rolled_back_by: _Optional[int] = ..., rollback_refusal: _Optional[_Union[Reason, _Mapping]] = ..., started_at: _Optional[float] = ..., applied_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., services: _Optional[_Iterable[str]] = ..., changed: _Optional[_Iterable[str]] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., job: _Optional[str] = ..., started_early: _Optional[_Iterable[str]] = ..., images: _Optional[_Iterable[str]] = ..., files: _Optional[_Iterable[str]] = ..., bundles: _Optional[_Iterable[str]] = ..., reported: _Optional[bool] = ..., has_sources: _Optional[bool] = ..., content: _Optional[bytes] = ..., log: _Optional[bytes] = ..., commit_author: _Optional[str] = ..., min_wait: _Optional[float] = ..., start: _Optional[_Union[DeployStart, _Mapping]] = ..., digest: _Optional[str] = ..., live_commit: _Optional[str] = ..., excused: _Optional[_Iterable[str]] = ..., worked: _Optional[_Iterable[str]] = ..., created: _Optional[_Iterable[str]] = ..., rescaled: _Optional[_Iterable[_Union[Rescaling, _Mapping]]] = ..., declared_replicas: _Optional[_Iterable[_Union[ServiceCount, _Mapping]]] = ..., guard: _Optional[_Union[InheritedChanges, _Mapping]] = ..., automatic: _Optional[bool] = ..., not_started: _Optional[_Iterable[str]] = ..., build_node: _Optional[str] = ..., from_watch: _Optional[bool] = ..., headlines: _Optional[_Iterable[str]] = ..., missed_attempts: _Optional[int] = ..., image_changes: _Optional[_Iterable[_Union[ImageChange, _Mapping]]] = ..., update_warnings: _Optional[_Iterable[str]] = ..., new_warnings: _Optional[_Iterable[str]] = ..., settings_hashes: _Optional[_Mapping[str, str]] = ..., update_obstacles: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class GitSettings(_message.Message):
     __slots__ = ("url", "ref", "path", "files", "profiles", "secret", "follow", "poll", "prune", "privileged", "compose_defaults", "timeout", "previews")

@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
+from manager.database_volumes import record_databases
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster, Node, Task, TaskState, TaskStatus, alive
 from pyswarm.status.codes import Code
@@ -76,7 +77,9 @@ def report_database(manager: CliManager, name: str) -> None:
 
     def report(tx) -> None:
         for task in list(tx.view.tasks_of_service(tx.view.service_named(name).id)):
-            tx.put(replace(task, status=replace(task.status, database_paths=("/db",))))
+            reported = replace(task, status=replace(task.status, database_paths=("/db",)))
+            tx.put(reported)
+            record_databases(tx, reported)
 
     manager._call(report)
 

@@ -129,7 +129,51 @@ def test_a_commit_keeps_a_databases_image_and_names_the_command_that_updates_it(
     edit_readme(swarm, repository, "Typo")
     assert image(swarm) == pinned(1)
     eventually(lambda: any("`pyswarm stack git deploy shop`" in text for text in source(swarm).warnings))
+    assert "Image of shop_web" in swarm("stack", "git", "deploy", "shop").stderr
+    assert image(swarm) == pinned(2)
+
+
+def test_a_variable_or_a_commit_that_is_not_live_keeps_a_databases_image(moved_tag, swarm, repository):
+    report_database(swarm, "shop_web")
+    assert "holds a database" in swarm("stack", "env", "set", "--deploy", "shop", "A=b").stderr
+    repository.push("Typo", {"README": "Typo"})
     swarm("stack", "git", "deploy", "shop")
+    assert image(swarm) == pinned(1)
+
+
+def test_a_database_without_tasks_keeps_its_image_under_a_new_name(swarm, repository):
+    def push(name: str) -> str:
+        services = {name: service(image="app", volumes=["data:/db"])}
+        return repository.push(
+            name, {"compose.yml": json.dumps({"services": services, "volumes": {"data": {}}})}
+        )
+
+    push("db")
+    connect(swarm, repository, "--poll", "0s", "--prune")
+    report_database(swarm, "shop_db")
+    swarm("service", "scale", "shop_db=0")
+    swarm.wait_for(lambda view: not list(view.tasks()) or None)
+    swarm.played.answers["image.resolve"] = {"pinned": pinned(2), "created": 1.0}
+    commit = push("web")
+    announce(swarm)
+    wait_for_commit(swarm, commit)
+    assert image(swarm) == pinned(1)
+
+
+def test_a_digest_that_failed_with_new_settings_is_retried_when_they_change(
+    moved_tag, swarm, repository, monkeypatch
+):
+    def set_mode(mode: str) -> None:
+        commit = repository.push(mode, compose(1, image="app", environment={"MODE": mode}))
+        announce(swarm)
+        wait_for_commit(swarm, commit)
+
+    failing = fail_pulls(monkeypatch, pinned(2), outage=False)
+    set_mode("wrong")
+    failing.clear()
+    edit_readme(swarm, repository, "Unrelated")
+    assert image(swarm) == pinned(1)
+    set_mode("right")
     assert image(swarm) == pinned(2)
 
 

@@ -14,7 +14,7 @@ FIELDS = {
         *("author", "author_id", "trigger", "restores", "automatic", "from_watch"),
         *("atomic", "timeout", "min_wait", "start"),
         *("commit", "commit_author", "message", "live_commit", "headlines"),
-        *("image_changes", "update_warnings", "new_warnings", "update_obstacles"),
+        *("image_changes", "settings_hashes", "update_warnings", "new_warnings", "update_obstacles"),
         *("content", "digest", "has_sources", "declared_replicas", "images", "files", "bundles"),
         "build_node",
     ),
