@@ -121,7 +121,7 @@ class Images:
             if isinstance(answer, PyswarmError):
                 yield reason(Code.IMAGE_UNRESOLVED, image=image, detail=answer)
             elif text := answer.get("warning"):
-                yield reason(Code.ERROR, detail=text)
+                yield reason(Code.IMAGE_UNAVAILABLE, detail=text)
             elif (image, auth) in always and answer.get("created"):  # 0 in a registry's answer
                 text = f"image {image} is not pulled, because it was built or loaded here: use `image pull`"
                 yield reason(Code.ERROR, detail=text)

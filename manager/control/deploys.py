@@ -75,6 +75,7 @@ class DeployService:
             if request.release.git_attempt and not request.dry_run:
                 unattended.record_commit(tx, request, response)
                 unattended.report_recovery(tx, source_before)
+                git_sources.count_missed_lookup(tx, source_before, warnings)
             if response.kept_protection:
                 protection.report(tx, request.stack, "a domain stays private", response.kept_protection)
             return response

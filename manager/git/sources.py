@@ -3,6 +3,7 @@ which permissions its commits are deployed, and how deploys and rollbacks update
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from manager.auth import counts
@@ -16,8 +17,9 @@ from manager.state import View
 from pyswarm.api import PLAN_ATTEMPT, PRIVILEGED_PLAN_ATTEMPT, DeployRequest, DeployResponse
 from pyswarm.backups.rehearsal import is_rehearsal
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
-from pyswarm.objects import GitSource, Grant, Secret, StackRevision
+from pyswarm.objects import GitSource, Grant, Reason, Secret, StackRevision
 from pyswarm.rules.revisions import in_progress
+from pyswarm.status.codes import Code
 from pyswarm.transport.rpc import Peer
 
 MAX_NOTES, MAX_NOTE_LENGTH = 100, 500
@@ -44,15 +46,31 @@ def retry_time(source: GitSource, view: View) -> float | None:
     change to the stack ends the retries, since they would undo it."""
     revisions = view.revisions(source.id)
     if source.failure and source.broken:
-        commit = source.broken[-1]
-        later = (revision for revision in revisions if revision.started_at > commit.at)
-        return None if any(map(_is_by_user, later)) else retries.missing_image_retry_time(commit)
+        return _next_lookup(revisions, source.broken[-1].missed_attempts, source.broken[-1].at)
     for revision in reversed(revisions):
-        if revision.number == source.revision:
+        if revision.number == source.revision and revision.state == "failed":
             return retries.retry_time(revision)
         if _is_by_user(revision):
             break
-    return None
+    return _next_lookup(revisions, source.missed_lookups, source.missed_lookup_at)
+
+
+def _next_lookup(revisions: Sequence[StackRevision], attempts: int, last_at: float) -> float | None:
+    later = (revision for revision in revisions if revision.started_at > last_at)
+    return None if any(map(_is_by_user, later)) else retries.missing_image_retry_time(attempts, last_at)
+
+
+def count_missed_lookup(tx: Transaction, before: GitSource | None, image_warnings: Sequence[Reason]) -> None:
+    """Note whether a deploy went ahead without a registry's answer. `before` is the record from before the deploy."""
+    if before is None or before.preview_of:
+        return
+    source = tx.view.stack(before.id).repository
+    assert source is not None
+    if any(warning.code in (Code.IMAGE_UNRESOLVED, Code.IMAGE_UNAVAILABLE) for warning in image_warnings):
+        earlier = before.missed_lookups if before.commit == source.commit else 0
+        tx.put(replace(source, missed_lookups=earlier + 1, missed_lookup_at=tx.now))
+    else:
+        tx.put(replace(source, missed_lookups=0))
 
 
 def _is_by_user(revision: StackRevision) -> bool:

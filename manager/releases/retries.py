@@ -9,7 +9,7 @@ from dataclasses import replace
 from manager.changes.factory import ObjectFactory
 from manager.changes.sealed import unpack
 from manager.state import View
-from pyswarm.objects import BrokenCommit, Reason, StackRevision
+from pyswarm.objects import Reason, StackRevision
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.codes import Code
 
@@ -68,8 +68,8 @@ def retry_time(revision: StackRevision) -> float | None:
     return revision.finished_at + DELAYS[min(revision.missed_attempts, len(DELAYS)) - 1]
 
 
-def missing_image_retry_time(commit: BrokenCommit) -> float | None:
-    """Return the Unix time from which a commit that created no revision is tried again, or None if it is not."""
-    if not 0 < commit.missed_attempts <= len(MISSING_IMAGE_DELAYS):
+def missing_image_retry_time(attempts: int, last_at: float) -> float | None:
+    """Return the Unix time from which a commit's images are looked up again, or None if they are not."""
+    if not 0 < attempts <= len(MISSING_IMAGE_DELAYS):
         return None
-    return commit.at + MISSING_IMAGE_DELAYS[commit.missed_attempts - 1]
+    return last_at + MISSING_IMAGE_DELAYS[attempts - 1]

@@ -309,6 +309,9 @@ class GitSource(Message):
     """For a branch's preview: the stack whose connection supplies the credentials, and requests each deploy."""
     keep_changes: bool = False
     """Whether the requested deploy keeps the changes that were made outside the files."""
+    missed_lookups: int = 0
+    """How many deploys of `commit` in a row could not look up a tag, and so may have kept an old image."""
+    missed_lookup_at: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

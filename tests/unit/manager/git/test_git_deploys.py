@@ -184,6 +184,26 @@ def test_a_digest_that_failed_does_not_fail_the_next_commit(moved_tag, swarm, re
     assert [revision.message for revision in history(swarm) if revision.state == "failed"] == ["One"]
 
 
+def test_a_commit_skips_a_digest_that_a_user_rolled_back(moved_tag, swarm, repository):
+    edit_readme(swarm, repository, "One")
+    swarm("stack", "rollback", "shop")
+    swarm("stack", "git", "resume", "shop")
+    edit_readme(swarm, repository, "Two")
+    assert image(swarm) == pinned(1)
+
+
+def test_an_unchanged_tag_is_looked_up_again_after_an_outage(moved_tag, swarm, repository, monkeypatch):
+    errors = [Unavailable("the registry answered 503")]
+
+    async def resolve(*_):
+        return errors.pop() if errors else {"pinned": pinned(2)}
+
+    monkeypatch.setattr(swarm.parts.images, "_resolve", resolve)
+    monkeypatch.setattr(retries, "MISSING_IMAGE_DELAYS", (0.01,))
+    edit_readme(swarm, repository, "One")
+    eventually(lambda: image(swarm) == pinned(2))
+
+
 def test_a_commit_outlasts_outages_of_its_lookup_and_its_pull(moved_tag, swarm, repository, monkeypatch):
     errors = [Unavailable("the registry answered 503")]
 

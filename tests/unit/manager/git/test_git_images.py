@@ -43,6 +43,6 @@ def test_a_commit_that_precedes_its_image_is_reported_once_and_retried(git_manag
     assert len(swarm.objects(lambda view: view.get(Channel, "ops")).outbox) == 1
 
     [commit] = source(swarm).broken
-    assert retries.missing_image_retry_time(replace(commit, missed_attempts=3)) is None
+    assert retries.missing_image_retry_time(3, commit.at) is None
     overtaken = replace(source(swarm), failure=commit.error)
     assert swarm.objects(lambda view: sources.retry_time(overtaken, view)) is None
