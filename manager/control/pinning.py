@@ -135,16 +135,18 @@ def _choose_for_commit(
     second_chances = find_second_chances(view, request.stack, newest)
     fallbacks = find_fallbacks(view, request.stack, newest, second_chances)
     choices = choose_digests(candidates, fallbacks, equivalents)
-    if _is_automatic(request, view):
-        return choices
-    # A user's request skips no digest. It updates databases only if it can have no other purpose.
-    last = commit_status(replace(source, preparing=""), view.revisions(request.stack))
+    if _is_automatic(request, view) or (source.has_new_variables and source.keep_changes):
+        return choices  # the latter is `stack env set --deploy`, which asks for no image
+    # A user's request skips no digest. It updates databases only if there is nothing else to deploy.
+    choices = choose_digests(candidates, fallbacks={}, equivalents={})
+    moves_other_image = any(choices[service.name].image != service.running for service in candidates)
+    return choices if moves_other_image or _has_pending_changes(view, source) else {}
+
+
+def _has_pending_changes(view: View, source: GitSource) -> bool:
+    last = commit_status(replace(source, preparing=""), view.revisions(source.id))
     is_live = last.live == source.preparing and last.outcome not in ("failed", "rolled back")
-    retries_image = any(choice.why == "rejected" for choice in choices.values())
-    applies_variables = source.keep_changes
-    if not is_live or retries_image or applies_variables:
-        return choose_digests(candidates, fallbacks={}, equivalents={})
-    return {}
+    return not is_live or source.has_new_variables or source.keep_changes
 
 
 def _find_source(request: DeployRequest, view: View) -> GitSource | None:

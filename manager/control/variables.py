@@ -147,7 +147,9 @@ class VariableService:
         if source is None:
             _put_record(tx, self.factory, stack, inputs, recorded)
         else:
-            source = replace(source, inputs=self.factory.seal(to_bytes(inputs)), authors=recorded)
+            source = replace(
+                source, inputs=self.factory.seal(to_bytes(inputs)), authors=recorded, has_new_variables=True
+            )
             attach(tx, self.factory, replace(source, attempt="", preparing=""))
         access.check_quota(tx.view, tx.changes)
 

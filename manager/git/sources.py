@@ -149,6 +149,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest, acce
             revision=number,
             failure="",
             notes=notes,
+            has_new_variables=False,
             trouble="",
         )
     )

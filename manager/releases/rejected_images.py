@@ -107,14 +107,15 @@ def find_fallbacks(
 
 
 def _failed_images(view: View, service: Service) -> list[str]:
-    """Return the new images of the deploys that this service made fail, and those that a user rolled back."""
+    """Return the new images of the deploys that this service made fail, and those that a user replaced."""
     images: list[str] = []
     for before, revision in _transitions(view, recorded_stack(service.spec)):
         if revision.state == "succeeded":
             images = [image for image in images if image not in revision.images]
         elif _culprit(view, revision) == service and not (revision.restores or is_outage(revision.reason)):
             images += [image for image in revision.images if image not in before.images]
-        if revision.restores and not revision.automatic:
+        is_edit = revision.trigger == "service" and service.spec.name in revision.changed
+        if (revision.restores or is_edit) and not revision.automatic:
             images += [image for image in before.images if image not in revision.images]
     return images
 

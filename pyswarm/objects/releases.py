@@ -312,6 +312,8 @@ class GitSource(Message):
     missed_lookups: int = 0
     """How many deploys of `commit` in a row could not look up a tag, and so may have kept an old image."""
     missed_lookup_at: float = 0.0
+    has_new_variables: bool = False
+    """Whether a user has changed the variables since the last deploy."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2488,7 +2488,7 @@ class InputAuthor(_message.Message):
     def __init__(self, name: _Optional[str] = ..., user_id: _Optional[str] = ..., grant: _Optional[_Union[Grant, _Mapping]] = ..., inputs: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class GitSource(_message.Message):
-    __slots__ = ("id", "meta", "settings", "author", "author_id", "inputs", "webhook_key", "host_keys", "paused", "requested", "attempt", "preparing", "commit", "revision", "failure", "warnings", "trouble", "broken", "notes", "cancellations", "authors", "requested_by", "preview_of", "keep_changes", "missed_lookups", "missed_lookup_at")
+    __slots__ = ("id", "meta", "settings", "author", "author_id", "inputs", "webhook_key", "host_keys", "paused", "requested", "attempt", "preparing", "commit", "revision", "failure", "warnings", "trouble", "broken", "notes", "cancellations", "authors", "requested_by", "preview_of", "keep_changes", "missed_lookups", "missed_lookup_at", "has_new_variables")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -2515,6 +2515,7 @@ class GitSource(_message.Message):
     KEEP_CHANGES_FIELD_NUMBER: _ClassVar[int]
     MISSED_LOOKUPS_FIELD_NUMBER: _ClassVar[int]
     MISSED_LOOKUP_AT_FIELD_NUMBER: _ClassVar[int]
+    HAS_NEW_VARIABLES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     settings: GitSettings
@@ -2541,7 +2542,8 @@ class GitSource(_message.Message):
     keep_changes: bool
     missed_lookups: int
     missed_lookup_at: float
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ..., cancellations: _Optional[int] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ..., requested_by: _Optional[str] = ..., preview_of: _Optional[str] = ..., keep_changes: _Optional[bool] = ..., missed_lookups: _Optional[int] = ..., missed_lookup_at: _Optional[float] = ...) -> None: ...
+    has_new_variables: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ..., notes: _Optional[_Iterable[str]] = ..., cancellations: _Optional[int] = ..., authors: _Optional[_Iterable[_Union[InputAuthor, _Mapping]]] = ..., requested_by: _Optional[str] = ..., preview_of: _Optional[str] = ..., keep_changes: _Optional[bool] = ..., missed_lookups: _Optional[int] = ..., missed_lookup_at: _Optional[float] = ..., has_new_variables: _Optional[bool] = ...) -> None: ...
 
 class StackVariables(_message.Message):
     __slots__ = ("id", "meta", "values", "authors", "age_key")

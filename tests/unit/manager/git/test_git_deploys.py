@@ -136,6 +136,8 @@ def test_a_commit_keeps_a_databases_image_and_names_the_command_that_updates_it(
 def test_a_variable_or_a_commit_that_is_not_live_keeps_a_databases_image(moved_tag, swarm, repository):
     report_database(swarm, "shop_web")
     assert "holds a database" in swarm("stack", "env", "set", "--deploy", "shop", "A=b").stderr
+    swarm("stack", "env", "set", "shop", "A=c")
+    swarm("stack", "git", "deploy", "shop")
     repository.push("Typo", {"README": "Typo"})
     swarm("stack", "git", "deploy", "shop")
     assert image(swarm) == pinned(1)
@@ -184,11 +186,13 @@ def test_a_digest_that_failed_does_not_fail_the_next_commit(moved_tag, swarm, re
     assert [revision.message for revision in history(swarm) if revision.state == "failed"] == ["One"]
 
 
-def test_a_commit_skips_a_digest_that_a_user_rolled_back(moved_tag, swarm, repository):
+@pytest.mark.parametrize("rollback", ["stack rollback shop", "service rollback shop_web"])
+def test_a_commit_or_a_variable_skips_a_rolled_back_digest(moved_tag, swarm, repository, rollback):
     edit_readme(swarm, repository, "One")
-    swarm("stack", "rollback", "shop")
+    swarm(*rollback.split())
     swarm("stack", "git", "resume", "shop")
     edit_readme(swarm, repository, "Two")
+    swarm("stack", "env", "set", "--deploy", "shop", "A=b")
     assert image(swarm) == pinned(1)
 
 
