@@ -28,10 +28,10 @@ from manager.orchestrator.services import ServiceOrchestrator
 from manager.orchestrator.task_routes import TaskRoutesReconciler
 from manager.orchestrator.volume_discovery import HomeFinder
 from manager.orchestrator.volume_drain import IdleVolumeDrain
+from manager.orchestrator.volume_failover import VolumeFailover
 from manager.orchestrator.volume_migration import VolumeMoves
 from manager.orchestrator.volume_owners import VolumeOwners
 from manager.orchestrator.volume_rejoin import RejoinedNodes
-from manager.orchestrator.volume_replication import VolumeFailover
 from manager.scheduler.path_affinity import PathRecorder
 from manager.state import Reconciler
 from pyswarm.objects import ProxyReport
