@@ -14,8 +14,9 @@ from pyswarm.api.node_commands import CloneVolume
 from pyswarm.backups.reference import BackupReference
 from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.docker.labels import KEPT_OF
-from pyswarm.objects import SLOT_OF_LABEL, Task, Volume, VolumeMove, volume_name
-from pyswarm.objects.anonymous_volumes import clean_path, mounts_of
+from pyswarm.objects import SLOT_OF_LABEL, Task, Volume, VolumeMove
+from pyswarm.objects.anonymous_volumes import clean_path
+from pyswarm.objects.volumes import writes_to
 from pyswarm.rules.tasks import holds_resources
 from pyswarm.specs import Mount
 from pyswarm.volume_owners import display_name
@@ -35,7 +36,7 @@ def writing_tasks(view: View, volume: Volume) -> list[Task]:
     return [
         task
         for task in filter(holds_resources, view.tasks_of_node(volume.node_id))
-        if any(volume_name(task, m) == volume.spec.name and not m.read_only for m in mounts_of(task))
+        if writes_to(task, volume.spec.name)
     ]
 
 

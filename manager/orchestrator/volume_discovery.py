@@ -19,8 +19,8 @@ from manager.scheduler.volume_affinity import Homes, is_unbound, writers
 from manager.state import Changed, Key, Plan, View
 from manager.volume_generations import kept_volume, with_kept_data
 from pyswarm.objects import Node, Service, Task, TaskState, Volume, volume_name
+from pyswarm.objects.volumes import writes_to
 from pyswarm.rules.tasks import age_order, ended_at, live, slot_key
-from pyswarm.specs import Mount
 
 _KEPT_NAME = re.compile(r"(?P<original>.+)\.kept-[0-9a-z-]{1,20}")
 
@@ -165,9 +165,4 @@ def _wrote(view: View, task: Task, name: str) -> bool:
     if not task.slot:
         return False  # a global service has a separate volume on each node
     started = bool(task.status.started_at) or task.status.state == TaskState.RUNNING
-    mounts: Iterable[Mount] = task.spec.container.mounts
-    return (
-        started
-        and view.get(Node, task.node_id) is not None
-        and any(volume_name(task, m) == name and not m.read_only for m in mounts)
-    )
+    return started and view.get(Node, task.node_id) is not None and writes_to(task, name)

@@ -6,7 +6,7 @@ from dataclasses import field
 from typing import Literal
 
 from pyswarm.message import Message, dataclass
-from pyswarm.objects.anonymous_volumes import ANONYMOUS, SLOT, is_inherited
+from pyswarm.objects.anonymous_volumes import ANONYMOUS, SLOT, is_inherited, mounts_of
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.objects.tasks import Task
 from pyswarm.specs import Mount, VolumeSpec
@@ -290,3 +290,9 @@ def volume_name(task: Task, mount: Mount) -> str:
     # The name of a Compose project's anonymous volume. Other templates are left to the agent.
     name = mount.source.replace(SLOT, str(task.slot)) if ANONYMOUS in mount.volume_labels else mount.source
     return f"{name}.{task.slot}" if task.slot_volumes and not is_inherited(task, mount) else name
+
+
+def writes_to(task: Task, name: str) -> bool:
+    """Return whether the task is a writer of the volume: one of its mounts of it is not read-only. Any other task that
+    mounts the volume is a reader."""
+    return any(volume_name(task, mount) == name and not mount.read_only for mount in mounts_of(task))
