@@ -18,7 +18,11 @@ services:
     deploy: {{placement: {{constraints: [node.role==worker]}}}}
 volumes:
   data: &protected
-    x-pyswarm: {{copies: 2, every: 10s, backup: {{to: {repository}, secret: backups, keep: {{last: 2}}}}}}
+    x-pyswarm:
+      copies: 2
+      every: 10s
+      backup: {{to: {repository}, secret: backups, keep: {{last: 2}}}}
+      {more}
   wal: *protected
 """
 
@@ -26,12 +30,12 @@ volumes:
 class ProtectedStack:
     """Deploys the stack `app`, with the service `app_db` and the volumes `app_data` and `app_wal`."""
 
-    def __init__(self, swarm: LabCluster, directory: Path) -> None:
+    def __init__(self, swarm: LabCluster, directory: Path, more_settings: str = "") -> None:
         self._swarm = swarm
         created = swarm.run_cli("secret", "create", "backups", "-", input="RESTIC_PASSWORD=secret\n")
         assert created.returncode == 0, created.stderr
         file = directory / "compose.yml"
-        file.write_text(COMPOSE_FILE.format(image=WEB, repository=directory / "backups"))
+        file.write_text(COMPOSE_FILE.format(image=WEB, repository=directory / "backups", more=more_settings))
         swarm.cli("stack", "deploy", "-c", str(file), "app")
 
     def write(self, text: str) -> None:

@@ -86,9 +86,12 @@ class Storm:
             "remove a partitioned node": self._remove_partitioned,
             "stop the agent": self._stop_agent,
             "power cut": self._power_cut,
+            "cut off the manager": self._cut_off_manager,
+            "power cut of the manager": self._cut_managers_power,
             "full disk": self._fill_disk,
             "backup": self._back_up,
             "restore": self._restore,
+            "restore after stack rm": self._restore_removed_stack,
             "restore and power cut": self._restore_and_cut_power,
             "restore and failover": self._restore_and_fail_over,
             "copy": self._copy,
@@ -201,6 +204,14 @@ class Storm:
         with self._bringing_back(service):
             self._follow_advice(service, kept)
 
+    def _restore_removed_stack(self, service: str) -> None:
+        """Name only one of PostgreSQL's volumes, while no service says that the other belongs to it."""
+        with self._restoring(service, without_stack=True) as kept:
+            self._deploy()
+            self._wait_for_writes()
+        with self._bringing_back(service):
+            self._follow_advice(service, kept)
+
     def _copy(self, service: str) -> None:
         """Undo a restore with a copy from another node while clients write, and then undo that copy."""
         with self._restoring(service) as kept:
@@ -232,7 +243,7 @@ class Storm:
     # ------------------------------------------------------------------------------ replaced data
 
     @contextmanager
-    def _restoring(self, service: str) -> Iterator[list[str]]:
+    def _restoring(self, service: str, *, without_stack: bool = False) -> Iterator[list[str]]:
         """Restore a new backup, and yield the kept volumes. After the block, the restore must still be in effect."""
         ledger = self._ledgers[service]
         self._saved = set(ledger.acknowledged)
@@ -241,6 +252,8 @@ class Storm:
             perhaps_saved = set(ledger.acknowledged)
         self._wait_for_writes()
         unsaved = set(ledger.acknowledged) - perhaps_saved
+        if without_stack:
+            self._swarm.cli("stack", "rm", "storm")
         yield self._replace_data("volume", "restore", stack.VOLUMES[service][0])
         missing = self._missing(ledger)
         assert self._saved.isdisjoint(missing), f"{service} lacks records that are older than its backup"
@@ -342,6 +355,31 @@ class Storm:
             if self._rng.random() < 0.5:
                 self._wait_for_failover(service, home)
             home.start()
+
+    def _cut_off_manager(self, service: str) -> None:
+        with self._losing_manager() as manager:
+            for worker in self._workers:
+                self._swarm.lab.partition(manager, worker)
+            for worker in self._workers:
+                self._swarm.wait_node(worker.name, NodeState.DOWN, TIMEOUT)
+            time.sleep(stack.FAILOVER + 5.0)
+            self._swarm.lab.heal()
+
+    def _cut_managers_power(self, service: str) -> None:
+        with self._losing_manager() as manager:
+            manager.kill()
+            time.sleep(stack.FAILOVER + 5.0)
+            manager.start()
+
+    @contextmanager
+    def _losing_manager(self) -> Iterator[Machine]:
+        """Yield the manager. No worker fails meanwhile, so no volume may fail over."""
+        homes = {name: self._home(name).name for names in stack.VOLUMES.values() for name in names}
+        yield self._swarm.first
+        self._wait_for_writes()
+        for worker in self._workers:
+            self._swarm.wait_node(worker.name, NodeState.READY, TIMEOUT)
+        assert {name: self._home(name).name for name in homes} == homes
 
     def _fill_disk(self, service: str) -> None:
         machine = self._rng.choice([self._home(stack.VOLUMES[service][0]), *self._workers])

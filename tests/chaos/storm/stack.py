@@ -90,7 +90,8 @@ def compose_file(backups: Path, version: int) -> str:
         "mmap": service("/usr/bin/python3 /server.py mmap", "mmap:/data", port=f"{PORTS['mmap']}:7000"),
         "scratch": service("sleep 1000000", "/scratch"),
     }
-    volumes = {name: {"x-pyswarm": protection} for name in ("pgdata", "pgwal", "sqlite", "mmap")}
+    volumes = {name: {"x-pyswarm": protection} for name in ("pgdata", "sqlite", "mmap")}
+    volumes["pgwal"] = {"x-pyswarm": {"backup": protection["backup"]}}  # its group gives it the rest
     return json.dumps({"services": services, "volumes": volumes})
 
 
