@@ -58,18 +58,12 @@ def will_ask() -> bool:
     return not accepts_all and sys.stdin.isatty() and sys.stderr.isatty()
 
 
-def ask_to_continue(warnings: Sequence[str]) -> None:
-    for text in warnings:
-        click.echo(f"warning: {text}", err=True)
-    if warnings:
-        click.confirm("Are you sure you want to continue?", abort=True, err=True)
-
-
 def _ask(risks: Sequence[Reason]) -> None:
+    from cli.pruning import confirm_loss
     from pyswarm.status.risks import select_questions
 
     if will_ask() and select_questions(risks):
-        ask_to_continue([risk.text for risk in risks])
+        confirm_loss([risk.text for risk in risks], force=False)
     else:
         _warn(risks)
 

@@ -15,9 +15,9 @@ from deployer.pre_deploy import follow_commands
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
-from pyswarm.diagnosis.convergence.causes import Cause, recorded_cause, reported_as, summary
+from pyswarm.diagnosis.convergence.causes import Cause, recorded_cause, reported_as
 from pyswarm.diagnosis.convergence.progress import Progress, assess
-from pyswarm.diagnosis.failed_releases import advice_for, rollback_hint
+from pyswarm.diagnosis.failed_releases import advice_for, rollback_hint, summarize_failure
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import StackRevision
 from pyswarm.remote import releases
@@ -158,7 +158,7 @@ class Rollout:
         if failure is None or not (cause := reported_as(failure.argument("service"), failure, causes)):
             return error
         unseen = replace(revision, output="") if cause.log else revision
-        brief = releases.explained(unseen, summary=summary(cause, failure))
+        brief = releases.explained(unseen, summary=summarize_failure(revision, cause))
         return error.abridged("\n".join(filter(None, (brief, ending))))
 
     async def _rollback(self, failed: StackRevision) -> str:

@@ -36,5 +36,5 @@ def with_consent(client: Client, request: web.Request) -> Client:
         if questions := select_questions(risks, request.query.getall("accepted", [])):
             raise Question(questions)
 
-    # No route has several writes, so only risks that need no consent are left to warn about. A plan shows those.
+    # The risks that are left after the question need no consent, and a plan shows them.
     return client.with_consent(Consent(warn=lambda _: None, asking=Asking(partial(find_risks, client), ask)))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from pyswarm.diagnosis.convergence.causes import recorded_cause, summary
+from pyswarm.diagnosis.convergence.causes import Cause, recorded_cause, summary
 from pyswarm.objects import Reason, Service, StackRevision
 from pyswarm.rules.revisions import current, recorded_stack, rollback_target
 from pyswarm.status.codes import Code
@@ -18,9 +18,15 @@ def failure_text(revision: StackRevision) -> str:
     cause = recorded_cause(revision)
     if cause is None or not cause.service:
         return plain_text(revision.reason)
-    pause_is_over = revision.rolled_back_by and revision.reason.find(Code.UPDATE_PAUSED)
-    headline = cause.headline if pause_is_over else summary(cause, revision.reason)
-    return ": ".join(filter(None, (headline, _detail(cause.reason))))
+    return ": ".join(filter(None, (summarize_failure(revision, cause), _detail(cause.reason))))
+
+
+def summarize_failure(revision: StackRevision, cause: Cause) -> str:
+    """Return one line on the cause, with those of its consequences that still hold."""
+    failure = revision.reason
+    if failure is None or (revision.rolled_back_by and failure.find(Code.UPDATE_PAUSED)):
+        return cause.headline
+    return summary(cause, failure)
 
 
 def _detail(cause: Reason) -> str:
