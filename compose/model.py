@@ -560,7 +560,9 @@ class PyswarmVolume(Part, extensions=False):
     after = maybe(SCRIPT)
     """A command that runs after the snapshot for a copy or backup is taken, in the same container as `before`."""
     failover = SPAN
-    """How long the home node must be down before the newest replica takes over, at least `30s`. Default: never."""
+    """How long the home node must be down before the newest replica takes over, at least `30s`. It extends, with
+    `copies`, to the service's volumes that set no `copies`. Default: never.
+    """
     backup = maybe(BoolOrObj(of(VolumeBackup)))
     """The volume's own restic destination, or `false` for no backups. Default: the cluster's settings."""
 

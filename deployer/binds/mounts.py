@@ -17,7 +17,7 @@ from pyswarm.changed_files import STATIC_SUFFIXES, UNTIL_CHANGED_LABEL
 from pyswarm.grouping import group_by
 from pyswarm.specs import Driver, Mount, ServiceSpec, VolumeSpec, with_container
 from pyswarm.stack_names import stack_labels
-from pyswarm.validation.volume_groups import users_by_volume
+from pyswarm.validation.volume_groups import declared_followers, users_by_volume
 from pyswarm.workloads import KEEPS_CHANGED_FILES
 
 
@@ -49,7 +49,9 @@ class Layout:
         roots = {decision.root for decision in self._decisions.values() if isinstance(decision, InVolume)}
         own = {root: self._volume(specs.stack, root) for root in roots}
         services = tuple(self._service(spec, bundles) for spec in specs.services)
-        failing_over = {v.name for v in (*specs.volumes, *own.values()) if v.failover is not None}
+        declared = (*specs.volumes, *own.values())
+        failing_over = {volume.name for volume in declared if volume.failover is not None}
+        failing_over |= {volume.spec.name for volume in declared_followers(declared, services)}
         for root, volume in own.items():
             if volume.per_node and self._follows_changes(root, services, failing_over):
                 own[root] = replace(volume, labels={**volume.labels, UNTIL_CHANGED_LABEL: "true"})

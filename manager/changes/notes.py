@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from manager.changes.data_warnings import anonymous_volume_notes, data_warnings
-from manager.changes.volume_notes import notes_on_protection, notes_on_spread_volumes
+from manager.changes.volume_notes import notes_on_followers, notes_on_protection, notes_on_spread_volumes
 from manager.planner import Transaction
 from manager.routing.certificate_sources import source_of
 from manager.routing.targets import chosen_port
@@ -20,6 +20,7 @@ from pyswarm.risks.ignored_limits import limit_warnings
 from pyswarm.risks.private_domains import describe_bypasses
 from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
 from pyswarm.risks.traefik_labels import traefik_warnings
+from pyswarm.rules.group_settings import own_spec
 from pyswarm.specs import VolumeSpec
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note, select_new
@@ -31,13 +32,14 @@ MAX_STORED = 32 << 10
 """The most bytes in each of a stack's two lists of notes. A note that does not fit is shown by every deploy."""
 
 
-def find(view: View, services: Sequence[Service], volumes: Iterable[VolumeSpec]) -> list[Reason]:
+def find(view: View, services: Sequence[Service], volumes: Sequence[VolumeSpec]) -> list[Reason]:
     """Return the notes that the leader gives a deploy of these services and volumes."""
     nodes, specs = list(view.nodes()), [service.spec for service in services]
     all_specs = (service.spec for service in view.services() if not service.pending_delete)
     notes = [
         *notes_on_spread_volumes(view, services),
         *_find_skipped_nodes(view, services),
+        *notes_on_followers(view, volumes, specs),
         *notes_on_protection(view, volumes),
         *data_warnings(view, services),
         *database_warnings(specs, nodes),
@@ -145,4 +147,4 @@ def _list_services(view: View, stack: str) -> list[Service]:
 
 def _list_volumes(view: View, stack: str) -> list[VolumeSpec]:
     members = sorted(view.stack(stack).members(Volume), key=lambda volume: volume.spec.name)
-    return [volume.spec for volume in members if SLOT_OF_LABEL not in volume.spec.labels]
+    return [own_spec(volume) for volume in members if SLOT_OF_LABEL not in volume.spec.labels]

@@ -46,6 +46,7 @@ from pyswarm.objects import (
     StoredBundle,
     Volume,
 )
+from pyswarm.rules.group_settings import own_spec, with_own_spec
 from pyswarm.specs import (
     VERSION_OF_LABEL,
     ConfigSpec,
@@ -166,12 +167,12 @@ def _deploy_volume(
     if found is None:
         return DeployAction(kind="volume", name=spec.name, id=factory.volume(tx, spec).id)
     stack = stack_of(found)
-    if found.spec != spec and stack != stack_of(spec):
+    if own_spec(found) != spec and stack != stack_of(spec):
         warnings.append(
             f"volume {spec.name} exists and does not belong to the stack, so it is left unchanged; "
             "declare it with `external: true`"
         )
-    elif found.spec != spec:
+    elif own_spec(found) != spec:
         warnings += unused_data_warnings(tx.view, found, spec)
         return _change_volume(tx, found, spec)
     return DeployAction(kind="volume", name=spec.name, id=found.id, action="unchanged")
@@ -187,7 +188,7 @@ def _change_volume(tx: Transaction, found: Volume, spec: VolumeSpec) -> DeployAc
             labels = {key: value for key, value in volume.spec.labels.items() if key != BACKUP_LABEL}
             labels |= {key: value for key, value in spec.labels.items() if key == BACKUP_LABEL}
             volume_spec = replace(spec, name=volume.spec.name, labels=labels, per_node=None)
-            tx.put(replace(volume, spec=volume_spec))
+            tx.put(with_own_spec(volume, volume_spec))
     return DeployAction(kind="volume", name=spec.name, id=found.id, action="update")
 
 

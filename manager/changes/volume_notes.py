@@ -15,13 +15,14 @@ from pyswarm.backups.volume_rules import exclusion
 from pyswarm.backups.volume_state import SLOW_FREEZE, lacks_reflinks
 from pyswarm.bundles import FILE_LABEL
 from pyswarm.objects import Node, Reason, Service, Volume
-from pyswarm.specs import Mount, VolumeSpec
+from pyswarm.rules.group_settings import extend_settings, follow, is_source
+from pyswarm.specs import Mount, ServiceSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note, select_new
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
-from pyswarm.validation.volume_groups import advise_on_binds
+from pyswarm.validation.volume_groups import advise_on_binds, declared_followers
 from pyswarm.volume_titles import describe_volume, describe_volumes
 
 
@@ -68,6 +69,25 @@ def _list_mounts(view: View, services: Iterable[Service]) -> Iterator[tuple[Serv
                 yield service, mount, is_scattered or will_scatter
 
 
+def notes_on_followers(
+    view: View, specs: Sequence[VolumeSpec], services: Sequence[ServiceSpec]
+) -> Iterator[Reason]:
+    """Yield a note for each volume whose settings extend to others, including those that no task has used yet."""
+    declared = declared_followers(specs, services)
+    volumes = filter(None, (view.by_name(Volume, spec.name) for spec in specs))
+    for source in filter(is_source, volumes):
+        name = source.spec.name
+        named = [volume for volume in declared if volume.settings_from == name]
+        group = extend_settings(consistency_group(view, source))
+        anonymous = [member for member in group if member.owner and member.settings_from == name]
+        if named or anonymous:
+            text = (
+                f"`copies` and `failover` of {describe_volume(source)} also apply to "
+                f"{describe_volumes([*named, *anonymous])}, because they have to fail over together"
+            )
+            yield lasting_note(NoteCode.FAILOVER_EXTENDED, text, volume=name, volumes=_join_names(named))
+
+
 def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[Reason]:
     """Return the notes about volumes with replication or backups. Those about a whole group appear once."""
     volumes = filter(None, (view.by_name(Volume, spec.name) for spec in specs))
@@ -75,6 +95,9 @@ def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[Reason]
 
 
 def _protection_notes(view: View, volume: Volume) -> Iterator[Reason]:
+    # A staged deploy has not yet changed the settings that volumes take from their group.
+    group = extend_settings(consistency_group(view, volume))
+    volume = follow(volume, group)
     spec = volume.spec
     if not _is_protected(volume):
         if (spec.before or spec.after) and not destination_of(view, volume):
@@ -84,7 +107,6 @@ def _protection_notes(view: View, volume: Volume) -> Iterator[Reason]:
             )
             yield lasting_note(NoteCode.VOLUME_HOOKS_UNUSED, text, volume=spec.name)
         return
-    group = consistency_group(view, volume)
     yield from _anonymous_members(view, volume, group)
     yield from _unprotected_members(view, volume, group)
     home = view.get(Node, volume.node_id)
@@ -98,10 +120,14 @@ def _protection_notes(view: View, volume: Volume) -> Iterator[Reason]:
 
 def _anonymous_members(view: View, volume: Volume, group: Sequence[Volume]) -> Iterator[Reason]:
     for member in group:
-        backed_up = destination_of(view, member)
-        if (owner := member.owner) and (volume.spec.copies > 1 or not backed_up):
+        lacking: list[str] = []
+        if volume.spec.copies > 1 and member.spec.copies <= 1:
+            lacking.append("copies")
+        if volume.spec.backup is not None and not destination_of(view, member):
+            lacking.append("backups")
+        if (owner := member.owner) and lacking:
             text = (
-                f"{describe_volume(member)} has no {'copies' if backed_up else 'copies or backups'}, although it is "
+                f"{describe_volume(member)} has no {' or '.join(lacking)}, although it is "
                 f"used together with {describe_volume(volume)}: mount a named volume there"
             )
             yield lasting_note(NoteCode.GROUP_PARTLY_PROTECTED, text, service=owner.service, path=owner.path)
@@ -132,11 +158,13 @@ def _slow_freeze(group: Sequence[Volume], nodes: Iterable[Node]) -> Iterator[Rea
     # A single bound file is nearly always a few settings, which take no time to read.
     copied = [member for member in group if _is_protected(member) and FILE_LABEL not in member.spec.labels]
     if filesystems and copied:
+        # An anonymous volume that appears later must not make the note a new one.
+        named = [member for member in copied if not member.owner] or copied
         text = (
             f"{describe_volumes(copied)}: {' and '.join(filesystems)} cannot clone files, so each copy or backup "
-            f"freezes the service {SLOW_FREEZE}. `pyswarm why {copied[0].spec.name}` shows the measured time"
+            f"freezes the service {SLOW_FREEZE}. `pyswarm why {named[0].spec.name}` shows the measured time"
         )
-        yield lasting_note(NoteCode.FREEZE_SLOW, text, volumes=_join_names(copied))
+        yield lasting_note(NoteCode.FREEZE_SLOW, text, volumes=_join_names(named))
 
 
 def _is_protected(volume: Volume) -> bool:

@@ -37,6 +37,7 @@ from pyswarm.errors import Conflict
 from pyswarm.objects import Node, OtherData, Volume, VolumeMove
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.generations import generation_of, has_data
+from pyswarm.rules.group_settings import with_own_spec
 from pyswarm.rules.tasks import live, lost
 from pyswarm.specs import VolumeSpec
 from pyswarm.status import reasons
@@ -309,10 +310,8 @@ def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
     if volume.spec.per_node == spec.per_node:
         released = holds_changed_file(volume) and UNTIL_CHANGED_LABEL not in spec.labels
         if not released:
-            return replace(volume, spec=spec)
+            return with_own_spec(volume, spec)
     if spec.per_node:
         left = OtherData(node_id=volume.node_id) if has_data(volume) and not volume.spec.per_node else None
-        return replace(
-            with_home(volume, "", volume.meta.updated_at), spec=spec, scattered=False, other_data=left
-        )
-    return replace(volume, spec=spec, scattered=False)
+        volume = replace(with_home(volume, "", volume.meta.updated_at), other_data=left)
+    return replace(with_own_spec(volume, spec), scattered=False)

@@ -32,6 +32,7 @@ from manager.orchestrator.volume_failover import VolumeFailover
 from manager.orchestrator.volume_migration import VolumeMoves
 from manager.orchestrator.volume_owners import VolumeOwners
 from manager.orchestrator.volume_rejoin import RejoinedNodes
+from manager.orchestrator.volume_settings import GroupSettings
 from manager.scheduler.path_affinity import PathRecorder
 from manager.state import Reconciler
 from pyswarm.objects import ProxyReport
@@ -59,6 +60,7 @@ def reconcilers(
         LeftData(),
         PathRecorder(),
         VolumeMoves(),
+        GroupSettings(),
         VolumeFailover(),
         ConstraintEnforcer(),
         IdleVolumeDrain(),

@@ -25,6 +25,7 @@ from pyswarm.objects import (
     ServiceCount,
     Volume,
 )
+from pyswarm.rules.group_settings import own_spec
 from pyswarm.rules.revisions import recorded_stack
 from pyswarm.specs import ServiceSpec, domain_secrets, with_container, with_replicas
 from pyswarm.transport.wire import canonical_bytes, to_bytes
@@ -49,7 +50,7 @@ def snapshot(view: View, stack: str) -> RevisionContent:
     secrets = [*(each.source_id for c in containers for each in c.secrets), *(s.id for s in routed if s)]
     members = view.stack(stack).members
     networks = (network.spec for network in members(Network) if not network.pending_delete)
-    volumes = (v.spec for v in members(Volume) if v.owner is None and SLOT_OF_LABEL not in v.spec.labels)
+    volumes = (own_spec(v) for v in members(Volume) if v.owner is None and SLOT_OF_LABEL not in v.spec.labels)
     return RevisionContent(
         services=tuple(with_network_names(view, spec) for spec in services),
         networks=tuple(sorted(networks, key=lambda n: n.name)),

@@ -16,6 +16,7 @@ from pyswarm.api import RevisionContent
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import PreviewSettings, Volume
 from pyswarm.rules.exposure import keep_protection
+from pyswarm.rules.group_settings import own_spec
 from pyswarm.rules.outside_changes import merged
 from pyswarm.specs import VolumeSpec
 
@@ -63,7 +64,8 @@ def restored_volumes(
         volume = view.by_name(Volume, old.name)
         if volume is None or old.name not in undone_specs:
             continue
-        present, earlier = volume.spec, merged(undone_specs[old.name], old, volume.spec)
+        present = own_spec(volume)
+        earlier = merged(undone_specs[old.name], old, present)
         if (earlier.per_node, earlier.driver) != (present.per_node, present.driver):
             continue  # these say where the data is, and a rollback never changes data
         # Ending replicas or backups could cost data, so only a deploy does that.

@@ -39,6 +39,7 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.anonymous_volumes import is_inherited, mounts_of
 from pyswarm.risks.left_data import left_on, with_left_on
+from pyswarm.rules.group_settings import own_spec
 from pyswarm.rules.tasks import live
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
 from pyswarm.status.codes import Code
@@ -143,7 +144,7 @@ class Homes:
             driver = mount.volume_driver or Driver(name="local")
             spec = VolumeSpec(name=name, labels=mount.volume_labels, driver=driver)
         else:
-            spec = replace(model.spec, name=name, driver=model.spec.driver or Driver(name="local"))
+            spec = replace(own_spec(model), name=name, driver=model.spec.driver or Driver(name="local"))
         if task.slot_volumes:
             return replace(spec, labels={**spec.labels, SLOT_OF_LABEL: mount.source}, per_node=None)
         return spec

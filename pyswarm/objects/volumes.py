@@ -271,6 +271,8 @@ class Volume(Message):
     """When the last move to another node was completed."""
     database_subpaths: tuple[str, ...] = ()
     """The mounted parts, such as `/`, in which a task has found a known database's files."""
+    settings_from: str = ""
+    """The name of the volume from which `spec` has taken `copies`, `every` and `failover`, if they are not its own."""
 
     @property
     def is_stranded(self) -> bool:

@@ -39,6 +39,7 @@ class NoteCode(StrEnum):
     VOLUME_ON_EACH_NODE = "volume-on-each-node"
     VOLUME_HOOKS_UNUSED = "volume-hooks-unused"
     GROUP_PARTLY_PROTECTED = "group-partly-protected"
+    FAILOVER_EXTENDED = "failover-extended"
     TOO_FEW_NODES_FOR_COPIES = "too-few-nodes-for-copies"
     FREEZE_SLOW = "freeze-slow"
     NODES_LACK_SOCKET = "nodes-lack-socket"

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Volume
+from pyswarm.rules.group_settings import extend_settings, is_source
 from pyswarm.specs import Mount, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.volume_titles import bound_path, describe_volumes
 from pyswarm.workloads import RUN, workload_of
@@ -102,17 +103,9 @@ def problems(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> 
     """Check the `copies`, `failover` and `backup` settings of a stack's volumes, and yield a problem for each one that
     cannot take effect. For example, `copies` has no effect if a service writes to the volume on several nodes."""
     users = users_by_volume(services)
-    with_home: dict[str, Volume] = {}
     for spec in volumes:
-        writers = [each for each in users.get(spec.name, ()) if _writes(each, spec.name)]
-        spread = next(
-            (each for each in writers if needs_several_nodes(each) and not each.volumes_per_slot), None
-        )
         key = "copies" if spec.copies > 1 else "backup" if spec.backup is not None else ""
-        if spread is None or spec.per_node is not None:
-            if writers:
-                with_home[spec.name] = Volume(id=spec.name, spec=spec)
-        elif key:
+        if key and (spread := _spread_writer(spec, users)):
             yield Problem(
                 volume=spec.name,
                 key=key,
@@ -120,29 +113,55 @@ def problems(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> 
                 "so each node has its own volume. Mount it read-only in that service, or set `per_node: "
                 "false` to keep one volume",
             )
-    for volume in with_home.values():
-        if volume.spec.failover is not None and (obstacle := _failover_obstacle(volume, with_home, users)):
+    for volume, group in _failover_groups(volumes, users):
+        if obstacle := failover_obstacle(group, lambda name: users.get(name, ())):
             yield Problem(
                 volume=volume.spec.name, key="failover", text=f"failover cannot take effect: {obstacle}"
             )
 
 
-def _failover_obstacle(
-    volume: Volume, with_home: Mapping[str, Volume], users: Mapping[str, Sequence[ServiceSpec]]
-) -> str:
+def declared_followers(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> list[Volume]:
+    """Return those of a stack's volumes that will take their settings from another one, sorted by name."""
+    groups = (extend_settings(group) for _, group in _failover_groups(volumes, users_by_volume(services)))
+    followers = {member.spec.name: member for group in groups for member in group if member.settings_from}
+    return [followers[name] for name in sorted(followers)]
+
+
+def _spread_writer(spec: VolumeSpec, users: Mapping[str, Sequence[ServiceSpec]]) -> ServiceSpec | None:
+    """Return a service because of which each node gets its own volume, although the spec does not ask for that."""
+    if spec.per_node is not None:
+        return None
+    writers = (service for service in users.get(spec.name, ()) if _writes(service, spec.name))
+    return next((w for w in writers if needs_several_nodes(w) and not w.volumes_per_slot), None)
+
+
+def _failover_groups(
+    volumes: Sequence[VolumeSpec], users: Mapping[str, Sequence[ServiceSpec]]
+) -> Iterator[tuple[Volume, Sequence[Volume]]]:
+    """Yield each of a stack's volumes that has `failover`, with the group that the stack's specs give it."""
+
     def services_with(name: str) -> Sequence[ServiceSpec]:
         return [
             replace(each, volumes_per_slot=False) for each in users.get(name, ())
         ]  # all slots have the same settings
 
-    return failover_obstacle(group_of(volume, with_home.get, services_with), services_with)
+    with_home: dict[str, Volume] = {}
+    for spec in volumes:
+        is_written = any(_writes(service, spec.name) for service in users.get(spec.name, ()))
+        if is_written and not _spread_writer(spec, users):
+            with_home[spec.name] = Volume(id=spec.name, spec=spec)
+    for volume in filter(is_source, with_home.values()):
+        yield volume, group_of(volume, with_home.get, services_with)
 
 
 def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> str:
     """Return a message if the configuration prevents this group of volumes from failing over together, or "" if it does
     not. The message gives all causes and fixes. Whether the replicas are up to date is not checked."""
+    if not any(map(is_source, group)):
+        return ""
+    group = extend_settings(group)
     sentences: list[str] = []
-    if anonymous := [volume for volume in group if volume.owner]:
+    if anonymous := [volume for volume in group if volume.owner and not volume.settings_from]:
         paths = {(volume.owner.service, volume.owner.path) for volume in anonymous if volume.owner}
         sentences.append(
             f"{describe_volumes(anonymous)} {'has' if len(paths) == 1 else 'have'} data, but no copies. Mount a named "
@@ -155,7 +174,6 @@ def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> s
             f"{describe_volumes(uncopied)} {has} to fail over together with this volume, but {has} no copies. "
             f"Give {it} the same `copies` and `failover`, or `per_node: true` if a failover may leave its data behind"
         )
-        sentences += advise_on_binds(uncopied)
     by_name = {volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name): volume for volume in group}
     for name, service in unfenced(group, services_with):
         if by_name[name] not in uncopied:  # otherwise the advice above covers it

@@ -50,14 +50,7 @@ ROUTINES = (
     Routine("drain", servers.drain_and_reboot),
     Routine("reboot-all", servers.reboot_all),
     Routine("named-volume", in_projects(data.name_anonymous_volume, ["blog", "shop"])),
-    Routine(
-        "failover-setting",
-        in_projects(data.turn_on_failover),
-        needs=["named-volume"],
-        known_fault=KnownFault(
-            "a file that is bound without `:ro` needs its own setting", ["step", "warning"]
-        ),
-    ),
+    Routine("failover-setting", in_projects(data.turn_on_failover), needs=["named-volume"]),
     Routine("bigger-server", servers.move_to_bigger_server),
     Routine("move-with-replica", servers.move_volume, needs=["failover-setting"]),
     Routine("dead-server", data.lose_server, needs=["move-with-replica"]),

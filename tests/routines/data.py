@@ -79,17 +79,16 @@ def name_anonymous_volume(project: Project) -> None:
 
 
 def turn_on_failover(project: Project) -> None:
-    """One setting on each service's named volume, and one deploy, must be enough."""
+    """One setting for each service with data, and one deploy, must be enough."""
     app = project.app
     setting = manual.setting("Replication and failover", "docs/guides/volumes.md")["volumes"]["data"]
     setting["x-pyswarm"] |= {"every": "20s", "failover": "40s"}
     del setting["x-pyswarm"]["before"]
     with app.editing() as file:
-        file["volumes"] = dict.fromkeys(file["volumes"], setting)
-        project.may_warn(*(f"{name}.* cannot clone files" for name in file["volumes"]))
-    if project.attempt(project.deploy_command).code:
-        project.failed_steps.append("the deploy that turns on failover is refused")
-        _bind_settings_read_only(project)
+        for name in file["volumes"]:  # no service has two, and none is shared
+            file["volumes"][name] = setting
+            project.may_warn(f"{name}.* cannot clone files", f"{name} also apply to")
+    project.deploy()
     _wait_for_replicas(project)
 
 
@@ -103,19 +102,10 @@ def _wait_for_replicas(project: Project) -> None:
         replicated = (
             volume for volume in state.volumes if any(copy.node_id in nodes for copy in volume.copies)
         )
-        return names <= {volume.spec.name for volume in replicated}
+        followers = {volume.spec.name for volume in state.volumes if volume.settings_from in names}
+        return names | followers <= {volume.spec.name for volume in replicated}
 
     until(has_replicas, f"{app.name}'s volumes have replicas", DEADLINE)
-
-
-def _bind_settings_read_only(project: Project) -> None:
-    with project.app.editing() as file:
-        for name, service in file["services"].items():
-            for position, mount in enumerate(service.get("volumes", ())):
-                if mount.startswith("./"):
-                    service["volumes"][position] = f"{mount}:ro"
-                    project.may_restart(name)
-    project.deploy()
 
 
 def lose_server(team: Team) -> None:

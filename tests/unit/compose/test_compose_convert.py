@@ -693,11 +693,12 @@ def test_invalid_replication_and_backup_settings_are_refused(
         (
             "",
             "{copies: 2, failover: 1m}",
-            "{}",
+            "{copies: 1}",
             r"(?s)x-pyswarm.failover.*logs has to fail over together with",
         ),
         ("", "{copies: 2, failover: 1m}", "{per_node: true}", ""),
         ("", "{copies: 2, failover: 1m}", "{copies: 2}", ""),
+        ("volumes: [logs:/l]", "{copies: 2, failover: 1m}", "{}", ""),
         ("volumes: [logs:/l]", "{copies: 2, failover: 1m}", "{copies: 2}", "would not be stopped"),
         ("volumes: [data:/d], deploy: {mode: global}", "{copies: 2}", "{}", "copies cannot take effect"),
         (

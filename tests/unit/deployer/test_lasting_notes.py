@@ -169,15 +169,24 @@ def test_only_a_directory_gets_the_note_about_freezes(swarm, site, path, warned)
     assert (f"{path}: ext4" in output and "`pyswarm why shop_bind-theme`" in output) == warned
 
 
-def test_a_refused_failover_names_all_binds_and_its_advice_works(swarm, site):
-    def deploy(*mounts, code=0):
-        write(site, {"db": service(volumes=list(mounts))}, name="shop")
-        return swarm("stack", "deploy", code=code).stderr
+def test_one_failover_setting_extends_to_binds_until_it_is_removed(swarm, site):
+    def run(command, version=1, **settings):
+        mounts = [bind("./data", **settings), "./theme:/theme", "./uploads.ini:/uploads.ini"]
+        write(site, {"db": service(version, volumes=mounts)}, name="shop")
+        return swarm("stack", command).output
+
+    def failover_times():
+        return swarm.objects(lambda view: [volume.spec.failover for volume in view.volumes()])
 
     settings = {"copies": 2, "failover": "1m"}
-    plain = "./theme:/theme", "./log:/log"
-    deploy("./data:/data", *plain)
-    _, _, error = deploy(bind("./data", **settings), *plain, code=1).partition("./data: failover cannot")
-    assert "./log and ./theme have to fail over" in error and "shop_bind" not in error
-    assert "`:ro`" in error and "type: bind" in error
-    deploy(bind("./data", **settings), "./theme:/theme:ro", bind("./log", **settings))
+    assert "of ./data also apply to ./theme and ./uploads.ini" in run("plan", **settings)
+    run("deploy", copies=2)
+    output = run("deploy", 2, **settings)
+    assert "no copies" not in output and "cannot take effect" not in output
+    assert failover_times() == [60, 60, 60]
+    assert "up to date" in run("deploy", 2, **settings)
+    swarm("stack", "rollback", "shop")
+    assert failover_times() == [None, None, None]
+    run("deploy", **settings)
+    assert "no copies" not in run("deploy")
+    assert failover_times() == [None, None, None]

@@ -269,6 +269,7 @@ CONF = "./app.conf:/x"
         ({"web": service(volumes=[CONF], deploy={"replicas": 2})}, False),
         ({"web": service(volumes=[CONF]), "other": service(volumes=[CONF])}, False),
         ({"web": service(volumes=[CONF, "data:/data"])}, False),
+        ({"web": service(volumes=[CONF, "./log:/l"]), "db": service(volumes=["./log:/l", "data:/d"])}, False),
     ],
 )
 def test_a_changed_file_is_to_follow_its_only_user_unless_that_fails_over(swarm, project, services, follows):

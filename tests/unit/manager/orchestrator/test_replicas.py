@@ -349,14 +349,16 @@ def test_each_task_of_a_global_service_keeps_the_volume_on_its_node(stage):
     assert {v.node_id: [(v.spec.name, "/data")] for v in stage.view.volumes()} == expected
 
 
-def test_an_inherited_volume_blocks_a_failover_until_the_service_opts_out(stage, monkeypatch):
+def test_an_inherited_volume_blocks_an_external_volumes_failover_until_the_service_opts_out(
+    stage, monkeypatch
+):
     def rows():
         return stage.view.by_name(Volume, "rows")
 
     play(stage, "volume rows copies=2 failover=2m", "create db image=a:1 volume=rows", "copied rows n2")
     write(stage, running(stage)[0], paths=("/db",))
     assert "the anonymous volume of db at /db has data" in replica_shortfall(stage.view, rows()).text
-    assert "/db has no copies or backups" in notes_on_protection(stage.view, [rows().spec])[0].text
+    assert "/db has no copies" in notes_on_protection(stage.view, [rows().spec])[0].text
     play(stage, "down n1", "tick 10m")
     assert rows().node_id == "n1"
     update(stage, monkeypatch, lambda spec: with_container(spec, labels={DISCARD_LABEL: "true"}))

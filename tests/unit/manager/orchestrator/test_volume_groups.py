@@ -101,7 +101,9 @@ def test_failover_waits_for_the_writer_that_is_fenced_last() -> None:
 
 
 def test_a_failover_that_cannot_happen_is_reported() -> None:
-    stage = _stage("volume data copies=2 failover=1m", "create db image=a:1 volume=data+logs")
+    stage = _stage(
+        "volume data copies=2 failover=1m", "volume logs copies=1", "create db image=a:1 volume=data+logs"
+    )
     why = replica_shortfall(stage.view, _volume(stage, "data"))
     assert why.code == Code.FAILOVER_BLOCKED and "volume logs" in why.text
 

@@ -1,0 +1,66 @@
+"""One volume's `failover` extends to the rest of its consistency group."""
+
+from dataclasses import replace
+
+import pytest
+
+from manager.changes.volumes import with_new_spec
+from node_agent.fence import failover_times
+from pyswarm.objects import Volume
+from pyswarm.specs import VolumeSpec
+from pyswarm.stack_names import stack_labels
+from tests.unit.manager.orchestrator.replica_steps import mounted, play, running, write
+from tests.unit.manager.orchestrator.staged_volumes import staged
+
+SOURCE = "volume data copies=2 failover=1m"
+DATABASE = ("node n1 n2", SOURCE, "create db image=a:1 volume=data+wal")
+
+
+def settings(stage, name):
+    spec = stage.view.by_name(Volume, name).spec
+    return spec.copies, spec.failover
+
+
+def test_an_anonymous_volume_that_is_written_later_fails_over_too(stage):
+    play(stage, SOURCE, "create db image=a:1 volume=data")
+    data = stage.view.by_name(Volume, "data")
+    stage._put(replace(data, spec=replace(data.spec, labels=stack_labels("shop"))))
+    name = write(stage, running(stage)[0], paths=("/db",))
+    assert settings(stage, name) == (2, 60)
+    play(stage, "copied data n2", f"copied {name} n2", "down n1", "tick 2m")
+    (task,) = running(stage)
+    assert task.node_id == "n2" and (name, "/db") in mounted(task)
+
+
+def test_a_service_that_writes_only_to_a_follower_is_fenced():
+    view = staged(*DATABASE, "create shipper image=a:1 volume=wal").view
+    assert [time for _, time in failover_times(view.tasks(), view.volumes())] == [60, 60]
+
+
+@pytest.mark.parametrize(
+    ("lines", "expected"),
+    [
+        (["remove db"], (2, 60)),
+        (["update db volume=data"], (0, None)),
+        (["volume old copies=3 failover=5m", "create shipper image=a:1 volume=wal+old"], (3, 300)),
+    ],
+)
+def test_a_followers_settings_change_with_its_group(lines, expected):
+    assert settings(staged(*DATABASE, *lines, "tick 1m"), "wal") == expected
+
+
+@pytest.mark.parametrize(
+    ("own", "expected"),
+    [
+        ({"before": ("sync",)}, (2, 60)),
+        ({"copies": 1}, (1, None)),
+        ({"copies": 3}, (3, None)),
+        ({"per_node": True}, (0, None)),
+        ({"labels": stack_labels("other")}, (0, None)),
+    ],
+)
+def test_a_volumes_own_setting_wins(own, expected):
+    stage = staged(*DATABASE)
+    stage._put(with_new_spec(stage.view.by_name(Volume, "wal"), VolumeSpec(name="wal", **own)))
+    stage.do("tick 1s")
+    assert settings(stage, "wal") == expected
