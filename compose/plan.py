@@ -19,6 +19,7 @@ from pyswarm.moved import moved_names
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.printable import escaped
 from pyswarm.rules.change_sentences import sentences
+from pyswarm.rules.group_settings import own_spec
 from pyswarm.rules.spec_diff import FieldChange, diff, size_and_digest
 from pyswarm.specs import (
     VERSION_OF_LABEL,
@@ -370,7 +371,7 @@ def _change(kind: Kind, spec: Spec, existing: Object | None, names: Mapping[str,
     if isinstance(spec, ServiceSpec) and isinstance(existing, Service):
         return _service_change(spec, existing, names)
     unknown: tuple[str, ...] = ()
-    old: Spec = existing.spec
+    old: Spec = own_spec(existing) if isinstance(existing, Volume) else existing.spec
     if isinstance(old, SecretSpec) and isinstance(spec, SecretSpec) and not old.data and spec.data:
         unknown = ("data",)
         old = replace(old, data=spec.data)
@@ -393,6 +394,8 @@ def _change(kind: Kind, spec: Spec, existing: Object | None, names: Mapping[str,
                 action="keep",
                 reason=("the existing volume does not belong to the stack: set `external: true`"),
             )
+        if all(change.path in ("copies", "every", "failover") for change in fields):
+            return replace(base, action="update")
         return replace(
             base, action="update", reason=("the change applies only to containers started from now on")
         )

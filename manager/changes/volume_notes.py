@@ -35,7 +35,7 @@ def volume_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
         if obstacle := node_reason([service.spec.task.placement], view.get(Node, volume.node_id)):
             waiting = waiting_for_volume(view, mount.source, volume.node_id, obstacle)
             yield f"service {service.spec.name} is {waiting}. {advice(waiting)}"
-        elif shortfall := replica_shortfall(view, volume):
+        elif not volume.settings_from and (shortfall := replica_shortfall(view, volume)):
             yield f"{describe_volume(volume)}: {shortfall}"
 
 

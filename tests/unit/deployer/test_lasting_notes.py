@@ -185,6 +185,7 @@ def test_one_failover_setting_extends_to_binds_until_it_is_removed(swarm, site):
     assert "no copies" not in output and "cannot take effect" not in output
     assert failover_times() == [60, 60, 60]
     assert "up to date" in run("deploy", 2, **settings)
+    assert "~ volume" not in run("plan", 2, **settings)
     swarm("stack", "rollback", "shop")
     assert failover_times() == [None, None, None]
     run("deploy", **settings)
