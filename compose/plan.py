@@ -19,7 +19,6 @@ from pyswarm.moved import moved_names
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.printable import escaped
 from pyswarm.rules.change_sentences import sentences
-from pyswarm.rules.group_settings import own_spec
 from pyswarm.rules.spec_diff import FieldChange, diff, size_and_digest
 from pyswarm.specs import (
     VERSION_OF_LABEL,
@@ -34,6 +33,7 @@ from pyswarm.specs import (
     with_replicas,
 )
 from pyswarm.stack_names import stack_of
+from pyswarm.validation.group_settings import own_spec
 from pyswarm.workloads import ONE_OFF, workload_of
 
 if TYPE_CHECKING:

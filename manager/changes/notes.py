@@ -20,12 +20,12 @@ from pyswarm.risks.ignored_limits import limit_warnings
 from pyswarm.risks.private_domains import describe_bypasses
 from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
 from pyswarm.risks.traefik_labels import traefik_warnings
-from pyswarm.rules.group_settings import own_spec
 from pyswarm.specs import VolumeSpec
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note, select_new
 from pyswarm.transport.wire import to_bytes
 from pyswarm.validation.constraints import platform_name, required_platforms
+from pyswarm.validation.group_settings import own_spec
 from pyswarm.workloads import ONE_OFF, workload_of
 
 MAX_STORED = 32 << 10

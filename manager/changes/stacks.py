@@ -46,7 +46,6 @@ from pyswarm.objects import (
     StoredBundle,
     Volume,
 )
-from pyswarm.rules.group_settings import own_spec, with_own_spec
 from pyswarm.specs import (
     VERSION_OF_LABEL,
     ConfigSpec,
@@ -62,6 +61,7 @@ from pyswarm.stack_names import stack_of
 from pyswarm.status.notes import select_new
 from pyswarm.status.risks import OPENINGS
 from pyswarm.validation import validate, volume_groups
+from pyswarm.validation.group_settings import own_spec, with_own_spec
 from pyswarm.volume_titles import describe_volume
 from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
 

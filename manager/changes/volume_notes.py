@@ -15,13 +15,13 @@ from pyswarm.backups.volume_rules import exclusion
 from pyswarm.backups.volume_state import SLOW_FREEZE, lacks_reflinks
 from pyswarm.bundles import FILE_LABEL
 from pyswarm.objects import Node, Reason, Service, Volume
-from pyswarm.rules.group_settings import extend_settings, follow, is_source
 from pyswarm.specs import Mount, ServiceSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note, select_new
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
+from pyswarm.validation.group_settings import extend_settings, follow, is_source
 from pyswarm.validation.volume_groups import advise_on_binds, declared_followers
 from pyswarm.volume_titles import describe_volume, describe_volumes
 

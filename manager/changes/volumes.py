@@ -37,11 +37,11 @@ from pyswarm.errors import Conflict
 from pyswarm.objects import Node, OtherData, Volume, VolumeMove
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.generations import generation_of, has_data
-from pyswarm.rules.group_settings import with_own_spec
 from pyswarm.rules.tasks import live, lost
 from pyswarm.specs import VolumeSpec
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
+from pyswarm.validation.group_settings import with_own_spec
 from pyswarm.volume_owners import display_name
 
 

@@ -1,4 +1,4 @@
-"""Stores the settings that volumes take from their consistency groups. See `pyswarm.rules.group_settings`.
+"""Stores the settings that volumes take from their consistency groups. See `pyswarm.validation.group_settings`.
 
 A deploy cannot do this, because anonymous and per-slot volumes get their records later."""
 
@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable
 from manager.orchestrator.volume_replication import consistency_group, specs_with_volume
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume
-from pyswarm.rules.group_settings import extend_settings, follow, is_source
+from pyswarm.validation.group_settings import extend_settings, follow, is_source
 
 
 class GroupSettings:

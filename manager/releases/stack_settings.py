@@ -16,9 +16,9 @@ from pyswarm.api import RevisionContent
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import PreviewSettings, Volume
 from pyswarm.rules.exposure import keep_protection
-from pyswarm.rules.group_settings import own_spec
 from pyswarm.rules.outside_changes import merged
 from pyswarm.specs import VolumeSpec
+from pyswarm.validation.group_settings import own_spec
 
 
 def apply_previews(tx: Transaction, stack: str, settings: PreviewSettings | None) -> None:

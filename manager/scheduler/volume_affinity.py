@@ -39,12 +39,12 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.anonymous_volumes import is_inherited, mounts_of
 from pyswarm.risks.left_data import left_on, with_left_on
-from pyswarm.rules.group_settings import own_spec
 from pyswarm.rules.tasks import live
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.validation.constraints import meets_placement
+from pyswarm.validation.group_settings import own_spec
 
 
 class Homes:

@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Volume
-from pyswarm.rules.group_settings import extend_settings, is_source
 from pyswarm.specs import Mount, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.validation.group_settings import extend_settings, is_source
 from pyswarm.volume_titles import bound_path, describe_volumes
 from pyswarm.workloads import RUN, workload_of
 
