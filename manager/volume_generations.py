@@ -111,6 +111,13 @@ def arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
     )
 
 
+def with_loaded_data(volume: Volume, node_id: str, now: float) -> Volume:
+    """Return the volume after a restore from a backup file. That is its own data, so its backup series continues."""
+    generation = _next_generation(volume, "restore", "file", now)
+    restored = with_generation(_before_replacement(volume, now), generation, node_id)
+    return replace(restored, backups=replace(restored.backups, provisional_until=0.0))
+
+
 def without_move(volume: Volume) -> Volume:
     """Return the volume after its move, restore or copy was aborted."""
     if volume.move is not None and is_swapping(volume):

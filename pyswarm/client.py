@@ -442,11 +442,11 @@ class Client:
         request = api.UpdateRequest(kind="volume", id=source.id, copy_to=target)
         return cast("Volume", unbox(await self._send_write(methods.UPDATE, request)))
 
-    async def bind(self, volume: Volume, node: str) -> Volume:
+    async def bind(self, volume: Volume, node: str, *, loaded: bool = False) -> Volume:
         """Make `node` (a name or id) the volume's home node, the node on which the cluster expects its data. No data is
         copied. The tasks that mount the volume then move to that node. If `node` is "", the volume has no home node,
-        and its tasks may start on any node."""
-        request = api.UpdateRequest(kind="volume", id=volume.id, node=node)
+        and its tasks may start on any node. `loaded` says that the node has just got the data from a backup file."""
+        request = api.UpdateRequest(kind="volume", id=volume.id, node=node, loaded=loaded)
         return await self._update_unless_changed(volume, request, "node_id", "move")
 
     async def _update_unless_changed(
@@ -521,14 +521,28 @@ class Client:
         await self._send_write(methods.UPDATE, request)
 
     async def restore(
-        self, volume: Volume, snapshot: str, node: str = "", *, only: bool = False, backup_time: float = 0.0
+        self,
+        volume: Volume,
+        snapshot: str,
+        node: str = "",
+        *,
+        only: bool = False,
+        backup_time: float = 0.0,
+        backup_group: Sequence[str] = (),
     ) -> Volume:
         """Start restoring a volume from a backup, on `node` or else on the volume's home node. The other volumes of its
-        consistency group are restored too, unless `only` is set. `Volume.move` shows the progress."""
+        consistency group, or of the `backup_group` that the backup has recorded, are restored too, unless `only` is
+        set. `Volume.move` shows the progress."""
         if not snapshot:  # without a snapshot, the same request would bind the volume to the node
             raise Invalid("no backup specified: give a backup id, or `latest`")
         request = api.UpdateRequest(
-            kind="volume", id=volume.id, snapshot=snapshot, node=node, only=only, backup_time=backup_time
+            kind="volume",
+            id=volume.id,
+            snapshot=snapshot,
+            node=node,
+            only=only,
+            backup_time=backup_time,
+            backup_group=tuple(backup_group),
         )
         return cast("Volume", unbox(await self._send_write(methods.UPDATE, request)))
 

@@ -11,6 +11,7 @@ from pyswarm.objects import Volume
 from pyswarm.operations.backups.fetch_protection import fetch_protection
 from pyswarm.operations.backups.on_request import back_up_volume
 from pyswarm.operations.backups.progress import transfer_of
+from pyswarm.operations.backups.volume_restore import start_restore
 from pyswarm.remote.node_client import ready
 from pyswarm.remote.volume_deletion import remove_volume
 from pyswarm.remote.volumes import Copy, all_copies
@@ -84,7 +85,7 @@ async def fail_over(call: Call) -> web.StreamResponse:
 async def restore(call: Call) -> web.StreamResponse:
     """Start restoring the latest backup on a node."""
     volume, target = await call.get_object(Volume), await _target(call)
-    return json_response({"id": (await call.client.restore(volume, "latest", target)).id})
+    return json_response({"id": (await start_restore(call.client, volume, "latest", target)).id})
 
 
 async def back_up(call: Call) -> web.StreamResponse:

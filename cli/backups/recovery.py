@@ -17,7 +17,7 @@ from manager.orchestrator.volume_replication import restore_group
 from manager.store.backup import Backup
 from pyswarm.api.node_commands import Backup as VolumeBackup
 from pyswarm.api.node_commands import ListBackups
-from pyswarm.backups.reference import LATEST, BackupReference
+from pyswarm.backups.reference import LATEST, BackupReference, restore_command
 from pyswarm.backups.restic import Repository
 from pyswarm.backups.volume_rules import backup_settings, choose_backup, choose_group
 from pyswarm.client import Client
@@ -291,12 +291,11 @@ class Downloads:
             raise
         except PyswarmError as error:
             recovery.failed = True
-            flags = ("" if self.at is None else f"--at {self.at} ") + "--only " * only
             older = f". {older_backup_remedy(first, local.id, only=only)}" if moment else ""
             for name in (name for name in names if name not in recovery.restored):
                 # A repeated command keeps the data that is on this machine.
                 again = (
-                    f"run `pyswarm volume restore {flags}{name}`"
+                    f"run `{restore_command(name, BackupReference(at=self.at), only=only)}`"
                     if first.node_id == local.id
                     else "repeat this command"
                 )

@@ -125,4 +125,4 @@ async def load(client: Client, name: str, archive: Iterator[bytes]) -> None:
         client, LoadVolume(name=name, labels=dict(volume.spec.labels)), data=chunks(archive)
     )
     local_node_id = (await client.get(Node, "self")).id
-    await client.bind(await client.get(Volume, volume.id), local_node_id)
+    await client.bind(await client.get(Volume, volume.id), local_node_id, loaded=True)

@@ -464,7 +464,7 @@ async def restore(
     only: bool,
     detach: bool,
 ) -> None:
-    """Restore a backup of a volume, together with the other volumes that its services write to.
+    """Restore a backup of a volume, together with the other volumes that its services wrote to at that time.
 
     The services keep running until the backups have been fetched, then restart with the restored data. The
     previous content is kept as a separate volume.

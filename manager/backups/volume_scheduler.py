@@ -13,6 +13,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 
 from manager.backup_series import destination_of, expects_repository, with_destination
+from manager.changes.restore_members import group_to_record
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.orchestrator.volume_replication import backups_due, is_untried, next_backup
@@ -119,6 +120,7 @@ class BackupScheduler(ScheduledWork):
                 series=status[volume.id].series,
                 provisional=now < status[volume.id].provisional_until,
                 expects_repository=expects_repository(view, volume, plain.to),
+                group=group_to_record(view, volume, volumes),
             )
 
         current, requests = await self._controller.read(

@@ -7,12 +7,12 @@ from dataclasses import replace
 
 from manager import query
 from manager.backup_series import destination_of, take_over_volume
+from manager.changes.restore_members import first_home, members_to_restore
 from manager.changes.restore_sources import source_named, sources
 from manager.changes.retry import retry_failed
 from manager.orchestrator.volume_migration import with_new_move
 from manager.orchestrator.volume_replication import (
     consistency_group,
-    restore_group,
 )
 from manager.orchestrator.volume_users import is_data_missing, move_group, stranded_service, users
 from manager.planner import Transaction
@@ -26,6 +26,7 @@ from manager.volume_generations import (
     replaced_copy_on,
     started_anew,
     with_home,
+    with_loaded_data,
     without_move,
 )
 from pyswarm.backups.reference import LATEST, BackupReference
@@ -190,10 +191,11 @@ def restore_volume(
     only: bool = False,
     admin: bool = False,
     backup_time: float = 0.0,
+    backup_group: tuple[str, ...] = (),
 ) -> Volume:
     """Start restoring a volume from `snapshot`, a `BackupReference`. Tasks keep running until it is downloaded.
 
-    Unless `only` is set, the other volumes of its `restore_group` are restored to the same point in time. The data is
+    Unless `only` is set, the other `members_to_restore` are restored to the same point in time. The data is
     restored on `node`. The default is the node that has the volume now, or else any node on which its services can run.
     An `admin` may give the id of a backup from outside the volume's stack.
 
@@ -205,8 +207,8 @@ def restore_volume(
     source = source_named(tx.view, volume, reference.volume)
     if not destination_of(tx.view, source):
         raise _no_backup(tx.view.get(Volume, source.id) or volume)
-    wanted = query.find(tx.view, "node", node).id if node else volume.node_id
-    members = [volume] if only else restore_group(tx.view, volume)
+    members = [volume] if only else members_to_restore(tx.view, volume, reference.volume, backup_group)
+    wanted = query.find(tx.view, "node", node).id if node else first_home([volume, *members])
     names = sources(tx.view, volume, reference.volume, members)
     group = [each for each in members if each.id in names]
     moving = next((member for member in group if member.move and not member.move.snapshot), None)
@@ -235,8 +237,9 @@ def restore_volume(
             f"volume {name} cannot be restored on node {hostname}: {stranded_service(tx.view, group, to)}; "
             f"the volume's services can run on {eligible[0].description.hostname}"
         )
-    if to.id != volume.node_id and not only:
-        _refuse_split(tx.view, volume, members, hostname)
+    for member in members:
+        if member.node_id not in ("", to.id) and not only:
+            _refuse_split(tx.view, member, members, hostname)
     # A group always fetches first, so that no volume is replaced unless all backups are there.
     phase = "copying" if len(group) > 1 or (in_use and not in_final_sync(volume)) else "stopping"
     any_stack = tx.view.by_name(Volume, source.spec.name) is None or (admin and reference.snapshot != LATEST)
@@ -250,6 +253,7 @@ def restore_volume(
             snapshot=backup,
             any_stack=any_stack,
             backup_time=backup_time,
+            backup_group=() if only else backup_group,
         )
         tx.put(
             replace(
@@ -258,6 +262,15 @@ def restore_volume(
         )
         retry_if_data_was_missing(tx, each)
     return tx.view.get(Volume, volume.id) or volume
+
+
+def record_loaded_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
+    """Record that a client has restored the volume on `node` from a backup file. Raises NotFound."""
+    node_id = query.find(tx.view, "node", node).id
+    loaded = with_left_on(with_loaded_data(without_move(volume), node_id, tx.now), ())
+    tx.put(loaded)
+    retry_if_data_was_missing(tx, volume)
+    return loaded
 
 
 def _refuse_split(view: View, volume: Volume, restored: Sequence[Volume], hostname: str) -> None:

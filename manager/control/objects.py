@@ -216,7 +216,10 @@ class ObjectService:
                     only=request.only,
                     admin=access.everything,
                     backup_time=request.backup_time,
+                    backup_group=request.backup_group,
                 )
+            case Volume() if request.node and request.loaded:
+                return volumes.record_loaded_volume(tx, obj, request.node)
             case Volume() if request.node is not None:
                 if request.move:
                     return volumes.move_volume(tx, obj, request.node)

@@ -277,13 +277,23 @@ class VolumeMover(VolumeWork):
             listing = [list_request(view, source_of(view, v), self._unseal) for v in group]
             if move.any_stack:
                 listing = [replace(request, stack="") for request in listing]
-            return named and source_of(view, named), listing
+            return named, listing
 
         named, list_requests = await self._controller.read(requests)
         if named is None:
             return ""
         backups = {each.name: await ask_node(self._broker, move.to, each) for each in list_requests}
-        chosen = choose_group(backups, named.spec.name, move.snapshot, series_of(named))
+        source, host = await self._controller.read(
+            lambda view: (source_of(view, named), view.hostname(move.to))
+        )
+        chosen = choose_group(
+            backups,
+            source.spec.name,
+            (named.move or move).snapshot,
+            series_of(source),
+            target=named.spec.name,
+            node="" if move.to == named.node_id else host,
+        )
         return chosen[reference.volume or volume.spec.name]["id"]
 
     async def _last(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:

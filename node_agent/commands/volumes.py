@@ -230,6 +230,7 @@ class VolumeCommands:
                 expects_repository=volume.expects_repository,
                 shared=volume.shared,
                 generation=volume.generation,
+                group=volume.group,
             )
             for volume in volumes
         ]

@@ -46,6 +46,8 @@ _STACK = "pyswarm:stack="
 """Prefix of the tag that holds the volume's stack, in a repository that all stacks share."""
 _GENERATION = "pyswarm:generation="
 """Prefix of the tag that holds the id of the data's generation."""
+_MEMBER = "pyswarm:member="
+"""Prefix of the tags that each name one volume of `Backup.group`."""
 _PROVISIONAL = "pyswarm:provisional"
 """The restic tag that makes a restore of the `latest` backup skip the tagged backup.
 
@@ -79,6 +81,7 @@ class BackupJob:
     shared: bool = False
     """Whether the repository is the cluster's data repository, which only an administrator can create again."""
     generation: str = ""
+    group: Sequence[str] = ()
 
 
 class VolumeBackups:
@@ -145,6 +148,8 @@ class VolumeBackups:
             tags += ["--tag", _STACK + repository.stack]
         if job.generation:
             tags += ["--tag", _GENERATION + job.generation]
+        for member in job.group:
+            tags += ["--tag", _MEMBER + member]
         if job.provisional and _has_predecessor(await self.list(repository), repository.series):
             tags += ["--tag", _PROVISIONAL]
         # --force reads every file: a write through mmap can leave both size and mtime unchanged.
@@ -346,6 +351,7 @@ def _backup(snapshot: Mapping[str, Any]) -> Backup:
         "series": tag(_SERIES),
         "checksum": tag(_CHECKSUM),
         "provisional": _PROVISIONAL in snapshot["tags"],
+        "group": [text.removeprefix(_MEMBER) for text in snapshot["tags"] if text.startswith(_MEMBER)],
     }
 
 

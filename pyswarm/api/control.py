@@ -200,6 +200,11 @@ class UpdateRequest(Message):
     """As in CreateRequest."""
     backup_time: float = 0.0
     """For a volume restore: when the backup was made, if the client knows. Only the risks depend on it."""
+    backup_group: tuple[str, ...] = ()
+    """For a volume restore: the group that the backup has recorded, if any. It is restored instead of the volume's
+    present group."""
+    loaded: bool = False
+    """For volumes: the client has loaded the data onto `node` from a backup file."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

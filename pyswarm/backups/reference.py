@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+from pyswarm.clock import rfc3339
 from pyswarm.errors import Invalid
 
 LATEST = "latest"
@@ -38,3 +39,19 @@ class BackupReference:
         if timed := re.fullmatch(rf"{LATEST}@([0-9]{{1,11}})", snapshot):
             return cls(at=int(timed[1]), volume=volume)
         return cls(snapshot=snapshot or LATEST, volume=volume)
+
+
+def restore_command(name: str, backup: BackupReference, *, node: str = "", only: bool = False) -> str:
+    """Return the command that restores this backup into the volume `name`, for advice that keeps a user's choices."""
+    words = ["pyswarm volume restore"]
+    if node:
+        words += ["--node", node]
+    if backup.volume:
+        words += ["--from-volume", backup.volume]
+    if backup.snapshot != LATEST:
+        words += ["--snapshot", backup.snapshot]
+    if backup.at is not None:
+        words += ["--at", f"{rfc3339(backup.at)[:19]}Z"]
+    if only:
+        words.append("--only")
+    return " ".join([*words, name])

@@ -9,7 +9,7 @@ from functools import lru_cache
 from typing import Literal
 
 from pyswarm.api.node_commands import Backup
-from pyswarm.backups.reference import LATEST, BackupReference
+from pyswarm.backups.reference import LATEST, BackupReference, restore_command
 from pyswarm.backups.secret_file import assignments, without_exports
 from pyswarm.backups.series import is_copy, latest_series, same_writer, series_at, times_by_series
 from pyswarm.changed_files import holds_changed_file
@@ -148,12 +148,20 @@ def choose_backup(backups: Sequence[Backup], wanted: str, series: str = "") -> B
 
 
 def choose_group(
-    backups: Mapping[str, Sequence[Backup]], named: str, wanted: str, series: str = ""
+    backups: Mapping[str, Sequence[Backup]],
+    named: str,
+    wanted: str,
+    series: str = "",
+    *,
+    target: str = "",
+    node: str = "",
 ) -> Mapping[str, Backup]:
     """Choose one backup for each volume of a group, so that all were taken at the same time. Raises NotFound.
 
     `wanted` is the id of a backup of the volume `named`. The other volumes get their backups from the same time. If
-    `wanted` is "latest", the newest time at which every volume has a backup is used. `series` is that of `named`."""
+    `wanted` is "latest", the newest time at which every volume has a backup is used. `series` is that of `named`.
+
+    The error's advice repeats the restore's `node`, and its `target` volume if that is not `named`."""
     by_time = {
         name: {each["time"]: each for each in volume_backups} for name, volume_backups in backups.items()
     }
@@ -173,9 +181,9 @@ def choose_group(
         return {name: choose_backup(volume_backups, wanted) for name, volume_backups in backups.items()}
     chosen = choose_backup(complete if latest and complete else candidates, wanted, series)
     if missing := [name for name, volume_backups in by_time.items() if chosen["time"] not in volume_backups]:
+        alone = restore_command(target or named, reference, node=node, only=True)
         raise NotFound(
             f"volume {', '.join(missing)} has no backup from the same moment as backup {chosen['id'][:8]} of "
-            f"{named}: choose another backup, or restore only this volume with `pyswarm volume restore "
-            f"--only {named}`"
+            f"{named}: choose another backup, or restore only this volume with `{alone}`"
         )
     return {name: volume_backups[chosen["time"]] for name, volume_backups in by_time.items()}

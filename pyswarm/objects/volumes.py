@@ -65,6 +65,8 @@ class VolumeMove(Message):
     """For `volume copy`: the name of the volume that the data comes from. The home node does not change."""
     backup_time: float = 0.0
     """For a restore: `UpdateRequest.backup_time`."""
+    backup_group: tuple[str, ...] = ()
+    """For a restore without `only`: `UpdateRequest.backup_group`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -23,6 +23,7 @@ class RiskCode(StrEnum):
     REPLICA_PASSED_OVER = "replica-passed-over"
     HOME_MAY_STILL_WRITE = "home-may-still-write"
     OTHER_DATA_RESTORED = "other-data-restored"
+    MEMBER_NOT_RESTORED = "member-not-restored"
     GROUP_SPLIT = "group-split"
     LAST_NODE_DRAINED = "last-node-drained"
     DEPENDENCY_STRANDED = "dependency-stranded"

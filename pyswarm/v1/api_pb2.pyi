@@ -140,7 +140,7 @@ class CreateRequest(_message.Message):
     def __init__(self, spec: _Optional[_Union[SpecBox, _Mapping]] = ..., idempotency_key: _Optional[str] = ..., resolve_image: _Optional[str] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class UpdateRequest(_message.Message):
-    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote", "external_addrs", "take_over", "new_repository", "hold_task", "release_task", "copy_to", "schedule_paused", "restored_services", "accepted_risks", "backup_time")
+    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote", "external_addrs", "take_over", "new_repository", "hold_task", "release_task", "copy_to", "schedule_paused", "restored_services", "accepted_risks", "backup_time", "backup_group", "loaded")
     KIND_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -165,6 +165,8 @@ class UpdateRequest(_message.Message):
     RESTORED_SERVICES_FIELD_NUMBER: _ClassVar[int]
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     BACKUP_TIME_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_GROUP_FIELD_NUMBER: _ClassVar[int]
+    LOADED_FIELD_NUMBER: _ClassVar[int]
     kind: str
     id: str
     version: int
@@ -189,7 +191,9 @@ class UpdateRequest(_message.Message):
     restored_services: _objects_pb2.StringList
     accepted_risks: _objects_pb2.StringList
     backup_time: float
-    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ..., external_addrs: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., take_over: _Optional[bool] = ..., new_repository: _Optional[bool] = ..., hold_task: _Optional[str] = ..., release_task: _Optional[str] = ..., copy_to: _Optional[str] = ..., schedule_paused: _Optional[bool] = ..., restored_services: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., backup_time: _Optional[float] = ...) -> None: ...
+    backup_group: _containers.RepeatedScalarFieldContainer[str]
+    loaded: bool
+    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ..., external_addrs: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., take_over: _Optional[bool] = ..., new_repository: _Optional[bool] = ..., hold_task: _Optional[str] = ..., release_task: _Optional[str] = ..., copy_to: _Optional[str] = ..., schedule_paused: _Optional[bool] = ..., restored_services: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., backup_time: _Optional[float] = ..., backup_group: _Optional[_Iterable[str]] = ..., loaded: _Optional[bool] = ...) -> None: ...
 
 class RemoveRequest(_message.Message):
     __slots__ = ("kind", "ref", "force", "accepted_risks")

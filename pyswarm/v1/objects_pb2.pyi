@@ -1999,7 +1999,7 @@ class Generation(_message.Message):
     def __init__(self, id: _Optional[str] = ..., epoch: _Optional[int] = ..., origin: _Optional[str] = ..., source: _Optional[str] = ..., parent: _Optional[str] = ..., parent_at: _Optional[float] = ..., volume_id: _Optional[str] = ...) -> None: ...
 
 class VolumeMove(_message.Message):
-    __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "backup", "series", "any_stack", "source", "backup_time")
+    __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "backup", "series", "any_stack", "source", "backup_time", "backup_group")
     TO_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     PHASE_FIELD_NUMBER: _ClassVar[int]
@@ -2012,6 +2012,7 @@ class VolumeMove(_message.Message):
     ANY_STACK_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     BACKUP_TIME_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_GROUP_FIELD_NUMBER: _ClassVar[int]
     to: str
     group: str
     phase: str
@@ -2024,7 +2025,8 @@ class VolumeMove(_message.Message):
     any_stack: bool
     source: str
     backup_time: float
-    def __init__(self, to: _Optional[str] = ..., group: _Optional[str] = ..., phase: _Optional[str] = ..., since: _Optional[float] = ..., known: _Optional[str] = ..., error: _Optional[str] = ..., snapshot: _Optional[str] = ..., backup: _Optional[str] = ..., series: _Optional[str] = ..., any_stack: _Optional[bool] = ..., source: _Optional[str] = ..., backup_time: _Optional[float] = ...) -> None: ...
+    backup_group: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, to: _Optional[str] = ..., group: _Optional[str] = ..., phase: _Optional[str] = ..., since: _Optional[float] = ..., known: _Optional[str] = ..., error: _Optional[str] = ..., snapshot: _Optional[str] = ..., backup: _Optional[str] = ..., series: _Optional[str] = ..., any_stack: _Optional[bool] = ..., source: _Optional[str] = ..., backup_time: _Optional[float] = ..., backup_group: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class VolumeCopy(_message.Message):
     __slots__ = ("node_id", "at", "known", "freeze", "generation", "was_home", "series")

@@ -155,7 +155,12 @@ async def test_a_group_is_backed_up_at_one_moment_and_verified(tmp_path: Path) -
     wal.mkdir()
     (data / "f").write_text("content")
     jobs = [
-        BackupJob(repository=replace(repository, volume=path.name), data=path, expects_repository=False)
+        BackupJob(
+            repository=replace(repository, volume=path.name),
+            data=path,
+            expects_repository=False,
+            group=("data", "wal"),
+        )
         for path in (data, wal)
     ]
     ids = await backups.save(jobs, nullcontext)
@@ -163,6 +168,7 @@ async def test_a_group_is_backed_up_at_one_moment_and_verified(tmp_path: Path) -
     assert [each["id"][:8] for each in choose_group(listed, "wal", "latest").values()] == [
         id[:8] for id in ids
     ]
+    assert [sorted(backup["group"]) for backup in listed["wal"]] == [["data", "wal"]]
     assert (await backups.verify(repository, "latest"))["size"] == len("content")
 
     other = f"pyswarm:checksum={listed['wal'][0]['checksum']}"

@@ -271,6 +271,21 @@ async def test_the_user_learns_the_risk_and_can_make_the_change(cluster, monkeyp
         assert desired(world.manager) != before
 
 
+@pytest.mark.parametrize("client", [in_terminal, in_browser])
+async def test_a_restore_names_a_removed_member_of_the_backup(cluster, monkeypatch, client):
+    """It has no place in `ROWS`: an older leader records no groups."""
+
+    def back_up_with_log(manager, project):
+        backup = {"id": "a" * 64, "time": 1.0, "series": "s", "checksum": "", "provisional": False}
+        manager.played.answers["volume.backups"] = [backup | {"group": ["shop_data", "shop_log"]}]
+
+    row = ROWS["older password restored"]._replace(
+        text="shop_log is part of this backup, but is not restored"
+    )
+    async with cluster("operator", back_up_with_log) as world:
+        assert row.text in await client(world, row, monkeypatch)
+
+
 async def test_a_reboot_waits_for_consent_to_its_pauses(cluster, monkeypatch):
     """It has no place in `ROWS`: its command waits for a machine, and an older leader refuses it."""
 

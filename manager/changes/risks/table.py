@@ -24,6 +24,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     volumes.find_passed_over_replicas,
     volumes.find_cut_off_writers,
     volumes.find_other_services_data,
+    volumes.find_unrestored_members,
     volumes.find_split_groups,
     passwords.find_replaced_passwords,
     passwords.find_outdated_data,

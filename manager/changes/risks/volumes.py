@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from manager.backup_series import destination_of
+from manager.changes.restore_sources import source_of
 from manager.changes.risks.staged import Staged
 from manager.orchestrator.volume_replication import restore_group
 from manager.planner import HIDDEN_NAME
@@ -16,6 +18,7 @@ from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.risks.data_loss import second_writer_warning
 from pyswarm.risks.held_volumes import title
 from pyswarm.rules.tasks import running
+from pyswarm.stack_names import stack_of
 from pyswarm.status.risks import RiskCode, new_risk
 from pyswarm.volume_owners import display_name
 
@@ -91,6 +94,49 @@ def find_other_services_data(staged: Staged) -> Iterator[Reason]:
                     f"these volumes together; --only restores just {display_name(named)}"
                 )
                 yield new_risk(RiskCode.OTHER_DATA_RESTORED, text, volume=member.spec.name)
+
+
+def find_unrestored_members(staged: Staged) -> Iterator[Reason]:
+    """Find the volumes that a restore leaves as they are, because the group has changed since the backup."""
+    for named, move in _list_started_moves(staged):
+        if not move.backup_group or move.group != named.id:
+            continue
+        restored = [named, *_list_restored_with(staged, named)]
+        texts = _describe_new_members(staged, restored)
+        restored_sources = {source_of(staged.view, volume).spec.name for volume in restored}
+        for name in sorted(set(move.backup_group) - restored_sources):
+            texts[name] = _describe_former_member(staged, named, name)
+        for name, text in texts.items():
+            yield new_risk(RiskCode.MEMBER_NOT_RESTORED, text, volume=name)
+
+
+def _describe_new_members(staged: Staged, restored: Sequence[Volume]) -> dict[str, str]:
+    """Return a warning, by name, for each other volume with backups that is now written with a restored one."""
+    restored_ids = {volume.id for volume in restored}
+    texts: dict[str, str] = {}
+    for volume in restored:
+        for member in filter(staged.tx.sees, restore_group(staged.view, volume)):
+            if member.id not in restored_ids and destination_of(staged.view, member):
+                texts[member.spec.name] = (
+                    f"{display_name(member)} stays as it is: it is now written together with {display_name(volume)}, "
+                    "but is not part of this backup"
+                )
+    return texts
+
+
+def _describe_former_member(staged: Staged, named: Volume, name: str) -> str:
+    """Return why the volume `name`, which the backup has recorded, is not restored with the `named` one."""
+    view = staged.view
+    member = view.by_name(Volume, name)
+    if source_of(view, named).spec.name != named.spec.name:
+        cause = f"it has no counterpart beside {display_name(named)}"
+    elif member is None or stack_of(member) != stack_of(named):
+        cause = "it was removed. To include it, create it again first, for example by deploying its stack"
+    elif not destination_of(view, member):
+        cause = "its backups have been turned off"
+    else:
+        cause = f"it is now on another node, {view.hostname(member.node_id)}"
+    return f"{name} is part of this backup, but is not restored: {cause}"
 
 
 def find_split_groups(staged: Staged) -> Iterator[Reason]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import field
-from typing import Literal, TypedDict
+from typing import Literal, NotRequired, TypedDict
 
 from pyswarm.api.node_commands.request import NodeRequest, Nothing
 from pyswarm.message import dataclass
@@ -40,6 +40,8 @@ class BackUpVolume(NodeRequest[BackedUp]):
     another stack cannot reach the backup by taking the same name."""
     generation: str = ""
     """The id of the data's generation, which is recorded with the backup."""
+    group: tuple[str, ...] = ()
+    """See `Backup.group`. Agents before 0.8.0 ignore this field."""
 
 
 class GroupBackedUp(TypedDict):
@@ -69,6 +71,9 @@ class Backup(TypedDict):
     checksum: str
     """The checksum of the backup's content; "" for a backup made before 0.3.0."""
     provisional: bool
+    group: NotRequired[Sequence[str]]
+    """The names of the volumes of its stack that were written and backed up together, including its own. Empty if the
+    backup has no such record, and absent if an agent before 0.8.0 lists it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import Backup, ListBackups
-from pyswarm.backups.reference import LATEST, BackupReference
+from pyswarm.backups.reference import LATEST, BackupReference, restore_command
 from pyswarm.backups.series import is_copy, same_writer
 from pyswarm.backups.volume_rules import (
     choose_backup,
@@ -84,7 +84,7 @@ async def restore_volume(
     only: bool = False,
     detach: bool = False,
 ) -> RestoredVolume:
-    """Restore a volume and, unless `only` is set, the others that its services write to. Raises Conflict if that fails.
+    """Restore a volume and, unless `only` is set, the others that were written with it. Raises Conflict if that fails.
 
     `backup` is an id, or the text of a `BackupReference`. With `detach`, this returns when the restore has begun."""
 
@@ -93,14 +93,15 @@ async def restore_volume(
             on_event(events.Notice(risk.text))
 
     client = client.with_consent(client.consent or Consent(warn=report))
-    backup_time = await _find_backup_time(client, volume, backup, node)
-    started = await client.restore(volume, backup, node, only=only, backup_time=backup_time)
+    started = await start_restore(client, volume, backup, node, only=only)
     volumes = await client.volumes()
     group = [v for v in volumes if v.id != started.id and v.move is not None and v.move.group == started.id]
     for other in group:
         on_event(events.AlsoRestoring(other))
     if chosen := await _chosen_backup(client, started, group, volumes):
         on_event(chosen)
+        if not only and (notice := _find_missed_members(started, group, chosen.backup)):
+            on_event(notice)
     replaced: Sequence[ReplacedData] = ()
     if not detach:
         try:
@@ -119,26 +120,53 @@ async def restore_volume(
     return RestoredVolume(restored, chosen.backup if chosen else None, group, replaced, became_copy)
 
 
-def older_backup_remedy(volume: Volume, node: str, *, only: bool, source: str = "") -> str:
-    """Return how to repeat a failed restore with another backup. `source` is the volume of `--from-volume`."""
-    name = volume.spec.name
-    flags = (node and f"--node {node} ") + (source and f"--from-volume {source} ") + "--only " * only
-    return (
-        f"If the backup is damaged, choose an older one from `pyswarm volume backups {source or name}` "
-        f"and run `pyswarm volume restore {flags}--snapshot ID {name}`"
+async def start_restore(
+    client: Client, volume: Volume, backup: str, node: str, *, only: bool = False
+) -> Volume:
+    """Look the backup up, and ask the leader to restore it with the group that it has recorded."""
+    expected = await _find_backup(client, volume, backup, node)
+    backup_time, backup_group = (expected["time"], expected.get("group", ())) if expected else (0.0, ())
+    return await client.restore(
+        volume, backup, node, only=only, backup_time=backup_time, backup_group=backup_group
     )
 
 
-async def _find_backup_time(client: Client, volume: Volume, backup: str, node: str) -> float:
-    """Return when the backup was made, which the leader cannot know. Returns 0 if it cannot be looked up, because the
-    restore reports its own errors."""
+def older_backup_remedy(volume: Volume, node: str, *, only: bool, source: str = "") -> str:
+    """Return how to repeat a failed restore with another backup. `source` is the volume of `--from-volume`."""
+    name = volume.spec.name
+    command = restore_command(name, BackupReference(snapshot="ID", volume=source), node=node, only=only)
+    return (
+        f"If the backup is damaged, choose an older one from `pyswarm volume backups {source or name}` "
+        f"and run `{command}`"
+    )
+
+
+def _find_missed_members(restoring: Volume, others: Sequence[Volume], backup: Backup) -> events.Notice | None:
+    """Return a warning if the restore lacks members of the backup's group of which the leader has not heard.
+
+    That happens if the first listing has failed, or if a newer, incomplete backup had a smaller group."""
+    reported = restoring.move.backup_group if restoring.move else ()
+    restored = map(_source_name, [restoring, *others])
+    names = set(backup.get("group", ())).difference(reported, restored)
+    if not names:
+        return None
+    reference = BackupReference(snapshot=backup["id"][:8], volume=_reference_of(restoring).volume)
+    return events.Notice(
+        f"this restore leaves out {', '.join(sorted(names))} of the backup's group. To restore the whole group, "
+        f"run `{restore_command(restoring.spec.name, reference)}` afterwards"
+    )
+
+
+async def _find_backup(client: Client, volume: Volume, backup: str, node: str) -> Backup | None:
+    """Return the backup, whose time and group the leader cannot know. Returns None if it cannot be looked up, because
+    the restore reports its own errors."""
     with suppress(PyswarmError, TimeoutError):
         name = BackupReference.parse(backup).volume
         source = await client.get(Volume, name) if name else volume
         async with asyncio.timeout(LIST_TIMEOUT):
             backups = await node_client.ask(client, ListBackups(name=source.spec.name), node=node)
-        return choose_backup(backups, backup, source.backups.series or source.id)["time"]
-    return 0.0
+        return choose_backup(backups, backup, source.backups.series or source.id)
+    return None
 
 
 async def _chosen_backup(
@@ -165,4 +193,8 @@ async def _chosen_backup(
 
 def _source_name(volume: Volume) -> str:
     """Return the name of the volume whose backup is being restored into this one."""
-    return BackupReference.parse(volume.move.snapshot if volume.move else "").volume or volume.spec.name
+    return _reference_of(volume).volume or volume.spec.name
+
+
+def _reference_of(volume: Volume) -> BackupReference:
+    return BackupReference.parse(volume.move.snapshot if volume.move else "")

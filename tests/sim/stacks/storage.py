@@ -26,9 +26,10 @@ class Snapshot:
     series: str
     provisional: bool
     rows: Rows
+    group: tuple[str, ...] = ()
 
     def listed(self) -> dict:
-        return {key: getattr(self, key) for key in ("id", "time", "series", "provisional")} | {
+        return {key: getattr(self, key) for key in ("id", "time", "series", "provisional", "group")} | {
             "checksum": "1"
         }
 
@@ -237,11 +238,13 @@ class VolumeCommands:
         ids = [self._back_up(**json.loads(volume)) for volume in volumes]
         return {"snapshots": ids, "freeze": 0.1, "prune_error": ""}
 
-    def _back_up(self, name, to, series="", provisional=False, **_) -> str:
+    def _back_up(self, name, to, series="", provisional=False, group=(), **_) -> str:
         self._snapshots(name, to)
         snapshots, rows = self._storage.snapshots, self.disk.get(name, ())
         id = hashlib.sha256(bytes(len(snapshots))).hexdigest()
-        snapshots.append(Snapshot(id, to, name, VirtualClock().now(), series, provisional, rows))
+        snapshots.append(
+            Snapshot(id, to, name, VirtualClock().now(), series, provisional, rows, tuple(group))
+        )
         return id
 
     def backups(self, name, to, **_):

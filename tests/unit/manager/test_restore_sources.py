@@ -89,14 +89,16 @@ async def restore():
     stacks = (*_stack("shop", BackupSpec(to="/backups", secret="key")), *_stack("staging", None))
     async with leading(objects=[home, *stacks]) as leader:
 
-        async def run(snapshot, *stacks, target="staging_db", only=False, version="0.5.0"):
+        async def run(snapshot, *stacks, target="staging_db", only=False, version="0.5.0", group=()):
             view = leader.controller.state.view
             user = User(id="u", name="ann", grants=tuple(Grant(role="operator", stack=s) for s in stacks))
             await leader.put(
                 replace(view.cluster, users=(user,)),
                 replace(view.node("n1"), description=NodeDescription(engine_version=version)),
             )
-            request = UpdateRequest(kind="volume", id=target, snapshot=snapshot, only=only)
+            request = UpdateRequest(
+                kind="volume", id=target, snapshot=snapshot, only=only, backup_group=group
+            )
             await leader.control.update(request, Peer("user", "u") if stacks else Peer("admin"))
             return {volume.id: volume for volume in leader.controller.state.view.volumes() if volume.move}
 
@@ -136,6 +138,25 @@ async def test_only_an_administrator_reads_the_backups_of_a_volume_that_is_not_i
         await restore("old_db:latest", "shop", target="shop_db")
     move = (await restore("old_db:latest", target="shop_db"))["shop_wal"].move
     assert (move.snapshot, move.any_stack) == ("old_wal:latest", True)
+
+
+async def test_a_recorded_group_limits_the_counterparts(restore) -> None:
+    assert list(await restore("shop_db:latest", group=("shop_db",))) == ["staging_db"]
+
+
+def test_the_advice_to_restore_one_volume_keeps_the_choices() -> None:
+    for wanted, flag in (("db:latest@25", "--at 1970-01-01T00:00:25Z"), ("db:first", "--snapshot first")):
+        with pytest.raises(NotFound, match=f"restore --node w2 --from-volume db {flag} --only staging`"):
+            choose_group({"db": BACKUPS, "wal": []}, "db", wanted, "A", target="staging", node="w2")
+
+
+async def test_a_volume_from_a_backup_file_continues_its_series() -> None:
+    volume = Volume(id="db", spec=VolumeSpec(name="db"), node_id="lost", backups=VolumeBackups(series="A+x"))
+    async with leading(objects=[node("n1"), volume]) as leader:
+        request = UpdateRequest(kind="volume", id="db", node="n1", loaded=True)
+        await leader.control.update(request, Peer("admin"))
+        loaded = leader.controller.state.view.get(Volume, "db")
+    assert (loaded.node_id, loaded.generation.origin, loaded.backups) == ("n1", "restore", volume.backups)
 
 
 async def test_refused_restores(restore) -> None:
