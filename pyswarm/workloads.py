@@ -105,7 +105,9 @@ RESTARTS_ONLY_IF_PROVEN = _rule(
     "Without `restart` or `deploy`, it is restarted after an error only if it has worked before", STACK
 )
 
-RETURNS_AFTER_EVICTION = _rule('With `restart: "no"`, it starts again after a drain or a move', STACK)
+RETURNS_AFTER_EVICTION = _rule(
+    'With `restart: "no"`, it starts again after a drain, a move or a failover', STACK
+)
 
 CHANGES_IN_PLACE = _rule("Its networks and resource limits change without a restart", RUN)
 

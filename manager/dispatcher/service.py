@@ -44,6 +44,7 @@ from manager.dispatcher.reports import LatestReports
 from manager.dispatcher.tables import with_single_ports
 from manager.dispatcher.usage_history import UsageHistory
 from manager.dns_records import withdrawals
+from manager.heartbeats import MAX_HEARTBEAT_RATE, registration_time
 from manager.keys.trust import trust_of
 from manager.routing import ui_domain
 from manager.state import Changed, View
@@ -93,8 +94,6 @@ MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL = 0.05, 1.0
 the earliest heartbeat deadline of any node. In a single-node cluster, the maximum is `SINGLE_NODE_PERIOD` instead."""
 STALL_THRESHOLD = 0.1
 """Seconds by which a heartbeat check may run late before the manager assumes that its own process was stalled."""
-NEW_LEADER_GRACE = 2.0
-"""After a leader change, a node must register within this multiple of the usual heartbeat grace period."""
 NAT_GRACE = 15.0
 """Extra seconds for a node that cannot be probed. They let it notice that its address has changed, and reconnect."""
 RESTART_GRACE = 15.0
@@ -106,9 +105,6 @@ process takes over the running containers."""
 ANNOUNCED_RESTART_GRACE = 180.0
 """Seconds for which a node stays Ready after its agent announced a restart, as long as its machine answers. This covers
 a slow machine, and an upgrade that fails and is rolled back."""
-MAX_HEARTBEAT_RATE = 100
-"""The maximum number of heartbeats per second that the leader asks of all nodes together. With more nodes the period
-grows, so that a thousand nodes each send one every 10 seconds."""
 SINGLE_NODE_PERIOD = 10.0
 """The least number of seconds between heartbeats in a single-node cluster, which has nowhere to fail over to."""
 CONFIRM_TIMEOUT, CONFIRM_INTERVAL = 5.0, 0.05
@@ -375,11 +371,9 @@ class Dispatcher:
         return self._period(), self._spec().heartbeat_grace
 
     def _expect_all(self, view: View) -> None:
-        spec = self._spec()
         overdue = [node for node in view.nodes() if node.id not in self._sessions]
         expected = [node for node in overdue if node.status.state != NodeState.DOWN]
-        period = max(spec.heartbeat_period, len(expected) / MAX_HEARTBEAT_RATE)
-        deadline = self._clock.monotonic() + NEW_LEADER_GRACE * period * spec.heartbeat_grace
+        deadline = self._clock.monotonic() + registration_time(self._spec(), len(expected))
         self._unregistered.update((node.id, deadline) for node in expected)
         self._takeover_ends = deadline + RESTART_GRACE
 

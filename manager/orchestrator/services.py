@@ -43,7 +43,7 @@ class ServiceOrchestrator:
         if isinstance(obj, Volume):
             before, after = change.of(Volume)
             same_home = before is not None and after is not None and before.node_id == after.node_id
-            return () if same_home else _inheriting_slots(view, [obj])
+            return () if same_home else [*_inheriting_slots(view, [obj]), *_slots_left_by_failover(view, obj)]
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
@@ -119,6 +119,11 @@ def _keys_of_service(change: Changed, view: View, service: Service) -> list[Key]
         return []
     keys: list[Key] = [] if after is None else [("service", service.id)]
     return keys + _dependents(view, service)
+
+
+def _slots_left_by_failover(view: View, volume: Volume) -> list[Key]:
+    tasks = view.tasks_of_node(volume.failed_over_from) if volume.started_from else ()
+    return [("slot", slot_key(task)) for task in tasks if task.evicted]
 
 
 def _same_for_planning(one: Service, other: Service) -> bool:

@@ -328,7 +328,7 @@ def _needs_successor(context: ServiceContext, slot: Slot) -> bool:
         return False
     tasks = slot.live
     if not tasks:
-        return restarts.should_restart(newest, context.service)
+        return restarts.should_restart(newest, context.service) or _follows_failover(context.view, newest)
     if wanted(newest) or any(context.clean(t) for t in tasks):
         return False
     # A successor failed while its predecessor still runs: try again.
@@ -337,6 +337,16 @@ def _needs_successor(context: ServiceContext, slot: Slot) -> bool:
         and is_failed_attempt(context, newest)
         and restarts.should_restart(newest, context.service)
     )
+
+
+def _follows_failover(view: View, task: Task) -> bool:
+    """Return whether a task on a lost node is replaced without that node's report, because its volume has failed over.
+    Even if the task has completed there, the volume lacks the result."""
+    is_unreported = task.evicted and alive(task.status.state)
+    if task.held or not is_unreported or not restarts.returns_after_eviction(task):
+        return False
+    volumes = filter(None, (view.by_name(Volume, name) for name in volumes_of(task)))
+    return any(volume.started_from and volume.node_id != task.node_id for volume in volumes)
 
 
 def is_failed_attempt(context: ServiceContext, task: Task) -> bool:

@@ -182,7 +182,9 @@ def _waiting_code(move: VolumeMove) -> Code:
 def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -> Reason:
     """Return the reason to show for a task whose volume is on a node that cannot run it because of `refusal`."""
     record, alias = view.by_name(Volume, volume), replica_volumes.alias(view, volume)
-    newest = max(record.copies if record is not None else (), key=lambda copy: copy.at, default=None)
+    # Without `copies`, a recorded replica is no longer updated, and may be of any age.
+    replicas = record.copies if record is not None and record.spec.copies > 1 else ()
+    newest = max(replicas, key=lambda copy: copy.at, default=None)
     copy = view.hostname(newest.node_id) if newest is not None else ""
     removed = record.removed_home if record is not None else None
     host = removed.hostname if removed is not None and removed.id == node_id else view.hostname(node_id)

@@ -54,13 +54,18 @@ def late(volume: Volume, now: float) -> Mapping[str, Reason]:
         deadlines["backup"] = (volume.backups.at, 1.5 * spec.backup.every + BACKUP_GRACE)
     if spec.copies > 1:
         oldest = min((copy.at for copy in volume.copies), default=0.0)
-        deadlines["copy"] = (oldest, 2 * (spec.every or COPY_EVERY) + COPY_GRACE)
+        deadlines["copy"] = (oldest, allowed_copy_age(volume))
     found: dict[str, Reason] = {}
     for kind, (last, allowed) in deadlines.items():
         start = last or volume.meta.updated_at
         if volume.node_id and start and now > start + allowed:
             found[kind] = replace(reason(Code.PROTECTION_LATE, kind=kind), since=start + allowed)
     return found
+
+
+def allowed_copy_age(volume: Volume) -> float:
+    """Return the age in seconds from which on a replica is overdue."""
+    return 2 * (volume.spec.every or COPY_EVERY) + COPY_GRACE
 
 
 def last_freeze(volume: Volume) -> float:

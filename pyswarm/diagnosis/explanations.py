@@ -6,7 +6,6 @@ lasted, what the cluster has tried, what the user can do, and which task's log h
 
 from __future__ import annotations
 
-import time
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
@@ -45,6 +44,7 @@ from pyswarm.objects import (
     Task,
     TaskState,
     Volume,
+    VolumeCopy,
     alive,
     terminal,
     volume_name,
@@ -263,10 +263,14 @@ def _find_notices(
     service: Service, tasks: Sequence[Task], state: Health, cluster: Snapshot
 ) -> Iterable[Reason]:
     """Yield the notices, most important first. Data that was left behind gets one even if the service is healthy."""
-    if notice := state.notice or unused_inherited_volume(service, tasks, cluster.volumes):
-        yield notice
-    for volume in _volumes_of(service, tasks, cluster):
-        yield from left_data.notices(volume, cluster.known.nodes)
+    volumes = _volumes_of(service, tasks, cluster)
+    of_volumes = [notice for volume in volumes for notice in left_data.notices(volume, cluster.known.nodes)]
+    own = state.notice or unused_inherited_volume(service, tasks, cluster.volumes)
+    # Lost writes come first, except in a scheduled job, whose first notice raises the alarms about its runs.
+    if service.spec.cron is None and any(notice.code == Code.VOLUME_WENT_BACK for notice in of_volumes):
+        yield from filter(None, (*of_volumes, own))
+    else:
+        yield from filter(None, (own, *of_volumes))
     yield from left_data.in_volumes(cluster.volumes, service=service.spec.name)
 
 
@@ -289,9 +293,11 @@ def _suggest_remedies(
     progress: Progress,
     state: Health,
     cluster: Snapshot,
-) -> Iterable[str]:
+) -> Iterable[str | None]:
     name = service.spec.name
-    restores = [_restore_advice(volume, cluster) for volume in _volumes_of(service, tasks, cluster)]
+    volumes = _volumes_of(service, tasks, cluster)
+    yield from (held_back_failover(volume, cluster) for volume in volumes)
+    restores = [_restore_advice(volume, cluster) for volume in volumes]
     if state.level == "converging" and not any(_is_held_back(task, cluster.now) for task in tasks):
         yield advice(*state.reasons, _canary(service), name=name)
         yield from restores
@@ -677,7 +683,7 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
             f"It has been {on_its_way(found)} to {cluster.host(found.move.to)} for {elapsed}: {found.move.phase}."
         )
     for kind, when in (("copy", copied_at(found)), ("backup", found.backups.at)):
-        if when and not (kind == "copy" and home_lost):
+        if when and not (kind == "copy" and (home_lost or found.spec.copies <= 1)):
             sentences.append(f"Its newest {kind} is from {cluster.ago(when)}.")
     if found.verification.at and "verification" not in failed:
         sentences.append(f"A backup was last verified {cluster.ago(found.verification.at)}.")
@@ -695,6 +701,11 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
         for kind, why in failed.items()
         if why.code not in (Code.FAILOVER_BLOCKED, Code.VOLUME_UNPROTECTED)
     ]
+    remedies = (
+        held_back_failover(found, cluster),
+        *(retry[kind] for kind in retried),
+        _restore_advice(found, cluster),
+    )
     return Answer(
         about=display_name(found),
         well=state.healthy,
@@ -702,7 +713,7 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
         or (
             "The volume has no home node: either each node has its own volume, or no task has written to it.",
         ),
-        todo=tuple(filter(None, (*(retry[kind] for kind in retried), _restore_advice(found, cluster)))),
+        todo=tuple(filter(None, remedies)),
         of_data=data,
         health=state,
     )
@@ -767,17 +778,11 @@ def _failover(found: Volume, cluster: Snapshot) -> Iterable[str]:
     """
     name, home = found.spec.name, cluster.known.node(found.node_id)
     if found.copies and lost(home):
-        when = "Automatic failover is off"
-        if home is not None and home.is_expected_back:
-            when = "It does not fail over during its node's planned reboot"
-        elif home is not None and found.spec.failover is not None:
-            left = home.status.since + found.spec.failover - cluster.now
-            when = (
-                f"Failover starts in {_duration(left)}"
-                if left > 0
-                else "Failover waits for a node with a copy that can run its services"
-            )
-        yield f"The volume {name} has a copy from {cluster.ago(copied_at(found))}. {when}."
+        age = cluster.ago(copied_at(found))
+        if found.spec.copies > 1:
+            yield f"The volume {name} has a copy from {age}. {_failover_outlook(found, cluster)}."
+        else:
+            yield f"The volume {name} is no longer replicated. Its former copy was last updated {age}."
     elif outdated_replicas(found) and lost(home):
         host = cluster.host(max(outdated_replicas(found), key=lambda copy: copy.at).node_id)
         yield (
@@ -788,15 +793,51 @@ def _failover(found: Volume, cluster: Snapshot) -> Iterable[str]:
         yield lost_writes(found, cluster)
 
 
+def _failover_outlook(volume: Volume, cluster: Snapshot) -> str:
+    home = cluster.known.node(volume.node_id)
+    if home is not None and home.is_expected_back:
+        return "It does not fail over during its node's planned reboot"
+    if volume.spec.failover is None:
+        return "Automatic failover is off"
+    if held_back_failover(volume, cluster):
+        return "Failover waits for your decision"
+    copy = _newest_reachable_copy(volume, cluster)
+    if home is not None and copy is not None:
+        waiting_since = max(home.status.since, cluster.known.nodes[copy.node_id].status.since)
+        if (left := waiting_since + volume.spec.failover - cluster.now) > 0:
+            return f"Failover starts in {_duration(left)}"
+    return (
+        "Failover waits for a node with a copy that can run its services, and that the present leader has reached "
+        f"for {_duration(volume.spec.failover)}"
+    )
+
+
+def _newest_reachable_copy(volume: Volume, cluster: Snapshot) -> VolumeCopy | None:
+    reachable = (copy for copy in volume.copies if not lost(cluster.known.node(copy.node_id)))
+    return max(reachable, key=lambda copy: copy.at, default=None)
+
+
+def held_back_failover(volume: Volume, cluster: Snapshot) -> str | None:
+    """Describe the user's choice, if the volume does not fail over because its replica is stale."""
+    home, copy = cluster.known.node(volume.node_id), _newest_reachable_copy(volume, cluster)
+    is_home_lost = lost(home) and not (home is not None and home.is_expected_back)
+    if volume.spec.failover is None or not is_home_lost or copy is None or not copy.is_stale:
+        return None
+    name, host = volume.spec.name, cluster.host(copy.node_id)
+    return (
+        f"The failover of {name} is held back, because its copy on {host} was already far overdue. Bring its node "
+        f"back, or run `pyswarm volume update --node {host} {name}` to go back to {left_data.format_moment(copy.at)}."
+    )
+
+
 def lost_writes(volume: Volume, cluster: Snapshot) -> str:
-    """Say what a volume's failover has cost, and where that data is."""
-    moment = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(volume.started_from))
+    """Say what a volume's failover has cost, and where that data is unless a notice offers it."""
     text = (
-        f"The volume {volume.spec.name} failed over to a copy from {moment}. Writes made on its previous node after "
-        "that time are missing."
+        f"The volume {volume.spec.name} failed over to a copy from {left_data.format_moment(volume.started_from)}. "
+        "Writes made on its previous node after that time are missing."
     )
     previous = cluster.known.node(volume.failed_over_from)
-    if previous:
+    if previous and not left_data.holds_offered_data(previous.id, volume):
         text += f" That data stays on {previous.hostname_or_id}: see `pyswarm volume ls`."
         # `volumes_move_after` and `volume update` do not wait for the node to fence itself.
         is_fenced = volume.spec.failover and previous.status.since + volume.spec.failover <= cluster.now

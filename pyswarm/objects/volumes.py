@@ -87,6 +87,8 @@ class VolumeCopy(Message):
     """In `Volume.replaced_copies`: whether this is the live data that a former home node was left with."""
     series: str = ""
     """In `Volume.replaced_copies`: the series of that data's backups, which continues if the volume returns to it."""
+    is_stale: bool = False
+    """Whether it was far overdue while the home node was up, so that only a user may fail over to it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,6 +100,8 @@ class OtherData(Message):
     """Whether a node has reported it late, so that it may have writes which the record does not know."""
     kept_in: str = ""
     """The name of the kept volume that has the data by now."""
+    went_back_to: float = 0.0
+    """After an automatic failover: the time of the replica that took over. The node has the later writes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

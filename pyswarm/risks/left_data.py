@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import posixpath
+import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
@@ -42,12 +43,24 @@ def holds_offered_data(node_id: str, volume: Volume) -> bool:
     )
 
 
+def format_moment(timestamp: float) -> str:
+    """Format the time of a replica to the second, so that a user can tell which writes it lacks."""
+    return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(timestamp))
+
+
 def notices(volume: Volume, nodes: Mapping[str, Node]) -> list[Reason]:
     """Return a notice for each node of the cluster that has data which the volume was started without."""
     home, owner = nodes.get(volume.node_id), volume.owner
     if (other := volume.other_data) and home is not None and other.node_id in nodes:
-        code = Code.VOLUME_DIVERGED if other.is_newer else Code.VOLUME_STARTED_EMPTY
         hosts = {"node": nodes[other.node_id].hostname_or_id, "home": home.hostname_or_id}
+        if other.went_back_to:  # the node has fenced itself, so it no longer writes
+            moment = format_moment(other.went_back_to)
+            return [
+                reason(
+                    Code.VOLUME_WENT_BACK, volume=volume.spec.name, kept=other.kept_in, moment=moment, **hosts
+                )
+            ]
+        code = Code.VOLUME_DIVERGED if other.is_newer else Code.VOLUME_STARTED_EMPTY
         cut_off = "yes" if may_be_cut_off(nodes[other.node_id]) and not other.kept_in else ""
         return [reason(code, volume=volume.spec.name, kept=other.kept_in, cut_off=cut_off, **hosts)]
     return [

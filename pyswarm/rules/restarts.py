@@ -77,7 +77,8 @@ def should_restart(task: Task, service: Service) -> bool:
     if task.held:
         return False
     if policy.condition == "none":
-        return _returns_after_eviction(task)
+        # Until its node confirms the stop, the task may yet turn out to have completed.
+        return task.status.state == TaskState.SHUTDOWN and returns_after_eviction(task)
     if task.status.state == TaskState.COMPLETE and (policy.condition == "on-failure" or is_job(service)):
         return False
     if _is_implicit(service.spec) and is_given_up(task):
@@ -87,11 +88,10 @@ def should_restart(task: Task, service: Service) -> bool:
     return _attempts(task, policy, ended_at(task))[1] < policy.max_attempts
 
 
-def _returns_after_eviction(task: Task) -> bool:
-    """Until its node confirms the stop, the task may yet turn out to have completed. A task of 0.4.0, which has no
-    `replica_hostname`, may have been stopped long ago, and an upgrade must not run it again."""
-    stopped_by_cluster = task.status.state == TaskState.SHUTDOWN and task.job_iteration is None
-    return stopped_by_cluster and RETURNS_AFTER_EVICTION.holds(task) and bool(task.replica_hostname)
+def returns_after_eviction(task: Task) -> bool:
+    """Return whether a task that the cluster has stopped is replaced despite `restart: "no"`. A task of 0.4.0, which
+    has no `replica_hostname`, may have been stopped long ago, and an upgrade must not run it again."""
+    return task.job_iteration is None and RETURNS_AFTER_EVICTION.holds(task) and bool(task.replica_hostname)
 
 
 def is_last_attempt(task: Task) -> bool:

@@ -155,6 +155,7 @@ class Code(StrEnum):
     REPLICA_STARTED_EMPTY = auto()
     VOLUME_STARTED_EMPTY = auto()
     VOLUME_DIVERGED = auto()
+    VOLUME_WENT_BACK = auto()
     DATA_LEFT_IN_VOLUME = auto()
     DATA_LEFT_ON_NODE = auto()
     DATA_LEFT_IN_TRASH = auto()

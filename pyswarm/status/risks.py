@@ -21,6 +21,7 @@ class RiskCode(StrEnum):
     DATA_LACKS_MIGRATION = "data-lacks-migration"
     RUN_STOPPED_BY_MOVE = "run-stopped-by-move"
     REPLICA_PASSED_OVER = "replica-passed-over"
+    LIVE_DATA_PASSED_OVER = "live-data-passed-over"
     HOME_MAY_STILL_WRITE = "home-may-still-write"
     OTHER_DATA_RESTORED = "other-data-restored"
     MEMBER_NOT_RESTORED = "member-not-restored"

@@ -289,6 +289,9 @@ TEXT: dict[str, Template] = {
     ),
     Code.VOLUME_STARTED_EMPTY: _other_data("volume {volume} started without its earlier data"),
     Code.VOLUME_DIVERGED: _other_data("volume {volume} may lack newer data that a node has reported"),
+    Code.VOLUME_WENT_BACK: _other_data(
+        "volume {volume} failed over and went back to {moment}, without its newer data"
+    ),
     Code.DATA_LEFT_IN_VOLUME: _data_left_in_volume,
     Code.DATA_LEFT_ON_NODE: (
         "service {service} no longer has its data at {path}: it stays in {source} on {node}. "

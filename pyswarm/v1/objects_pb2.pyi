@@ -2029,7 +2029,7 @@ class VolumeMove(_message.Message):
     def __init__(self, to: _Optional[str] = ..., group: _Optional[str] = ..., phase: _Optional[str] = ..., since: _Optional[float] = ..., known: _Optional[str] = ..., error: _Optional[str] = ..., snapshot: _Optional[str] = ..., backup: _Optional[str] = ..., series: _Optional[str] = ..., any_stack: _Optional[bool] = ..., source: _Optional[str] = ..., backup_time: _Optional[float] = ..., backup_group: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class VolumeCopy(_message.Message):
-    __slots__ = ("node_id", "at", "known", "freeze", "generation", "was_home", "series")
+    __slots__ = ("node_id", "at", "known", "freeze", "generation", "was_home", "series", "is_stale")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     AT_FIELD_NUMBER: _ClassVar[int]
     KNOWN_FIELD_NUMBER: _ClassVar[int]
@@ -2037,6 +2037,7 @@ class VolumeCopy(_message.Message):
     GENERATION_FIELD_NUMBER: _ClassVar[int]
     WAS_HOME_FIELD_NUMBER: _ClassVar[int]
     SERIES_FIELD_NUMBER: _ClassVar[int]
+    IS_STALE_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     at: float
     known: str
@@ -2044,17 +2045,20 @@ class VolumeCopy(_message.Message):
     generation: str
     was_home: bool
     series: str
-    def __init__(self, node_id: _Optional[str] = ..., at: _Optional[float] = ..., known: _Optional[str] = ..., freeze: _Optional[float] = ..., generation: _Optional[str] = ..., was_home: _Optional[bool] = ..., series: _Optional[str] = ...) -> None: ...
+    is_stale: bool
+    def __init__(self, node_id: _Optional[str] = ..., at: _Optional[float] = ..., known: _Optional[str] = ..., freeze: _Optional[float] = ..., generation: _Optional[str] = ..., was_home: _Optional[bool] = ..., series: _Optional[str] = ..., is_stale: _Optional[bool] = ...) -> None: ...
 
 class OtherData(_message.Message):
-    __slots__ = ("node_id", "is_newer", "kept_in")
+    __slots__ = ("node_id", "is_newer", "kept_in", "went_back_to")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     IS_NEWER_FIELD_NUMBER: _ClassVar[int]
     KEPT_IN_FIELD_NUMBER: _ClassVar[int]
+    WENT_BACK_TO_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     is_newer: bool
     kept_in: str
-    def __init__(self, node_id: _Optional[str] = ..., is_newer: _Optional[bool] = ..., kept_in: _Optional[str] = ...) -> None: ...
+    went_back_to: float
+    def __init__(self, node_id: _Optional[str] = ..., is_newer: _Optional[bool] = ..., kept_in: _Optional[str] = ..., went_back_to: _Optional[float] = ...) -> None: ...
 
 class VolumeBackups(_message.Message):
     __slots__ = ("at", "snapshot", "asked", "tried", "trouble", "reason", "series", "provisional_until", "freeze", "destination", "new_repository", "generation", "tried_generation", "ahead_of_failover")

@@ -147,7 +147,7 @@ class Stage:
         while True:
             self._run_nodes()
             due = self._planner.timers.next()
-            if due is None or due > end:
+            if due is None or due > end or not self._has_leader:
                 break
             self.now = max(self.now, due)
             self._round()

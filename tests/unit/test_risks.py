@@ -12,6 +12,7 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from engine_api.app import application
 from engine_api.http.request import Backend
+from manager.changes.volumes import bind_volume
 from pyswarm import __version__, api
 from pyswarm.client import Client, update_request
 from pyswarm.clock import SystemClock
@@ -33,6 +34,7 @@ from pyswarm.specs import with_replicas
 from pyswarm.status.risks import risk_id
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader_parts import call
+from tests.unit.manager.orchestrator.staged_volumes import REPLICATED, staged
 from tests.unit.rest_client import Rest
 from tests.unit.stack_releases import NODES, agents, service, specs, write
 from tests.unit.staged_risks import risks_of
@@ -363,3 +365,11 @@ async def test_an_operator_is_not_told_the_name_of_another_teams_job(cluster):
         (risk,) = await world.client.check_risks([move])
         assert "(hidden) is working on" in risk.text
         assert "audit" not in repr(risk)
+
+
+@pytest.mark.parametrize(("home_state", "is_advised"), [("up", True), ("down", False)])
+def test_a_switch_to_a_replica_suggests_a_move_while_the_home_node_is_up(home_state, is_advised):
+    """The web UI offers no such switch, so it is not among the rows."""
+    view = staged(*REPLICATED, f"{home_state} n1").view
+    risks = risks_of(view.objects(), lambda tx: bind_volume(tx, view.by_name(Volume, "data"), "n2"))
+    assert any("`pyswarm volume move data n2`" in risk.text for risk in risks) == is_advised

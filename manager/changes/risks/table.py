@@ -22,6 +22,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     sign_in.find_broken_sign_ins,
     volumes.find_stopped_runs,
     volumes.find_passed_over_replicas,
+    volumes.find_needless_failovers,
     volumes.find_cut_off_writers,
     volumes.find_other_services_data,
     volumes.find_unrestored_members,

@@ -9,14 +9,17 @@ from manager.backup_series import destination_of
 from manager.changes.restore_sources import source_of
 from manager.changes.risks.staged import Staged
 from manager.orchestrator.volume_replication import restore_group
+from manager.orchestrator.volume_users import is_data_missing
 from manager.planner import HIDDEN_NAME
 from manager.scheduler.volume_affinity import writers
+from manager.volume_generations import copy_on
 from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import SLOT_OF_LABEL, Reason, Volume, VolumeMove, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.risks.data_loss import second_writer_warning
 from pyswarm.risks.held_volumes import title
+from pyswarm.risks.left_data import format_moment
 from pyswarm.rules.tasks import running
 from pyswarm.stack_names import stack_of
 from pyswarm.status.risks import RiskCode, new_risk
@@ -71,6 +74,22 @@ def find_passed_over_replicas(staged: Staged) -> Iterator[Reason]:
         if hosts and not has_data:
             text = f"{home.hostname_or_id} has no copy of {name}, but there is one on {hosts}"
             yield new_risk(RiskCode.REPLICA_PASSED_OVER, text, volume=name, node=home.id)
+
+
+def find_needless_failovers(staged: Staged) -> Iterator[Reason]:
+    """Find the volumes that go back to a replica, although their home node could send the present data."""
+    view = staged.view
+    for before, after in staged.updated(Volume):
+        replica = copy_on(before, after.node_id)
+        if replica is None or not staged.tx.sees(before):
+            continue
+        if view.is_ready(before.node_id) and not is_data_missing(view, before):
+            name, host = before.spec.name, view.hostname(after.node_id)
+            text = (
+                f"{name} goes back to its copy from {format_moment(replica.at)}, although its node is up; "
+                f"`pyswarm volume move {name} {host}` would move it without losing writes"
+            )
+            yield new_risk(RiskCode.LIVE_DATA_PASSED_OVER, text, volume=name, node=after.node_id)
 
 
 def find_cut_off_writers(staged: Staged) -> Iterator[Reason]:

@@ -20,11 +20,14 @@ from pyswarm.volume_owners import display_name
 def data_alarms(view: View, cluster: Snapshot) -> Iterator[Alarm]:
     yield from _empty_starts(cluster)
     yield from _failovers(view, cluster)
+    yield from _held_back_failovers(cluster)
     yield from _left_data(cluster)
 
 
 def _empty_starts(cluster: Snapshot) -> Iterator[Alarm]:
     for volume in cluster.volumes:
+        if volume.other_data and volume.other_data.went_back_to:
+            continue  # the failover's own message says so
         if notices := left_data.notices(volume, cluster.known.nodes):
             labels = volume.spec.labels
             title = (
@@ -46,15 +49,27 @@ def _failovers(view: View, cluster: Snapshot) -> Iterator[Alarm]:
     for volume in cluster.volumes:
         if volume.started_from and volume.failed_over_from:
             newest = view.revisions(stack_of(volume))[-1:]
+            body = explanations.lost_writes(volume, replace(cluster, revisions=newest))
+            if left_data.notices(volume, cluster.known.nodes):
+                # The commands change once the previous node is back, so a stored message does not quote them.
+                body += f" The newer data is kept: `pyswarm why {volume.spec.name}` shows how to choose."
             notice = Notice(
                 topic="service",
                 level="warning",
                 stack=stack_of(volume),
                 title=f"Volume {display_name(volume)} failed over to its copy from {domains.utc(volume.started_from)}",
-                body=explanations.lost_writes(volume, replace(cluster, revisions=newest)),
+                body=body,
                 final=True,
             )
             yield Alarm(f"volume/{volume.id}/failover/{volume.node_id}", notice)
+
+
+def _held_back_failovers(cluster: Snapshot) -> Iterator[Alarm]:
+    for volume in cluster.volumes:
+        if choice := explanations.held_back_failover(volume, cluster):
+            title = f"The failover of volume {display_name(volume)} needs a decision"
+            notice = Notice(topic="service", stack=stack_of(volume), title=title, body=choice)
+            yield Alarm(f"volume/{volume.id}/held-back", notice, subject_id=volume.id)
 
 
 def _left_data(cluster: Snapshot) -> Iterator[Alarm]:

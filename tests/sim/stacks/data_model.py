@@ -9,6 +9,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from itertools import combinations
 
+from pyswarm.objects import SLOT_OF_LABEL, NodeState
 from tests.sim.invariants import World, meets_constraints
 from tests.sim.stacks.model import require
 from tests.sim.stacks.node import Container, Outside
@@ -91,6 +92,7 @@ class DataModel:
             if new is None:
                 require("in use", name not in sources, f"{name} is removed while it is being copied")
             elif new.node_id != old.node_id and new.started_from and not after.reassigning:
+                _check_failover(old, new, after)
                 for spec in (service.spec for service in after.services.values()):
                     if any(mount.source == name.partition(".")[0] for mount in spec.task.container.mounts):
                         fits = meets_constraints(spec.task.placement.constraints, after.nodes[new.node_id])
@@ -161,3 +163,15 @@ class DataModel:
                 problem = f"the backup of {volume} lacks {self._ledger.describe(unsaved)}"
                 require("protected", not unsaved, problem)
                 require("protected", backup.rows[:1] in ((), rows[:1]), f"{volume} has other data's backup")
+
+
+def _check_failover(old, new, world: World) -> None:
+    """Check that a lost home node has had its time to return, and that its newer data is offered."""
+    name, home = old.spec.name, world.nodes.get(old.node_id)
+    is_automatic = old.spec.failover and SLOT_OF_LABEL not in old.spec.labels  # not `volumes_move_after`
+    if is_automatic and home and home.status.state == NodeState.DOWN:
+        waiting_since = max(home.status.since, world.nodes[new.node_id].status.since)
+        require(
+            "failover", new.replaced_at[-1] >= waiting_since + old.spec.failover, f"{name} fails over early"
+        )
+        require("failover", new.other_data is not None, f"the newer data of {name} is not offered")

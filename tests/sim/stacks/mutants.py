@@ -28,6 +28,7 @@ from manager.orchestrator import (
     stop_order,
     tasks,
     update,
+    volume_failover,
     volume_replication,
 )
 from manager.releases import deploys, preview_cleanup, rollbacks
@@ -152,7 +153,7 @@ def _nodes_without_replica(scheduler, view, request, volumes, eligible):
 
 
 def _any_replica_node(view, volumes):
-    return next((copy.node_id for copy in volumes[0].copies if view.is_ready(copy.node_id)), None)
+    return next((view.node(copy.node_id) for copy in volumes[0].copies if view.is_ready(copy.node_id)), None)
 
 
 DATA_MUTANTS = {
@@ -206,7 +207,7 @@ DATA_MUTANTS = {
         {"pyswarm.rules.generations.may_serve": _always(True)},
     ),
     "a failover ignores constraints": Mutant(
-        volume_replication,
+        volume_failover,
         "_failover_target",
         _any_replica_node,
         "failover:",
@@ -286,7 +287,7 @@ MUTANTS = DATA_MUTANTS | {
     ),
     "an anonymous volume is restored alone": Mutant(
         volume_replication,
-        "_services_with",
+        "specs_with_volume",
         lambda view, name: [s.spec for s in view.services_with_volume(name)],
         "restore:",
         History(("cluster backups", "second volume"), (Step(restore, 3),)),

@@ -87,7 +87,6 @@ def test_a_drain_names_all_services_that_move_with_a_volume():
 def test_failover_waits_for_the_fence_of_a_node_removed_by_force(lines, left):
     stage = staged(*REPLICATED, *lines)
     remove_node(stage, "n1")
-    stage.new_leader()
     stage.tick(left - 1)
     assert running_on(stage) == []
     stage.tick(30)
