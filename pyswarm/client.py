@@ -495,7 +495,7 @@ class Client:
 
     async def set_up_backups(self, request: api.SetUpBackupsRequest) -> api.SetUpBackupsResponse:
         """Check a destination and make it the cluster's. If this raises, the settings are unchanged."""
-        return await self._stub.unary(methods.SET_UP_BACKUPS, request, timeout=1800)
+        return await self._send_write(methods.SET_UP_BACKUPS, request, timeout=1800)
 
     async def back_up_images(self) -> None:
         """Have the backups of the services' images checked, and failed ones retried. Each image is missing from

@@ -188,6 +188,9 @@ class Feature:
     IMAGE_COMPRESSION_FIELD = _by_version(
         "0.8.0", "it is asked to compress an image by an entry among the digests"
     )
+    REQUESTED_BACKUPS = _by_version(
+        "0.8.0", "a requested backup prunes nothing, but later counts as scheduled"
+    )
     DRAIN_CHECKS = Refused("0.8.0", "a drain waits neither for routes nor for images", UnknownRequest)
     REBOOTS = _by_version("0.8.0", "`node reboot` is refused for the node, and with such a manager for all")
     RISK_CHECKS = Refused("0.8.0", "the client estimates the risks from what it can read", UnknownRequest)

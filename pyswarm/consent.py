@@ -6,13 +6,13 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from pyswarm.api import DeployResponse, ObjectBox, RisksResponse, Write
+from pyswarm.api import DeployResponse, ObjectBox, RisksResponse, SetUpBackupsResponse, Write
 from pyswarm.errors import Unconfirmed
 from pyswarm.objects import Reason
 from pyswarm.status.risks import risk_id
 
 WriteT = TypeVar("WriteT", bound=Write)
-AnswerT = TypeVar("AnswerT", bound=ObjectBox | RisksResponse | DeployResponse)
+AnswerT = TypeVar("AnswerT", bound=ObjectBox | RisksResponse | DeployResponse | SetUpBackupsResponse)
 OnRisks = Callable[[Sequence[Reason]], object]
 
 

@@ -13,11 +13,12 @@ from cli.app import current_app, show_warning
 from cli.backups.rendering import rendering
 from compose.units import format_duration
 from pyswarm.api import SetUpBackupsRequest
+from pyswarm.backups.retention import describe_keep
 from pyswarm.backups.volume_rules import KEEP_ALL
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.operations.backups.on_request import back_up_cluster
 from pyswarm.operations.backups.setup import set_up_backups, turn_off_backups
-from pyswarm.specs import KEEP, DataBackupSpec
+from pyswarm.specs import DataBackupSpec
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -62,13 +63,10 @@ def _retention(values: Sequence[str]) -> Mapping[str, str]:
 
 async def turn_on(client: Client, request: SetUpBackupsRequest) -> None:
     done = await set_up_backups(client, request)
-    keep = ",".join(
-        f"{period}={done.schedule.keep[period]}" for period in KEEP if period in done.schedule.keep
-    )
     every = re.sub(r"(?<=[hm])(0m)?0s$", "", format_duration(round(done.schedule.every * 1e9)))
     click.echo(
         "Backups are on. The state is backed up after each change, and built images when services use them.\n"
-        f"Volumes are backed up every {every}, keeping {keep or 'all'}.\n\n"
+        f"Volumes are backed up every {every}, keeping {describe_keep(done.schedule.keep)}.\n\n"
         "Keep these outside the cluster, because nothing can be restored without them:\n"
         f"  - the destination, {request.to}\n"
         f"  - the content of the secret {done.secret}, with its RESTIC_PASSWORD"

@@ -12,7 +12,8 @@ from dataclasses import dataclass, replace
 from manager.backups.volume_verifier import FIRST_DELAY, after_attempt, next_time
 from manager.controller import Controller
 from manager.planner import Transaction
-from manager.volumes.copy import Locks, data_repository
+from manager.volumes.copy import data_repository
+from manager.volumes.locks import Holder, Locks
 from manager.volumes.work import POLL
 from pyswarm.api import StateBackup
 from pyswarm.backups.image_rules import verification_of
@@ -60,7 +61,8 @@ class ClusterVerifier:
 
     async def _read_image(self, snapshot: str) -> None:
         repository = await self.controller.read(lambda view: data_repository(view, self.unseal))
-        async with self.locks[repository.to]:  # a backup would prune what is being read
+        # A backup would prune what is being read.
+        async with self.locks.hold([repository.to], Holder("verification")):
             await read_snapshot(repository, snapshot)
 
     async def _record(self, before: Cluster, snapshot: str | None, error: PyswarmError | None) -> None:

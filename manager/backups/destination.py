@@ -14,7 +14,8 @@ from typing import Any
 
 from manager.backups import files
 from manager.keys.sealer import Sealer
-from pyswarm.backups.restic import Repository, prepare_repository, read_snapshot, run_restic
+from pyswarm.backups.restic import Repository, forget_arguments, prepare_repository, read_snapshot, run_restic
+from pyswarm.backups.retention import STATE_KEEP, Snapshot, select_kept_times
 from pyswarm.backups.series import is_copy, latest_series, own_ids, series_at, times_by_series
 from pyswarm.clock import rfc3339
 from pyswarm.docker.time_parsing import parse_rfc3339
@@ -24,7 +25,6 @@ from pyswarm.host.nodeconfig import SEAL_KEY
 
 _HOST = "--host=pyswarm-state"
 """Separates these snapshots from those of volumes in the same repository. Their first tag is their series."""
-KEEP = {"last": "10", "hourly": "24", "daily": "30"}
 
 
 def stage(file: Path, staging: Path) -> None:
@@ -72,10 +72,11 @@ async def verify(repository: Repository, scratch: Path) -> None:
         raise Invalid(f"the state in snapshot {newest[:8]} cannot be opened: {error}") from None
 
 
-async def prune(repository: Repository, keep: Mapping[str, str]) -> None:
-    spans = [f"--keep-{span}={count}" for span, count in (keep or KEEP).items()]
-    chosen = (_HOST, *(f"--tag={id}" for id in own_ids(repository.series)), "--group-by=host")
-    await _restic(repository, Path("/"), "forget", *chosen, *spans, "--prune")
+async def prune(repository: Repository, keep: Mapping[str, str], now: float) -> None:
+    snapshots = [Snapshot.parse(entry) for entry in await _own_snapshots(repository)]
+    kept = select_kept_times(snapshots, keep or STATE_KEEP, now)
+    if expired := [snapshot.id for snapshot in snapshots if snapshot.time not in kept]:
+        await _restic(repository, Path("/"), *forget_arguments(expired))
 
 
 async def fetch(repository: Repository, snapshot: str, target: Path, at: int | None = None) -> Path:

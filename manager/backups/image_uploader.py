@@ -15,7 +15,8 @@ from manager.controller import Controller
 from manager.planner import Transaction
 from manager.release_images.plan import affects_images
 from manager.state import Changed, View
-from manager.volumes.copy import Locks, data_repository
+from manager.volumes.copy import data_repository
+from manager.volumes.locks import Holder, Locks
 from pyswarm.api.node_commands import BackUpImage, InspectImage
 from pyswarm.backups import image_snapshots
 from pyswarm.backups.image_rules import (
@@ -160,7 +161,7 @@ class ImageBackups:
         after a user's request, are checked."""
         reported = {backup.snapshot for backup in needs.recorded.values()}
         if images := {s.id: s.reference for s in snapshots if s.id[:8] not in reported}:
-            async with self._locks[repository.to]:
+            async with self._locks.hold([repository.to], Holder("verification")):
                 if not await image_snapshots.are_complete(repository, images):
                     return set(images.values())
         return set()
@@ -183,7 +184,7 @@ class ImageBackups:
         for node in (needs.nodes[id] for id in holders):
             answer = Invalid("upgrade it with `pyswarm upgrade`")
             if supports(node, Feature.IMAGE_BACKUPS):
-                async with self._locks[repository.to]:
+                async with self._locks.hold([repository.to], Holder("backup")):
                     answer = await self._ask(node.id, request, UPLOAD_TIMEOUT)
             if not isinstance(answer, PyswarmError):
                 return ImageBackup(reference=image, snapshot=answer["snapshot"][:8], at=self._clock.now())
@@ -222,7 +223,7 @@ class ImageBackups:
         needed = await self._controller.read(lambda view: service_images(view.services()))
         if expired := expired_snapshots(snapshots, repository.series, {*kept, *map(state_tag, needed)}):
             try:
-                async with self._locks[repository.to]:
+                async with self._locks.hold([repository.to], Holder("pruning")):
                     await image_snapshots.delete(repository, expired)
             except Invalid as error:
                 log.warning("old backups of images were not removed: %s", error)

@@ -20,6 +20,7 @@ from manager.store.etcd import EtcdStore
 from pyswarm.api import StateBackup
 from pyswarm.backups.image_rules import state_tags
 from pyswarm.backups.restic import Repository
+from pyswarm.backups.retention import REQUESTED_TAG
 from pyswarm.backups.volume_rules import keeps_all
 from pyswarm.backups.volume_state import BACKUP_GRACE
 from pyswarm.clock import Clock
@@ -214,7 +215,7 @@ class BackupKeeper:
             raise Conflict("the cluster has no backup destination: set one with `pyswarm backup --to`")
         try:
             async with self._sending:
-                await self.send(target)
+                await self.send(target, requested=True)
         except (PyswarmError, OSError) as error:
             self._unsent = True
             self._destination_changed.set()  # `keep_sending` retries, and reports the failure
@@ -243,7 +244,7 @@ class BackupKeeper:
             raise Unavailable("the managers have no leader")
         return leader == self._config.api_address
 
-    async def send(self, target: Destination) -> None:
+    async def send(self, target: Destination, *, requested: bool = False) -> None:
         """Send the current state to a destination, and delete its expired snapshots once a day."""
         repository = replace(await self._repository(target.spec), series=target.series)
         staging = self._directory / "outgoing"
@@ -254,6 +255,8 @@ class BackupKeeper:
             async with self._rotating:
                 await asyncio.to_thread(self._stage, staging, key)
                 tags = await asyncio.to_thread(self._image_tags)
+            if requested:
+                tags = [*tags, REQUESTED_TAG]
             await destination.send(repository, staging, key, create=target.is_new, tags=tags)
         finally:
             key.unlink(missing_ok=True)
@@ -265,7 +268,7 @@ class BackupKeeper:
         if not target.keeps_all and self._clock.monotonic() >= self._prune_at:
             self._prune_at, self._prune_error = self._clock.monotonic() + PRUNE_PERIOD, ""
             try:
-                await destination.prune(repository, target.spec.keep)
+                await destination.prune(repository, target.spec.keep, self._clock.now())
             except Invalid as error:
                 log.warning("old backups of the cluster's state were not removed: %s", error)
                 self._prune_error = str(error)

@@ -19,6 +19,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.orchestrator.volume_replication import backups_due, is_untried, next_backup
 from manager.state import View
 from manager.volumes.copy import ask_node, backup_of, list_request
+from manager.volumes.locks import Holder
 from manager.volumes.stored_data import require_data
 from manager.volumes.work import ScheduledWork
 from pyswarm.api import NodeCommand
@@ -73,10 +74,11 @@ class BackupScheduler(ScheduledWork):
         status = {volume.id: next_backup(volume, started_at, requested=requested) for volume in volumes}
         repositories = await self._controller.read(lambda view: [destination_of(view, v) for v in volumes])
         # Two processes that create a repository at the same time corrupt it, and pruning needs exclusive access.
+        locked = self._locks.hold(repositories, Holder("backup", volumes[0]))
         try:
-            async with self._queued(volumes, self._locked(repositories), self._concurrency_slot()):
+            async with self._queued(volumes, repositories, locked, self._concurrency_slot()):
                 at = self._clock.now()
-                done = await self._request_backup(volumes, status, at)
+                done = await self._request_backup(volumes, status, at, requested=requested)
             failure = reason(Code.PRUNE_FAILED, detail=done["prune_error"]) if done["prune_error"] else None
             for volume, snapshot, to in zip(volumes, done["snapshots"], repositories, strict=True):
                 status[volume.id] = replace(
@@ -106,17 +108,20 @@ class BackupScheduler(ScheduledWork):
         await self._record(volumes, change)
 
     async def _request_backup(
-        self, volumes: Sequence[Volume], status: Mapping[str, VolumeBackups], now: float
+        self, volumes: Sequence[Volume], status: Mapping[str, VolumeBackups], now: float, *, requested: bool
     ) -> GroupBackedUp:
         home = volumes[0].node_id
         await require_data(self._broker, await self._controller.read(lambda view: view.node(home)), volumes)
 
         def request(view: View, volume: Volume) -> BackUpVolume:
             plain = backup_of(view, volume, self._unseal)
+            # The user may yet want another of the backups, if a restore has brought the wrong one.
+            is_new_data = any(map(is_untried, volumes))
+            would_displace = requested and not supports(view.node(home), Feature.REQUESTED_BACKUPS)
             return replace(
                 plain,
-                # The user may yet want another of the backups, if a restore has brought the wrong one.
-                keep={} if any(map(is_untried, volumes)) else plain.keep,
+                keep={} if is_new_data or would_displace else plain.keep,
+                requested=requested,
                 series=status[volume.id].series,
                 provisional=now < status[volume.id].provisional_until,
                 expects_repository=expects_repository(view, volume, plain.to),

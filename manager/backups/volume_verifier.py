@@ -16,6 +16,7 @@ from manager.controller import Controller
 from manager.planner import Transaction
 from manager.state import View
 from manager.volumes.copy import ask_node
+from manager.volumes.locks import Holder
 from manager.volumes.work import ScheduledWork
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import VerifyBackup, read
@@ -91,7 +92,8 @@ class BackupVerifier(ScheduledWork):
 
         failure = None
         try:
-            async with self._locked([volume.backups.destination]):  # a backup would prune what is being read
+            # A backup would prune what is being read.
+            async with self._locks.hold([volume.backups.destination], Holder("verification", volume)):
                 await ask_node(self._broker, volume.node_id, await self._controller.read(request))
         except PyswarmError as error:
             log.warning("cannot verify the backup of volume %s: %s", volume.spec.name, error)

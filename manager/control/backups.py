@@ -89,9 +89,15 @@ class BackupService:
                 if quotes := quote_warning(candidate.state.secret):
                     raise Invalid(f"{error}\nNote that {quotes}") from None
                 raise
-            response = await self.controller.submit(
-                self.permissions.authorized(peer, lambda tx: self._apply(tx, request, created))
+            stage = self.permissions.authorized(
+                peer, lambda tx: self.stage(tx, request, created=created), request.accepted_risks
             )
+
+            def write(tx: Transaction) -> SetUpBackupsResponse:
+                staged = stage(tx)
+                return replace(staged, risks=tx.risks)
+
+            response = await self.controller.submit(write)
         if await asyncio.to_thread(shares_disk, candidate.state.to, Path(self.manager.state_dir)):
             warning = "the destination is on the manager's own disk, so the backups would be lost with it"
             return replace(response, warnings=(warning, *response.warnings))
@@ -145,7 +151,8 @@ class BackupService:
             expects_data=(used or (same and before.data_backup is not None)) and not request.new_repository,
         )
 
-    def _apply(self, tx: Transaction, request: SetUpBackupsRequest, created: bool) -> SetUpBackupsResponse:
+    def stage(self, tx: Transaction, request: SetUpBackupsRequest, *, created: bool) -> SetUpBackupsResponse:
+        """Store the settings. `created` says whether the data repository has just been created."""
         setting, cluster = self._setting(tx.view, request), cluster_of(tx.view)
         if tx.view.by_name(Secret, setting.secret.name) is None:
             self.factory.secret(tx, setting.secret)

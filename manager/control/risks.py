@@ -11,6 +11,7 @@ from manager.changes.risks import table
 from manager.changes.risks.drains import list_drained
 from manager.changes.risks.nodes import list_removed
 from manager.changes.risks.staged import Disks, Staged
+from manager.control.backups import BackupService
 from manager.control.deploys import DeployService
 from manager.control.disk_survey import DiskSurvey
 from manager.control.objects import ObjectService
@@ -56,6 +57,8 @@ class RiskService:
             response, _, _ = await self.controller.submit(partial(dry_run, partial(find, disks)))
         return response
 
+    backups: BackupService
+
     def _stage_all(self, tx: Transaction, writes: Sequence[WriteBox], peer: Peer) -> str:
         """Stage the writes that would succeed, and return the stack that they deploy or roll back, if any."""
         deployed = ""
@@ -90,4 +93,6 @@ class RiskService:
             self.revisions.stage_rollback(tx, write.rollback_stack, peer)
         elif write.reboot_nodes:
             stage_reboots(tx, write.reboot_nodes)
+        elif write.set_up_backups:
+            self.backups.stage(tx, write.set_up_backups, created=False)
         access.authorize(tx.view, tx.changes[mark:])

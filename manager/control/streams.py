@@ -24,6 +24,7 @@ from manager.dispatcher.logs import stream_logs
 from manager.git import builds as git_builds
 from manager.releases import reading
 from manager.state import View
+from manager.volumes.locks import Waiting
 from pyswarm.api import (
     AnswerInput,
     Demand,
@@ -69,7 +70,7 @@ class AgentStreams:
     relay: ImageRelay
     node_id: str
     on_images_changed: Callable[[], None]
-    waiting_volumes: set[str] = field(default_factory=set[str])
+    waiting_volumes: Waiting = field(default_factory=Waiting)
     """The volumes whose backup or restore the workers hold back, so that no node knows of it yet."""
 
     async def logs(self, request: LogsRequest, peer: Peer) -> AsyncIterator[LogMessage]:
@@ -106,15 +107,23 @@ class AgentStreams:
                         return
             raise Unavailable(f"the connection to node {conversation.node_name} was lost")
 
+    async def _report_queued(self, command: NodeCommand, peer: Peer) -> Transfer | None:
+        """Answer a `TransferProgress` if the volume's work has not reached its node yet."""
+        find_holder = self.waiting_volumes.get(read(TransferProgress, command.args).name)
+        if find_holder is None:
+            return None
+        transfer = Transfer(phase="waiting", done=0, total=0)
+        if holder := find_holder():
+            access = await self.controller.read(partial(self.permissions.access, peer=peer))
+            transfer["waits_for"] = holder.describe(access.sees)
+        return transfer
+
     async def command(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncIterator[NodeReply]:
         first = await anext(messages, None)
         if first is None or not first.verb:
             raise Invalid("a node command must start with a message that names the command")
-        if (
-            first.verb == TransferProgress.verb
-            and read(TransferProgress, first.args).name in self.waiting_volumes
-        ):
-            yield NodeReply(kind="result", text=json.dumps(Transfer(phase="waiting", done=0, total=0)))
+        if first.verb == TransferProgress.verb and (queued := await self._report_queued(first, peer)):
+            yield NodeReply(kind="result", text=json.dumps(queued))
             return
         if first.verb in REPOSITORY_VERBS:
             access = await self.controller.read(partial(self.permissions.access, peer=peer))

@@ -5,7 +5,6 @@ contacts outside services by itself must respect `pyswarm.backups.rehearsal`."""
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Coroutine, Mapping
 
 from manager.backups.cluster_verifier import ClusterVerifier
@@ -24,8 +23,8 @@ from manager.raft.liveness import responding_hosts
 from manager.reboot_sender import RebootSender
 from manager.releases.auto_update import ImageUpdater
 from manager.releases.preview_cleanup import PreviewCleanup
-from manager.volumes.copy import Locks
 from manager.volumes.disk_check import DiskCheck
+from manager.volumes.locks import Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.replicator import VolumeReplicator
 from pyswarm.backups.rehearsal import is_rehearsal
@@ -39,7 +38,7 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
     """Return the workers by name, in the order in which they start. `writers` are those of the manager process."""
     controller, dispatcher, factory, clock = parts.controller, parts.dispatcher, parts.factory, parts.clock
     broker, proxies, peers = dispatcher.broker, dispatcher.proxies, dispatcher.peers
-    locks, waiting, info = Locks(asyncio.Lock), parts.streams.waiting_volumes, parts.info
+    locks, waiting, info = Locks(), parts.streams.waiting_volumes, parts.info
 
     def unless_rehearsal(worker: Worker) -> Worker:
         """Delay a worker until the takeover. A running cluster never becomes a rehearsal."""

@@ -13,7 +13,9 @@ from typing import TypeVar
 from manager.changes.previews import own_settings
 from manager.state import View
 from pyswarm.api import DeployAction, DeployRequest, RevisionContent, SourceFile, StackSources
+from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.errors import Invalid
+from pyswarm.images.access import without_password
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     Config,
@@ -26,7 +28,7 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.rules.revisions import recorded_stack
-from pyswarm.specs import ServiceSpec, domain_secrets, with_container, with_replicas
+from pyswarm.specs import ServiceSpec, VolumeSpec, domain_secrets, with_container, with_replicas
 from pyswarm.transport.wire import canonical_bytes, to_bytes
 from pyswarm.validation.group_settings import own_spec
 
@@ -103,6 +105,26 @@ def digest(content: RevisionContent) -> str:
     return hashlib.sha256(
         canonical_bytes(RevisionContent(services=tuple(specs), previews=previews))
     ).hexdigest()
+
+
+def digest_protection(content: RevisionContent) -> str:
+    """Return a digest of the volumes' replica and backup settings. Viewers see it, so it omits passwords."""
+    settings = (
+        VolumeSpec(
+            name=spec.name,
+            labels={key: value for key, value in spec.labels.items() if key == BACKUP_LABEL},
+            copies=spec.copies,
+            every=spec.every,
+            failover=spec.failover,
+            before=spec.before,
+            after=spec.after,
+            backup=spec.backup and replace(spec.backup, to=without_password(spec.backup.to)),
+        )
+        for spec in content.volumes
+    )
+    # Volumes without settings also come and go between deploys.
+    configured = tuple(spec for spec in settings if spec != VolumeSpec(name=spec.name))
+    return hashlib.sha256(canonical_bytes(RevisionContent(volumes=configured))).hexdigest()
 
 
 def comparable_spec(spec: ServiceSpec) -> ServiceSpec:

@@ -152,6 +152,7 @@ def with_content(factory: ObjectFactory, revision: StackRevision, content: Revis
         revision,
         content=pack(factory, content),
         digest=contents.digest(content),
+        protection_digest=contents.digest_protection(content),
         images=contents.images(content),
         files=contents.file_ids(content),
         bundles=tuple(sorted(mounted_bundles(spec.task for spec in content.services))),

@@ -13,6 +13,7 @@ from manager.orchestrator.volume_replication import backup_secret
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import RevisionContent
+from pyswarm.backups.retention import combine_keeps
 from pyswarm.docker.labels import BACKUP_LABEL
 from pyswarm.objects import PreviewSettings, Volume
 from pyswarm.rules.exposure import keep_protection
@@ -76,7 +77,10 @@ def restored_volumes(
             spec = replace(
                 spec, labels={key: value for key, value in spec.labels.items() if key != BACKUP_LABEL}
             )
-        with_backup = replace(spec, backup=earlier.backup, before=earlier.before, after=earlier.after)
+        backup = earlier.backup
+        if backup and present.backup:  # with a shorter retention, the next backup would delete older ones
+            backup = replace(backup, keep=combine_keeps(backup.keep, present.backup.keep))
+        with_backup = replace(spec, backup=backup, before=earlier.before, after=earlier.after)
         is_usable = (
             backup_secret(view, replace(volume, spec=earlier)) if earlier.backup else not present.backup
         )

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-from collections import defaultdict
 from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import Any
@@ -63,10 +62,6 @@ _LOGIN = re.compile(
     r"GO(GC|MEMLIMIT|MAXPROCS)|RESTIC_(COMPRESSION|PACK_SIZE|READ_CONCURRENCY)"
     r"|(?!RCLONE)\w+(PASSWORD|NAME|USER|_KEY|_ID|TOKEN|SECRET|REGION|_SAS)"
 )
-
-
-Locks = defaultdict[str, asyncio.Lock]
-"""One lock per volume, so that only one copy of it runs at a time."""
 
 
 def freeze_hooks_of(spec: VolumeSpec) -> Still:

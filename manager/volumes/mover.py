@@ -23,6 +23,7 @@ from manager.scheduler.volume_affinity import awaits_disk_check
 from manager.state import Changed, View
 from manager.volume_generations import arriving_generation, copy_on
 from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, list_request
+from manager.volumes.locks import Holder
 from manager.volumes.stored_data import protect_replica, require_data
 from manager.volumes.work import VolumeWork, record_kept
 from pyswarm.api.node_commands import ListBackups
@@ -148,11 +149,9 @@ class VolumeMover(VolumeWork):
 
     def _turn(self, volume: Volume, move: VolumeMove) -> AbstractAsyncContextManager[object]:
         """Return the queue in which the move's current phase waits for other work."""
-        if move.snapshot:
-            return self._queued([volume], self._repository_lock(volume))
-        if move.phase == "finishing":  # the services are down, so it waits for no other copy
+        if move.phase == "finishing":  # the services are down, and a restore has downloaded its backup by now
             return contextlib.nullcontext()
-        return self._turns
+        return self._restore_turn(volume) if move.snapshot else self._turns
 
     async def _fetch_images(self, copy: Copy, move: VolumeMove) -> None:
         """Bring the images of the volume's tasks to the target node. Raises Conflict if a running task would be
@@ -183,25 +182,32 @@ class VolumeMover(VolumeWork):
         return failure
 
     @contextlib.asynccontextmanager
-    async def _repository_lock(self, volume: Volume) -> AsyncGenerator[None]:
+    async def _restore_turn(self, volume: Volume) -> AsyncGenerator[None]:
+        to = await self._controller.read(lambda view: destination_of(view, source_of(view, volume)))
+        async with self._queued([volume], [to], self._repository_lock(volume, to)):
+            yield
+
+    @contextlib.asynccontextmanager
+    async def _repository_lock(self, volume: Volume, to: str) -> AsyncGenerator[None]:
         """Hold the lock on the volume's backup repository during a restore, so that no old backups are pruned
         meanwhile. If a running backup does not release the lock within `REPOSITORY_WAIT` seconds, the restore goes
         ahead without the lock.
 
         A restore takes this lock instead of the semaphore that limits how many volumes move at once (`_turns`), so that
         a hung restore cannot block the moves of other volumes."""
-        to = await self._controller.read(lambda view: destination_of(view, source_of(view, volume)))
         readers = self._readers.setdefault(to, _Readers())
         async with readers.entering:
             if not readers.count:
-                readers.locked = await within(REPOSITORY_WAIT, self._locks[to].acquire())
+                readers.locked = await within(
+                    REPOSITORY_WAIT, self._locks.acquire(to, Holder("restore", volume))
+                )
             readers.count += 1
         try:
             yield
         finally:
             readers.count -= 1
             if readers.locked and not readers.count:
-                self._locks[to].release()
+                self._locks.release(to)
 
     async def _copy_live(self, copy: Copy, volume: Volume, move: VolumeMove) -> VolumeMove:
         """Run the first phase of a move: copy the volume's data while it is still in use.

@@ -13,6 +13,7 @@ from functools import partial
 
 from manager.orchestrator.volume_replication import DueReplication, due, retry_delay, with_copy
 from manager.volumes.group_copy import GroupCopy
+from manager.volumes.locks import Holder
 from manager.volumes.work import ScheduledWork
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.status.codes import Code
@@ -55,7 +56,8 @@ class VolumeReplicator(ScheduledWork):
 
     async def _replicate(self, replication: DueReplication) -> None:
         volumes, key = replication.volumes, (replication.volumes[0].id, replication.node_id)
-        async with self._turns, self._locked(volume.id for volume in volumes):
+        ids = [volume.id for volume in volumes]
+        async with self._turns, self._locks.hold(ids, Holder("replication", volumes[0])):
             started_at = self._clock.monotonic()
             try:
                 copy = await self._controller.read(lambda view: GroupCopy(view, self._broker, replication))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
@@ -13,7 +13,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.volume_generations import kept_volume, with_kept_data
-from manager.volumes.copy import Locks
+from manager.volumes.locks import Holder, Locks, Waiting
 from pyswarm.clock import Clock, IdSource
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
@@ -36,8 +36,8 @@ class VolumeWork:
     _ids: IdSource
     _locks: Locks
     _unseal: Callable[[bytes], bytes]
-    _waiting: set[str] = field(default_factory=set[str])
-    """The names of the volumes whose work waits for its turn. Clients see this as their progress."""
+    _waiting: Waiting = field(default_factory=Waiting)
+    """Clients see this as their progress."""
     _turns: asyncio.Semaphore = field(init=False, default_factory=lambda: asyncio.Semaphore(MAX_CONCURRENT))
     _wakeup: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _working: dict[str, asyncio.Task[None]] = field(
@@ -63,29 +63,26 @@ class VolumeWork:
 
     @asynccontextmanager
     async def _queued(
-        self, volumes: Sequence[Volume], *locks: AbstractAsyncContextManager[object]
+        self,
+        volumes: Sequence[Volume],
+        repositories: Sequence[str],
+        *locks: AbstractAsyncContextManager[object],
     ) -> AsyncGenerator[None]:
-        """Hold the locks. The volumes count as waiting until all are acquired."""
-        names = {volume.spec.name for volume in volumes}
+        """Hold the locks. Until all are acquired, the volumes count as waiting for other work on the repositories."""
+
+        def find_holder() -> Holder | None:
+            holders = self._locks.list_holders(repositories)
+            return next((holder for holder in holders if holder.volume not in volumes), None)
+
+        names = [volume.spec.name for volume in volumes]
         async with AsyncExitStack() as stack:
-            self._waiting |= names
+            self._waiting.update(dict.fromkeys(names, find_holder))
             try:
                 for lock in locks:
                     await stack.enter_async_context(lock)
             finally:
-                self._waiting -= names
-            yield
-
-    @asynccontextmanager
-    async def _locked(self, keys: Iterable[str]) -> AsyncGenerator[None]:
-        """Hold one lock per key for the duration of the `async with` block. A key identifies a volume or a backup
-        repository.
-
-        The locks are acquired in sorted order to prevent deadlocks.
-        """
-        async with AsyncExitStack() as stack:
-            for key in sorted(set(keys)):
-                await stack.enter_async_context(self._locks[key])
+                for name in names:
+                    self._waiting.pop(name, None)
             yield
 
 

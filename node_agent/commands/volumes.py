@@ -231,6 +231,7 @@ class VolumeCommands:
                 shared=volume.shared,
                 generation=volume.generation,
                 group=volume.group,
+                requested=volume.requested,
             )
             for volume in volumes
         ]
@@ -239,13 +240,13 @@ class VolumeCommands:
             {volume.name: _freeze_hooks(volume.still) for volume in volumes}, freezes.append
         )
         with self._moves.backups.metering(*(volume.name for volume in volumes)) as meter:
-            snapshots, errors = await self._moves.backups.save(jobs, freeze, meter), list[str]()
-        for job in jobs:  # Prune last: the previous backups must stay until all volumes have a newer one.
-            try:
-                await self._moves.backups.prune(job)
-            except Invalid as error:
-                errors.append(str(error))
-        return {"snapshots": snapshots, "freeze": sum(freezes), "prune_error": next(iter(errors), "")}
+            snapshots = await self._moves.backups.save(jobs, freeze, meter)
+        prune_error = ""
+        try:  # Prune last: the previous backups must stay until all volumes have a newer one.
+            await self._moves.backups.prune(*jobs)
+        except Invalid as error:
+            prune_error = str(error)
+        return {"snapshots": snapshots, "freeze": sum(freezes), "prune_error": prune_error}
 
     async def _list_backups(self, request: ask.ListBackups, exchange: Exchange) -> Sequence[ask.Backup]:
         repository = _repository_of(request, request.name)

@@ -25,14 +25,14 @@ from node_agent.volumes.store import remove_tree
 from node_agent.volumes.trash import Trash
 from pyswarm.api.node_commands import Backup, Extracted, Transfer, Verified
 from pyswarm.backups.meter import Meter
-from pyswarm.backups.restic import Repository, prepare_repository, run_restic, stream_restic
+from pyswarm.backups.restic import Repository, forget_arguments, prepare_repository, run_restic, stream_restic
+from pyswarm.backups.retention import GENERATION_TAG, REQUESTED_TAG, Snapshot, select_kept_times
 from pyswarm.backups.series import descends_from, own_ids, same_writer
 from pyswarm.backups.volume_rules import choose_backup
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import run_concurrently
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.specs import KEEP
 
 _FULL_ID = re.compile("[0-9a-f]{64}")
 _SERIES = "pyswarm:series="
@@ -44,8 +44,6 @@ _CHECKSUM = "pyswarm:checksum="
 """Prefix of the tag that holds the checksum of the content passed to restic."""
 _STACK = "pyswarm:stack="
 """Prefix of the tag that holds the volume's stack, in a repository that all stacks share."""
-_GENERATION = "pyswarm:generation="
-"""Prefix of the tag that holds the id of the data's generation."""
 _MEMBER = "pyswarm:member="
 """Prefix of the tags that each name one volume of `Backup.group`."""
 _PROVISIONAL = "pyswarm:provisional"
@@ -82,6 +80,7 @@ class BackupJob:
     """Whether the repository is the cluster's data repository, which only an administrator can create again."""
     generation: str = ""
     group: Sequence[str] = ()
+    requested: bool = False
 
 
 class VolumeBackups:
@@ -147,9 +146,11 @@ class VolumeBackups:
         if repository.stack:
             tags += ["--tag", _STACK + repository.stack]
         if job.generation:
-            tags += ["--tag", _GENERATION + job.generation]
+            tags += ["--tag", GENERATION_TAG + job.generation]
         for member in job.group:
             tags += ["--tag", _MEMBER + member]
+        if job.requested:
+            tags += ["--tag", REQUESTED_TAG]
         if job.provisional and _has_predecessor(await self.list(repository), repository.series):
             tags += ["--tag", _PROVISIONAL]
         # --force reads every file: a write through mmap can leave both size and mtime unchanged.
@@ -164,18 +165,32 @@ class VolumeBackups:
         output = await self._run(repository, directory, "backup", *options, MIRROR, meter=meter)
         return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
 
-    async def prune(self, job: BackupJob) -> None:
-        """Delete the volume's old backups according to its `keep` policy.
+    async def prune(self, *jobs: BackupJob) -> None:
+        """Delete the expired backups of a group's volumes. Raises Invalid.
 
-        Backups of other volumes with the same name are not touched.
+        A moment that one volume keeps is kept for all, because they are restored together. Backups of other volumes
+        with the same names are not touched.
         """
-        if spans := [f"--keep-{span}={job.keep[span]}" for span in KEEP if span in job.keep]:
-            chosen = (
-                *_selection(job.repository.volume, own_ids(job.repository.series)),
-                "--group-by",
-                "host",
-            )
-            await self._run(job.repository, self._root, "forget", *chosen, *spans, "--prune")
+        if not any(job.keep for job in jobs):
+            return
+        now = datetime.now(UTC).timestamp()
+        listed = [(job, await self._list_own(job.repository)) for job in jobs]
+        kept = {time for job, snapshots in listed for time in select_kept_times(snapshots, job.keep, now)}
+        errors: list[Invalid] = []
+        for job, snapshots in listed:
+            if expired := [snapshot.id for snapshot in snapshots if snapshot.time not in kept]:
+                try:
+                    await self._run(job.repository, self._root, *forget_arguments(expired))
+                except Invalid as error:  # the next volume may have another destination
+                    errors.append(error)
+        if errors:
+            raise errors[0]
+
+    async def _list_own(self, repository: Repository) -> Sequence[Snapshot]:
+        chosen = _selection(repository.volume, own_ids(repository.series))
+        output = await self._run(repository, Path("/"), "snapshots", "--no-lock", "--json", *chosen)
+        entries: Sequence[Mapping[str, Any]] = json.loads(output or "[]") or ()
+        return [Snapshot.parse(entry) for entry in entries]
 
     async def archive(self, volumes: Mapping[str, Path], freeze: Freeze) -> AsyncGenerator[tuple[str, bytes]]:
         """Yield a tar archive of each volume in turn, all from one snapshot, as (volume name, chunk) pairs."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 
 from pyswarm.message import Message, dataclass
+from pyswarm.objects import Reason
 from pyswarm.specs import DataBackupSpec
 
 
@@ -23,6 +24,7 @@ class SetUpBackupsRequest(Message):
     `{"last": "all"}` turns pruning off."""
     new_repository: bool = False
     """Create the repositories even if the cluster has used them before, and they have vanished."""
+    accepted_risks: tuple[str, ...] | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,3 +32,4 @@ class SetUpBackupsResponse(Message):
     secret: str = ""
     schedule: DataBackupSpec = field(default_factory=DataBackupSpec)
     warnings: tuple[str, ...] = ()
+    risks: tuple[Reason, ...] = ()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pyswarm.api.backups import SetUpBackupsRequest
 from pyswarm.api.control import (
     CreateRequest,
     DeployRequest,
@@ -24,6 +25,7 @@ Write = (
     | RollbackStackRequest
     | ChangeVariablesRequest
     | RebootNodesRequest
+    | SetUpBackupsRequest
 )
 """The requests that have `accepted_risks`."""
 
@@ -36,6 +38,7 @@ _FIELDS = {
     RollbackStackRequest: "rollback_stack",
     ChangeVariablesRequest: "change_variables",
     RebootNodesRequest: "reboot_nodes",
+    SetUpBackupsRequest: "set_up_backups",
 }
 
 
@@ -51,6 +54,7 @@ class WriteBox(Message):
     rollback_stack: RollbackStackRequest | None = None
     change_variables: ChangeVariablesRequest | None = None
     reboot_nodes: RebootNodesRequest | None = None
+    set_up_backups: SetUpBackupsRequest | None = None
 
     @classmethod
     def of(cls, write: Write) -> WriteBox:

@@ -32,6 +32,7 @@ _PROGRESS = 16 * 1024
 program does a little I/O on an internal pipe.
 """
 _CHUNK = 256 * 1024
+_MAX_IDS = 10_000
 _GRACE = 5.0
 """Seconds that an interrupted restic gets to remove its lock."""
 CHECK_TIMEOUT = 45.0
@@ -395,6 +396,11 @@ async def _compare_index(repository: Repository, cache: Path | None) -> bytes:
     if not compared:
         raise _failure(errors, process.returncode)
     return errors + output
+
+
+def forget_arguments(snapshots: Sequence[str]) -> Sequence[str]:
+    """Return the command that deletes these snapshots. Those that do not fit on a command line stay until next time."""
+    return ("forget", "--prune", "--", *snapshots[:_MAX_IDS])
 
 
 def is_missing(error: Exception) -> bool:

@@ -199,6 +199,8 @@ class StackRevision(Message):
     """For a deploy from git: by service in `image_changes`, the `hash_settings` of the spec that the commit gave."""
     update_obstacles: tuple[str, ...] = ()
     """Not stored. In a listing, a stack's newest revision says why `auto_update` does not replace it."""
+    protection_digest: str = ""
+    """Equal for revisions whose volumes have the same replica and backup settings. Empty before 0.8.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

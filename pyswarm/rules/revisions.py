@@ -84,7 +84,7 @@ def rollback_target(history: Sequence[StackRevision]) -> StackRevision | None:
 
     If the current revision is itself a rollback to revision N, and has not failed, the result is the last successful
     revision before N. Repeated rollbacks thus go further back, instead of returning to the revision that the previous
-    rollback undid. Revisions with the same services as the current one are skipped."""
+    rollback undid. Revisions with the current one's services and volume settings are skipped."""
     now = current(history)
     if now is None or failure_is_undone(history):
         return None
@@ -96,8 +96,15 @@ def rollback_target(history: Sequence[StackRevision]) -> StackRevision | None:
     succeeded = (each for each in reversed(history) if each.state == "succeeded")
     earlier = [revision for revision in succeeded if revision.number < before]
     if now.state == "succeeded" and now.digest:
-        earlier = [revision for revision in earlier if revision.digest != now.digest]
+        earlier = [revision for revision in earlier if _differs(revision, now)]
     return earlier[0] if earlier else None
+
+
+def _differs(first: StackRevision, second: StackRevision) -> bool:
+    if first.digest != second.digest:
+        return True
+    is_recorded = bool(first.protection_digest and second.protection_digest)
+    return is_recorded and first.protection_digest != second.protection_digest
 
 
 def with_broken_commits(

@@ -1851,28 +1851,32 @@ class FetchBundleResponse(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., manifest: _Optional[_Iterable[str]] = ..., chunks: _Optional[_Iterable[_Union[BundleChunk, _Mapping]]] = ...) -> None: ...
 
 class SetUpBackupsRequest(_message.Message):
-    __slots__ = ("to", "secret", "secret_data", "schedule", "new_repository")
+    __slots__ = ("to", "secret", "secret_data", "schedule", "new_repository", "accepted_risks")
     TO_FIELD_NUMBER: _ClassVar[int]
     SECRET_FIELD_NUMBER: _ClassVar[int]
     SECRET_DATA_FIELD_NUMBER: _ClassVar[int]
     SCHEDULE_FIELD_NUMBER: _ClassVar[int]
     NEW_REPOSITORY_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     to: str
     secret: str
     secret_data: bytes
     schedule: _objects_pb2.DataBackupSpec
     new_repository: bool
-    def __init__(self, to: _Optional[str] = ..., secret: _Optional[str] = ..., secret_data: _Optional[bytes] = ..., schedule: _Optional[_Union[_objects_pb2.DataBackupSpec, _Mapping]] = ..., new_repository: _Optional[bool] = ...) -> None: ...
+    accepted_risks: _objects_pb2.StringList
+    def __init__(self, to: _Optional[str] = ..., secret: _Optional[str] = ..., secret_data: _Optional[bytes] = ..., schedule: _Optional[_Union[_objects_pb2.DataBackupSpec, _Mapping]] = ..., new_repository: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class SetUpBackupsResponse(_message.Message):
-    __slots__ = ("secret", "schedule", "warnings")
+    __slots__ = ("secret", "schedule", "warnings", "risks")
     SECRET_FIELD_NUMBER: _ClassVar[int]
     SCHEDULE_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    RISKS_FIELD_NUMBER: _ClassVar[int]
     secret: str
     schedule: _objects_pb2.DataBackupSpec
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, secret: _Optional[str] = ..., schedule: _Optional[_Union[_objects_pb2.DataBackupSpec, _Mapping]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    risks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    def __init__(self, secret: _Optional[str] = ..., schedule: _Optional[_Union[_objects_pb2.DataBackupSpec, _Mapping]] = ..., warnings: _Optional[_Iterable[str]] = ..., risks: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ...) -> None: ...
 
 class PreviewRequest(_message.Message):
     __slots__ = ("stack", "name", "settings", "dry_run")
@@ -1905,7 +1909,7 @@ class AllowInPreviewsRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., kind: _Optional[str] = ..., name: _Optional[str] = ..., revoke: _Optional[bool] = ...) -> None: ...
 
 class WriteBox(_message.Message):
-    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes")
+    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes", "set_up_backups")
     CREATE_FIELD_NUMBER: _ClassVar[int]
     UPDATE_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
@@ -1914,6 +1918,7 @@ class WriteBox(_message.Message):
     ROLLBACK_STACK_FIELD_NUMBER: _ClassVar[int]
     CHANGE_VARIABLES_FIELD_NUMBER: _ClassVar[int]
     REBOOT_NODES_FIELD_NUMBER: _ClassVar[int]
+    SET_UP_BACKUPS_FIELD_NUMBER: _ClassVar[int]
     create: CreateRequest
     update: UpdateRequest
     remove: RemoveRequest
@@ -1922,7 +1927,8 @@ class WriteBox(_message.Message):
     rollback_stack: RollbackStackRequest
     change_variables: ChangeVariablesRequest
     reboot_nodes: RebootNodesRequest
-    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ..., reboot_nodes: _Optional[_Union[RebootNodesRequest, _Mapping]] = ...) -> None: ...
+    set_up_backups: SetUpBackupsRequest
+    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ..., reboot_nodes: _Optional[_Union[RebootNodesRequest, _Mapping]] = ..., set_up_backups: _Optional[_Union[SetUpBackupsRequest, _Mapping]] = ...) -> None: ...
 
 class CheckRisksRequest(_message.Message):
     __slots__ = ("writes",)

@@ -95,7 +95,8 @@ async def test_a_lock_that_another_client_removes_does_no_harm(server, repositor
 
 async def test_a_refused_deletion_ends_pruning_at_once(server, job, tmp_path):
     backups, server.append_only = VolumeBackups(tmp_path / "volumes"), True
-    await backups.save([job, job], nullcontext)
+    for _ in range(2):
+        await backups.save([job], nullcontext)
     before = set(server.objects)
     with pytest.raises(Invalid, match=r"^the destination refuses deletions: [^;]*403[^;]*$"):
         async with asyncio.timeout(30):

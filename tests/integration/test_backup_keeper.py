@@ -16,6 +16,7 @@ from manager.store import Put
 from node_agent.health.report import HealthMonitor
 from pyswarm.backups.image_rules import state_tag
 from pyswarm.backups.restic import Repository
+from pyswarm.backups.retention import REQUESTED_TAG
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid
@@ -86,11 +87,11 @@ async def test_a_snapshot_names_the_images_that_it_needs_and_counts_without_prun
         keeper = BackupKeeper(config, store, sealer, SystemClock())
         keeper.follow(replace(cluster, spec=ClusterSpec(backup=spec)))
         for keeps_all, attempts in ((True, 0), (False, 1), (False, 1)):
-            await keeper.send(Destination(spec, "c", is_new=True, keeps_all=keeps_all))
+            await keeper.send(Destination(spec, "c", is_new=True, keeps_all=keeps_all), requested=keeps_all)
             assert prune.call_count == attempts
         assert (keeper.status().error, keeper.status().prune_error) == ("", "refused")
     finally:
         await store.close()
         await member.stop()
     repository = Repository(to=spec.to, secret="RESTIC_PASSWORD=1", series="c")
-    assert await destination.retained_tags(repository) == {"c", state_tag("built:1")}
+    assert await destination.retained_tags(repository) == {"c", REQUESTED_TAG, state_tag("built:1")}

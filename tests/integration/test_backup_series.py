@@ -3,6 +3,7 @@
 import io
 import json
 import tarfile
+import time
 from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
@@ -70,7 +71,7 @@ async def test_the_state_has_its_own_series_in_a_repository_that_must_stay(tmp_p
     with pytest.raises(Invalid, match=r"choose one with --snapshot: .*restored copy"):
         await destination.fetch(original, "", target)
     await send("A+x")
-    await destination.prune(replace(original, series="A+x"), {"last": "1"})
+    await destination.prune(replace(original, series="A+x"), {"last": "1"}, time.time())
     snapshots = json.loads(await run_restic(original, tmp_path, tmp_path, "snapshots", "--json"))
     assert [each["tags"] for each in snapshots] == [["A"], ["A+x"]]
     assert (await destination.fetch(original, "", target)).read_text() == "A+x"

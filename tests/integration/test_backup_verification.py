@@ -17,7 +17,7 @@ from manager.backups.volume_verifier import (
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.state import State
-from manager.volumes.copy import Locks
+from manager.volumes.locks import Locks
 from node_agent.volumes.backup import BackupJob, VolumeBackups
 from pyswarm import objects
 from pyswarm.api import NodeReply
@@ -102,7 +102,7 @@ async def test_the_schedule_finds_a_damaged_backup(tmp_path, monkeypatch):
     monkeypatch.setattr("manager.backups.volume_verifier.FIRST_DELAY", 0.0)
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
-    verifier = BackupVerifier(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    verifier = BackupVerifier(controller, LogBroker(ids), clock, ids, Locks(), bytes)
     ready, description = NodeStatus(state=NodeState.READY), NodeDescription(volume_filesystem="ext4")
     records = (
         Node(id="home", status=ready, description=description),

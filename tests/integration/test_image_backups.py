@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -15,7 +14,7 @@ import pytest
 from cli.backups import images as cli_images
 from manager.backups import destination
 from manager.backups import image_uploader as backups
-from manager.volumes.copy import Locks
+from manager.volumes.locks import Locks
 from pyswarm.api import Empty
 from pyswarm.api.node_commands import BuildImage, LoadImages, PushImage
 from pyswarm.backups import image_snapshots
@@ -84,7 +83,7 @@ async def backing_up(lab, store, to: Path, *services):
     secret = Secret(id="s", spec=SecretSpec(name="restic", data=SEAL + SECRET.encode()))
     async with leading(objects=(NODE, secret, *services), seconds=240) as leader:
         await leader.put(replace(leader.controller.state.view.cluster, spec=spec))
-        yield leader, backups.ImageBackups(leader.controller, ask, SystemClock(), Locks(asyncio.Lock), unseal)
+        yield leader, backups.ImageBackups(leader.controller, ask, SystemClock(), Locks(), unseal)
 
 
 async def data_repository(to: Path) -> Repository:

@@ -3,6 +3,7 @@ deletes another cluster's snapshot, and never becomes another cluster's `latest`
 
 import json
 import random
+import time
 from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
@@ -55,7 +56,7 @@ class Restic:
 
     async def back_up(self, state: str, volume: str) -> set[str]:
         await destination.send(replace(self.repository, series=state), self.data, self.key, create=True)
-        await destination.prune(replace(self.repository, series=state), {"last": "1"})
+        await destination.prune(replace(self.repository, series=state), {"last": "1"}, time.time())
         repository = replace(self.repository, series=volume)
         job = BackupJob(repository=repository, data=self.data, keep={"last": "1"}, expects_repository=True)
         await self.agent.save([job], nullcontext)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 from dataclasses import replace
 from pathlib import Path
@@ -16,7 +15,7 @@ from manager.backups.keeper import BackupKeeper
 from manager.backups.volume_verifier import VERIFY_PERIOD
 from manager.keys.sealer import Sealer, new_key
 from manager.store import Put
-from manager.volumes.copy import Locks
+from manager.volumes.locks import Locks
 from pyswarm.api import Empty
 from pyswarm.backups import image_snapshots
 from pyswarm.backups.protection import protection
@@ -82,7 +81,7 @@ async def test_damage_is_found_weekly_and_cleared_after_a_repair(tmp_path):
 
             async def verified(after=0.0):
                 now = SystemClock().now()
-                clock, locks = SimpleNamespace(now=lambda: now + after), Locks(asyncio.Lock)
+                clock, locks = SimpleNamespace(now=lambda: now + after), Locks()
                 verifier = ClusterVerifier(
                     leader.controller, clock, locks, unseal, keeper.status, keeper.verify
                 )

@@ -190,3 +190,16 @@ async def test_a_server_that_never_answers_ends_the_backup_before_any_freeze(
                 [BackupJob(repository=silent, data=data, expects_repository=False)], pytest.fail
             )
     assert not list((tmp_path / "volumes").iterdir())
+
+
+async def test_a_group_keeps_the_same_moments_and_a_requested_backup_displaces_none(tmp_path: Path) -> None:
+    backups, repository, data = _volume(tmp_path)
+    rows = BackupJob(repository=repository, data=data, keep={"last": "1"}, expects_repository=False)
+    wal = replace(rows, repository=replace(repository, volume="wal"))
+    await backups.save([rows], nullcontext)
+    with_wal, _ = await backups.save([rows, wal], nullcontext)
+    (scheduled,) = await backups.save([rows], nullcontext)
+    (requested,) = await backups.save([replace(rows, requested=True)], nullcontext)
+    await backups.prune(rows, wal)
+    kept = [backup["id"][:8] for backup in await backups.list(repository)]
+    assert kept == [with_wal[:8], scheduled[:8], requested[:8]]

@@ -30,7 +30,7 @@ from pyswarm.objects import (
     TaskStatus,
     Volume,
 )
-from pyswarm.specs import with_replicas
+from pyswarm.specs import BackupSpec, DataBackupSpec, VolumeSpec, with_replicas
 from pyswarm.status.risks import risk_id
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader_parts import call
@@ -310,6 +310,82 @@ def test_a_second_reboot_soon_after_the_first_is_a_risk(age, texts):
     rebooted = replace(HOME, reboot=NodeReboot(phase="done", since=1.0))
     risks = risks_of([rebooted], lambda tx: tx.put(replace(HOME, reboot=NodeReboot())), now=1.0 + age)
     assert [risk.text for risk in risks] == [f"{HOME.hostname_or_id} {text}" for text in texts]
+
+
+DAILY = BackupSpec(to="/backups", secret="restic", every=86400, keep={"daily": "7"})
+
+
+@pytest.mark.parametrize(
+    ("change", "codes"),
+    [
+        ({"copies": 0, "failover": 0, "backup": None}, ["replicas-end", "backups-end"]),
+        ({"failover": 0}, ["failover-ends"]),
+        ({"before": ()}, ["backup-hook-removed"]),
+        ({"backup": replace(DAILY, every=0)}, ["backup-schedule-ends"]),
+        ({"backup": replace(DAILY, keep={"daily": "2"})}, ["retention-shortened"]),
+        ({"backup": replace(DAILY, keep={"daily": "10"}), "copies": 3}, []),
+    ],
+)
+def test_less_protection_for_a_volume_is_a_risk(change, codes):
+    spec = VolumeSpec(name="data", copies=2, failover=60, backup=DAILY, before=("dump",))
+    data = Volume(id="v", spec=spec, node_id=HOME.id)
+    risks = risks_of([HOME, data], lambda tx: tx.put(replace(data, spec=replace(spec, **change))))
+    assert [risk.code for risk in risks] == codes
+
+
+def write_data_settings(project, settings):
+    write(project, **shop() | {"volumes": {"data": {"x-pyswarm": settings}, "new": {}}})
+
+
+async def test_a_deploy_that_ends_backups_says_so_and_can_be_rolled_back(cluster, project):
+    async with cluster() as world:
+        before = volume(world.manager).spec
+        write_data_settings(project, {})
+        with agents(world.manager):
+            deployed = await asyncio.to_thread(world.manager, "stack", "deploy")
+            assert deployed.stderr.count("volume shop_data is no longer backed up") == 1
+            await asyncio.to_thread(world.manager, "stack", "rollback", "shop")
+        assert volume(world.manager).spec == before
+
+
+async def test_a_rollback_keeps_the_longer_retention_and_names_a_lost_hook(cluster, project):
+    def deploy_twice(manager, project):
+        backup = {"to": "/backups", "secret": "restic"}
+        write_data_settings(project, {"backup": backup | {"keep": {"last": 2, "daily": 7}}})
+        manager("stack", "deploy")
+        write_data_settings(project, {"backup": backup | {"keep": {"last": 10}}, "before": ["dump"]})
+        manager("stack", "deploy")
+
+    async with cluster(prepare=deploy_twice) as world:
+        undone = await asyncio.to_thread(world.manager, "stack", "rollback", "-d", "shop")
+        assert "loses its `before` command" in undone.stderr
+        assert volume(world.manager).spec.backup.keep == {"last": "10", "daily": "7"}
+
+
+def back_up_cluster(manager, project):
+    manager("secret", "create", "restic", "-", input="RESTIC_PASSWORD=x")
+    record = manager.objects(lambda view: view.cluster)
+    schedule = DataBackupSpec(every=86400, keep=DAILY.keep)
+    manager.note(record, spec=replace(record.spec, backup=replace(DAILY, to="/all"), data_backup=schedule))
+
+
+async def test_the_user_is_asked_before_the_clusters_backups_are_reduced(cluster, monkeypatch):
+    terminal = SimpleNamespace(isatty=lambda: True)
+    async with cluster(prepare=back_up_cluster) as world:
+        monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+        before = (await world.client.cluster()).spec
+        for row in (
+            Row("from daily=7 to daily=1", "backup --to /all --secret restic --keep daily=1", ()),
+            Row("the cluster is no longer backed up", "backup --off", ()),
+        ):
+            assert row.text in await run(world, row, input="n\n", code=130)
+        assert (await world.client.cluster()).spec == before
+
+
+async def test_an_operator_is_not_told_the_risks_of_the_clusters_backup_settings(cluster):
+    async with cluster("operator", back_up_cluster) as world:
+        shorter = api.SetUpBackupsRequest(schedule=DataBackupSpec(keep={"daily": "1"}))
+        assert not await world.client.check_risks([shorter])
 
 
 async def test_only_a_request_with_a_list_is_stopped(cluster):

@@ -8,7 +8,17 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 
-from manager.changes.risks import drains, nodes, openings, passwords, reboots, services, sign_in, volumes
+from manager.changes.risks import (
+    drains,
+    nodes,
+    openings,
+    passwords,
+    protection,
+    reboots,
+    services,
+    sign_in,
+    volumes,
+)
 from manager.changes.risks.staged import Staged
 from pyswarm.api import DeployResponse
 from pyswarm.errors import Unconfirmed
@@ -29,6 +39,9 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     volumes.find_split_groups,
     passwords.find_replaced_passwords,
     passwords.find_outdated_data,
+    protection.find_ended_replicas,
+    protection.find_reduced_volume_backups,
+    protection.find_reduced_cluster_backups,
     drains.find_last_drain,
     drains.find_stranded_services,
     drains.find_full_targets,

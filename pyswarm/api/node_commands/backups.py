@@ -42,6 +42,8 @@ class BackUpVolume(NodeRequest[BackedUp]):
     """The id of the data's generation, which is recorded with the backup."""
     group: tuple[str, ...] = ()
     """See `Backup.group`. Agents before 0.8.0 ignore this field."""
+    requested: bool = False
+    """Whether a user has asked for this backup. See `pyswarm.backups.retention`. Agents before 0.8.0 ignore it."""
 
 
 class GroupBackedUp(TypedDict):
@@ -153,6 +155,8 @@ class Transfer(TypedDict):
     done: int
     total: int
     """Bytes, like `done`; 0 if unknown."""
+    waits_for: NotRequired[str]
+    """While `waiting`: the work that has the repository, such as `the backup of images`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -20,6 +20,8 @@ class Transferring:
     """Bytes of the volume's files, before compression and deduplication."""
     total: int = 0
     """0 if the size is unknown, or the step moves no data."""
+    waits_for: str | None = None
+    """The work that has to finish first, if the leader names it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,7 +26,9 @@ async def transfer_of(client: Client, volume: Volume) -> Transferring | None:
     with suppress(PyswarmError, TimeoutError):  # agents before 0.6.0 lack the command
         async with asyncio.timeout(TIMEOUT):
             if transfer := await node_client.ask(client, TransferProgress(name=volume.spec.name), node=node):
-                return Transferring(volume, transfer["phase"], transfer["done"], transfer["total"])
+                return Transferring(
+                    volume, transfer["phase"], transfer["done"], transfer["total"], transfer.get("waits_for")
+                )
     return None
 
 

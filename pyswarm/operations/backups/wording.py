@@ -8,13 +8,13 @@ from pyswarm.operations.backups import events
 from pyswarm.status.wording import MOVE_STEPS
 from pyswarm.volume_owners import display_name
 
-_STEPS = {"waiting": "waiting for another backup or restore to finish"}
-
 
 def describe(event: events.Event, now: float) -> str:
     match event:
+        case events.Transferring(volume, "waiting", waits_for=work):
+            return f"{display_name(volume)}: waiting for {work or 'another backup or restore'} to finish"
         case events.Transferring(volume, phase):
-            return f"{display_name(volume)}: {_STEPS.get(phase, phase)}"
+            return f"{display_name(volume)}: {phase}"
         case events.RestorePhase(volume, phase):
             return f"{display_name(volume)}: {MOVE_STEPS.get(phase, phase)}"
         case events.VolumesBackedUp(volumes):

@@ -47,7 +47,7 @@ KEYS_LEFT_OUT = {
     **dict.fromkeys(("autoscale.memory", "autoscale.metric", "autoscale.target"), _METRIC),
     **dict.fromkeys(("before", "after"), _HOOK),
     "schedule.schedule": "it is another name for `schedule.cron`",
-    "backup.keep": "restic applies it",
+    "backup.keep": "the agent applies it to restic's snapshots",
     "per_node": "each node then has its own data, which nothing moves, copies or backs up",
     "shared_binds": "the simulated nodes have no directories",
     "on_conflict": "the agent applies it to files, and simulated volumes have none",

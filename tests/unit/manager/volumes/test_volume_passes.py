@@ -12,12 +12,14 @@ from manager.backups.volume_scheduler import BackupScheduler
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.state import Changed, State
-from manager.volumes.copy import Copy, Locks
-from manager.volumes.mover import VolumeMover
+from manager.volumes.copy import Copy
+from manager.volumes.locks import Holder, Locks, Waiting
+from manager.volumes.mover import REPOSITORY_WAIT, VolumeMover
 from manager.volumes.replicator import VolumeReplicator
 from manager.volumes.work import MAX_CONCURRENT
+from pyswarm import __version__
 from pyswarm.api import AnswerMessage, Demand, NodeReply
-from pyswarm.api.node_commands import NodeRequest
+from pyswarm.api.node_commands import BackUpVolume, NodeRequest, read
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid
@@ -32,6 +34,7 @@ from pyswarm.objects import (
     Object,
     Secret,
     Volume,
+    VolumeBackups,
     VolumeCopy,
     VolumeMove,
 )
@@ -75,7 +78,7 @@ async def test_a_failed_pass_reports_the_error_of_the_side_that_knows_the_cause(
 async def test_an_abandoned_move_stops_copying() -> None:
     ids, clock = RandomIds(), SystemClock()
     controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
-    mover = VolumeMover(controller, broker, clock, ids, Locks(asyncio.Lock), bytes)
+    mover = VolumeMover(controller, broker, clock, ids, Locks(), bytes)
     begun, over = asyncio.Semaphore(0), asyncio.Semaphore(0)
     spec = VolumeSpec(name="data")
     volume = Volume(id="v", spec=spec, node_id="source", move=VolumeMove(to="target", group="v", since=1.0))
@@ -109,7 +112,7 @@ async def test_an_abandoned_move_stops_copying() -> None:
 async def test_cleanup_is_cancelled_when_leadership_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
-    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(), bytes)
     volume = Volume(id="v", spec=VolumeSpec(name="data"), node_id="a", move=VolumeMove(to="b", group="v"))
     begun, ended = asyncio.Event(), asyncio.Event()
 
@@ -133,7 +136,7 @@ async def test_passes_that_get_no_shorter_are_not_repeated(monkeypatch: pytest.M
     monkeypatch.setattr("manager.volumes.mover.SHORT_PASS", 0.0)
     ids, clock = RandomIds(), SystemClock()
     controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
-    mover = VolumeMover(controller, broker, clock, ids, Locks(asyncio.Lock), bytes)
+    mover = VolumeMover(controller, broker, clock, ids, Locks(), bytes)
     passes: list[str] = []
     copied = asyncio.Event()
 
@@ -166,7 +169,7 @@ async def test_backups_to_the_same_place_take_turns() -> None:
     """Two backups that create the repository at the same time would corrupt it."""
     ids, clock = RandomIds(), SystemClock()
     controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
-    keeper = BackupScheduler(controller, broker, clock, ids, Locks(asyncio.Lock), bytes)
+    keeper = BackupScheduler(controller, broker, clock, ids, Locks(), bytes)
     active: list[str] = []
     most, made = 0, asyncio.Semaphore(0)
 
@@ -203,10 +206,63 @@ async def test_backups_to_the_same_place_take_turns() -> None:
     assert most == 1
 
 
+@pytest.mark.parametrize(("version", "keep"), [(__version__, {"last": "1"}), ("0.7.0", {})])
+async def test_a_requested_backup_names_what_it_waits_for_and_is_marked(monkeypatch, version, keep):
+    ids, clock, locks, waiting = RandomIds(), SystemClock(), Locks(), Waiting()
+    controller, sent = Controller(MemoryStore(), State(ids), (), clock), asyncio.Queue()
+    scheduler = BackupScheduler(controller, LogBroker(ids), clock, ids, locks, bytes, waiting)
+
+    async def back_up(broker, node, request):
+        sent.put_nowait(read(BackUpVolume, request.volumes[0]))
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr("manager.backups.volume_scheduler.ask_node", back_up)
+    spec = VolumeSpec(name="data", backup=BackupSpec(to="/backups", secret="key", keep={"last": "1"}))
+    objects = [
+        Node(
+            id="n1",
+            status=NodeStatus(state=NodeState.READY),
+            description=NodeDescription(engine_version=version, volume_filesystem="ext4"),
+        ),
+        Secret(id="s", spec=SecretSpec(name="key", data=b"RESTIC_PASSWORD=1")),
+        Volume(id="v", spec=spec, node_id="n1", backups=VolumeBackups(asked=1.0)),
+    ]
+    async with asyncio.timeout(5), run_concurrently(controller.run(), scheduler.run()):
+        async with locks.hold(["/backups"], Holder("restore", Volume(id="w", spec=VolumeSpec(name="mail")))):
+            await controller.submit(lambda tx: [tx.put(obj) for obj in objects])
+            await asyncio.sleep(1)
+            holder = waiting["data"]()
+            assert holder.describe(lambda _: True) == "the restore of volume mail"
+            assert holder.describe(lambda _: False) == "the restore of another volume"
+        request = await sent.get()
+        assert (request.requested, request.keep, waiting) == (True, keep, {})
+
+
+async def test_a_restore_waits_for_no_backup_once_its_services_are_stopped(monkeypatch):
+    ids, clock, locks, begun = RandomIds(), SystemClock(), Locks(), asyncio.Event()
+    controller = Controller(MemoryStore(), State(ids), (), clock)
+    mover = VolumeMover(controller, LogBroker(ids), clock, ids, locks, bytes)
+
+    async def restore(*_):
+        begun.set()
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(Copy, "restore", restore)
+    spec = VolumeSpec(name="data", backup=BackupSpec(to="/backups", secret="key"))
+    move = VolumeMove(to="n1", group="v", phase="finishing", snapshot="latest", backup="1")
+    objects = [
+        Secret(id="s", spec=SecretSpec(name="key")),
+        Volume(id="v", spec=spec, node_id="n1", move=move),
+    ]
+    async with locks.hold(["/backups"], Holder("backup")), run_concurrently(controller.run(), mover.run()):
+        await controller.submit(lambda tx: [tx.put(obj) for obj in objects])
+        assert await asyncio.wait_for(begun.wait(), REPOSITORY_WAIT / 2)
+
+
 async def test_backups_continue_after_a_move_interrupted_one(monkeypatch: pytest.MonkeyPatch) -> None:
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
-    keeper = BackupScheduler(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    keeper = BackupScheduler(controller, LogBroker(ids), clock, ids, Locks(), bytes)
     begun = asyncio.Semaphore(0)
 
     async def endless(*_: object) -> None:
@@ -232,7 +288,7 @@ async def test_backups_continue_after_a_move_interrupted_one(monkeypatch: pytest
 async def test_a_replica_without_a_node_is_reported_until_it_has_one() -> None:
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
-    keeper = VolumeReplicator(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    keeper = VolumeReplicator(controller, LogBroker(ids), clock, ids, Locks(), bytes)
     replies = asyncio.Queue[str]()
     controller.observe(
         lambda _, changes: [replies.put_nowait(c.obj.copy_trouble) for c in changes if c.obj.id == "v"]
@@ -251,7 +307,7 @@ async def test_a_replica_without_a_node_is_reported_until_it_has_one() -> None:
 async def test_a_hanging_backup_holds_up_no_replica_and_no_other_backup(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    ids, clock, locks = RandomIds(), SystemClock(), Locks(asyncio.Lock)
+    ids, clock, locks = RandomIds(), SystemClock(), Locks()
     controller = Controller(MemoryStore(), State(ids), (), clock)
     parts = [
         part(controller, LogBroker(ids), clock, ids, locks, bytes)
@@ -294,7 +350,7 @@ async def test_the_next_move_waits_for_the_cleanup_of_an_abandoned_one(
 ) -> None:
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
-    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(), bytes)
     move = VolumeMove(to="b", group="v", phase="copied")
     volume = Volume(id="v", spec=VolumeSpec(name="data"), node_id="a", move=move)
     steps: asyncio.Queue[str] = asyncio.Queue()
@@ -337,7 +393,7 @@ async def test_a_restore_makes_a_node_keep_a_replica_without_a_generation(home, 
     expected = [("older", "volume.keep-replica"), ("older", "volume.settle")]
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
-    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(), bytes)
     asked: asyncio.Queue[tuple[str, str]] = asyncio.Queue()
 
     async def ask_node(broker: LogBroker, node: str, request: NodeRequest) -> dict | list:
@@ -384,7 +440,7 @@ async def test_a_restore_reads_other_stacks_backups_only_if_that_was_authorized(
 ):
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
-    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(), bytes)
     asked: asyncio.Queue[NodeRequest] = asyncio.Queue()
 
     async def ask_node(broker: LogBroker, node: str, request: NodeRequest) -> dict | list:
@@ -418,7 +474,7 @@ async def _run_mover(objects: Sequence[Object], target_reply: NodeReply, after: 
     """Run the mover on these objects, and return the move of the volume `data`. The nodes `slow-N` take a day."""
     ids, clock = RandomIds(), SystemClock()
     controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
-    mover = VolumeMover(controller, broker, clock, ids, Locks(asyncio.Lock), bytes)
+    mover = VolumeMover(controller, broker, clock, ids, Locks(), bytes)
     agents = (
         _agent(broker, "source", DONE, 0.1),
         _agent(broker, "target", target_reply, after),

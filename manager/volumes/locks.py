@@ -1,0 +1,63 @@
+"""The leader's locks on volumes and backup repositories, and the work that holds them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import AsyncGenerator, Callable, Iterable
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass
+from typing import Literal
+
+from pyswarm.objects import Volume
+from pyswarm.volume_owners import display_name
+
+
+@dataclass(frozen=True, slots=True)
+class Holder:
+    work: Literal["backup", "restore", "verification", "pruning", "replication"]
+    volume: Volume | None = None
+    """None for work on images."""
+
+    def describe(self, sees: Callable[[Volume], bool]) -> str:
+        """Name the work for a user, who may not see the other stacks that share a repository."""
+        if self.volume is None:
+            return f"the {self.work} of images"
+        title = f"volume {display_name(self.volume)}" if sees(self.volume) else "another volume"
+        return f"the {self.work} of {title}"
+
+
+Waiting = dict[str, Callable[[], Holder | None]]
+"""By the name of each volume whose work is queued: a function that returns the work that it waits for now."""
+
+
+class Locks:
+    """One lock for each key, which is a volume's id or a backup repository."""
+
+    def __init__(self) -> None:
+        self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
+        self._holders: dict[str, Holder] = {}
+
+    def __getitem__(self, key: str) -> asyncio.Lock:
+        """Return a lock for work that no user is told about."""
+        return self._locks[key]
+
+    async def acquire(self, key: str, holder: Holder) -> None:
+        await self._locks[key].acquire()
+        self._holders[key] = holder
+
+    def release(self, key: str) -> None:
+        del self._holders[key]
+        self._locks[key].release()
+
+    @asynccontextmanager
+    async def hold(self, keys: Iterable[str], holder: Holder) -> AsyncGenerator[None]:
+        """Hold the keys' locks. They are acquired in sorted order to prevent deadlocks."""
+        async with AsyncExitStack() as stack:
+            for key in sorted(set(keys)):
+                await self.acquire(key, holder)
+                stack.callback(self.release, key)
+            yield
+
+    def list_holders(self, keys: Iterable[str]) -> list[Holder]:
+        return [self._holders[key] for key in keys if key in self._holders]
