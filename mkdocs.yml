@@ -139,6 +139,7 @@ nav:
           - adr/0100-volumes.md
           - adr/0101-deleting-data.md
           - adr/0102-cluster-backups.md
+          - adr/0103-consistency-groups.md
           - adr/0110-reason-codes.md
           - adr/0120-ingress-proxy.md
           - adr/0121-certificates.md

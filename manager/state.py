@@ -171,6 +171,9 @@ class Tables:
             Volume,
             lambda v: (f"{v.owner.service}/", f"{v.owner.service}/{v.owner.replica}") if v.owner else (),
         )
+        self.volumes_by_membership = self._index(
+            Volume, lambda v: {key for m in v.memberships for key in (m.service, f"{m.service}/{m.replica}")}
+        )
         self.volumes_with_unmounted_data = self._index(
             Volume, lambda v: {use.stack for use in v.uses if use.left or use.stack_removed}
         )
@@ -235,6 +238,12 @@ class View:
     def new_id(self) -> str:
         """Return a new id for an object that a plan creates."""
         return self._ids.new_id()
+
+    def with_only(self, objects: Iterable[Object]) -> View:
+        """Return a separate view that has just these objects."""
+        state = State(self._ids)
+        state.load(objects, 0)
+        return state.view
 
     def all(self, kind: type[ObjectT]) -> Iterator[ObjectT]:
         return iter(self._tables.table(kind).values())
@@ -416,6 +425,13 @@ class View:
     def inherited_volumes(self, service_name: str, replica: str = "") -> list[Volume]:
         """Return the inherited volumes of a service, or of one of its replicas."""
         return self._tables.volumes_by_owner.get(f"{service_name}/{replica}")
+
+    def volumes_with_membership(self, service_name: str, replica: str = "") -> list[Volume]:
+        """Return the volumes that a service, or one of its replicas, ties into a consistency group."""
+        index = self._tables.volumes_by_membership
+        if not replica:
+            return index.get(service_name)
+        return index.get(f"{service_name}/{replica}") + index.get(f"{service_name}/")
 
     def revisions(self, stack: str) -> list[StackRevision]:
         """Return the stack's history, oldest first."""

@@ -33,9 +33,12 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
 
     Only volumes whose data is stored on one particular node are included.
     """
-    from manager.orchestrator import volume_replication
+    from manager.orchestrator import volume_groups
 
-    return list(volume_replication.groups(await cluster_view(client), lambda volume: bool(volume.node_id)))
+    view = await cluster_view(client)
+    # A leader before 0.8.0 records no groups.
+    recorded = view.with_only(volume_groups.with_memberships(view, volume) for volume in view.volumes())
+    return list(volume_groups.groups(recorded, lambda volume: bool(volume.node_id)))
 
 
 async def cluster_view(client: Client) -> View:

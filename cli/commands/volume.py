@@ -285,7 +285,8 @@ async def move(client: Client, ref: str, node: str, detach: bool) -> None:
     """Move a volume and its data to another node.
 
     The data is copied while the services that mount the volume keep running. They stop only for the final sync, then
-    start on the new node. Other volumes of the same services are moved too."""
+    start on the new node. Other volumes of the same services are moved too. To cancel a move, name the node that
+    the volume is leaving."""
     moved = await client.get(Volume, ref)
     await _wait_for_arrival(client, await client.move(moved, node), detach=detach)
 

@@ -62,7 +62,9 @@ class _Filter:
                 return replace(message, unrestored_services=services)
             case Volume():
                 return replace(
-                    message, uses=tuple(use for use in message.uses if self.access.may("viewer", use.stack))
+                    message,
+                    uses=tuple(use for use in message.uses if self.access.may("viewer", use.stack)),
+                    memberships=tuple(m for m in message.memberships if self.access.may("viewer", m.stack)),
                 )
             case ObjectBox():
                 node, cluster, volume = map(self.message, (message.node, message.cluster, message.volume))

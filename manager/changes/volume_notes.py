@@ -7,7 +7,8 @@ from functools import cache
 
 from manager.backup_series import destination_of
 from manager.changes.volumes import eligible_nodes
-from manager.orchestrator.volume_replication import consistency_group, replica_shortfall
+from manager.orchestrator.volume_groups import staged_group
+from manager.orchestrator.volume_replication import replica_shortfall
 from manager.scheduler.filters import node_reason
 from manager.scheduler.volume_affinity import is_unbound, spread_out, waiting_for_volume, writers
 from manager.state import View
@@ -78,7 +79,7 @@ def notes_on_followers(
     for source in filter(is_source, volumes):
         name = source.spec.name
         named = [volume for volume in declared if volume.settings_from == name]
-        group = extend_settings(consistency_group(view, source))
+        group = extend_settings(staged_group(view, source))
         anonymous = [member for member in group if member.owner and member.settings_from == name]
         if named or anonymous:
             text = (
@@ -96,7 +97,7 @@ def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[Reason]
 
 def _protection_notes(view: View, volume: Volume) -> Iterator[Reason]:
     # A staged deploy has not yet changed the settings that volumes take from their group.
-    group = extend_settings(consistency_group(view, volume))
+    group = extend_settings(staged_group(view, volume))
     volume = follow(volume, group)
     spec = volume.spec
     if not _is_protected(volume):

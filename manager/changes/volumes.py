@@ -10,10 +10,9 @@ from manager.backup_series import destination_of, take_over_volume
 from manager.changes.restore_members import first_home, members_to_restore
 from manager.changes.restore_sources import source_named, sources
 from manager.changes.retry import retry_failed
+from manager.changes.volume_operations import Operation, admit_operation, cancel_operations
+from manager.orchestrator.volume_groups import staged_group
 from manager.orchestrator.volume_migration import with_new_move
-from manager.orchestrator.volume_replication import (
-    consistency_group,
-)
 from manager.orchestrator.volume_users import is_data_missing, move_group, stranded_service, users
 from manager.planner import Transaction
 from manager.scheduler.filters import node_reason
@@ -38,17 +37,18 @@ from pyswarm.errors import Conflict
 from pyswarm.objects import Node, OtherData, Volume, VolumeMove
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.generations import generation_of, has_data
-from pyswarm.rules.tasks import live, lost
+from pyswarm.rules.tasks import live
 from pyswarm.specs import VolumeSpec
 from pyswarm.status import reasons
-from pyswarm.status.codes import Code
 from pyswarm.validation.group_settings import with_own_spec
 from pyswarm.volume_owners import display_name
 
 
 def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     """Set the volume's home node, which is the node that has its data. With "", the volume has no home and its tasks
-    can start on any node. Raises NotFound for an unknown node."""
+    can start on any node. This cancels the operation that runs on its group.
+
+    Raises NotFound for an unknown node, and Conflict if that operation has to finish."""
     node_id = query.find(tx.view, "node", node).id if node else ""
     move = volume.move
     if move is not None and not move.snapshot and move.to == node_id and tx.view.is_ready(volume.node_id):
@@ -56,33 +56,43 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
             f"volume {volume.spec.name} is already moving to node {tx.view.hostname(node_id)}, which does not have "
             "all of its data yet: wait for the move to finish"
         )
-    if _has_replica(volume, node_id):  # a manual failover takes the whole group
-        for other in consistency_group(tx.view, volume):
-            if other.id != volume.id and _has_replica(other, node_id):
-                tx.put(with_home(other, node_id, tx.now))
+    group = staged_group(tx.view, volume)
+    cancel_operations(tx, group)
+    for member in group:
+        if member.id == volume.id or _shares_choice(tx.view, member, volume, node_id):
+            _set_home(tx, member, node_id)
+    if left_on(volume):
+        _choose_for_replica(tx, volume, node_id)
+    return tx.view.get(Volume, volume.id) or volume
+
+
+def _shares_choice(view: View, member: Volume, named: Volume, node_id: str) -> bool:
+    """Return whether a member of the group follows the volume whose home node a user sets.
+
+    Only the named volume may start empty. A member without data on the node stays, and so its services wait."""
+    if node_id != named.node_id:
+        return _has_replica(named, node_id) and _has_replica(member, node_id)
+    if named.other_data is None or member.other_data is None or is_data_missing(view, member):
+        return False
+    return member.other_data.node_id == named.other_data.node_id  # both keep their present data
+
+
+def _set_home(tx: Transaction, before: Volume, node_id: str) -> None:
+    """Set one volume's home node. `before` is its record from before its operation was cancelled."""
+    volume = tx.view.get(Volume, before.id) or before
     if node_id == volume.node_id and is_data_missing(tx.view, volume):
         changed = started_anew(volume, node_id, tx.now)
     else:
-        changed = with_home(without_move(volume), node_id, tx.now)
+        changed = with_home(volume, node_id, tx.now)
     changed = replace(
-        changed,
-        scattered=False,
-        anywhere=not node_id,
-        trouble="",
-        move_reason=None,
-        other_data=_other_data(tx.view, volume, changed),
+        changed, scattered=False, anywhere=not node_id, other_data=_other_data(tx.view, volume, changed)
     )
-    if volume.move is not None and volume.move.snapshot:
-        changed = reasons.with_move_failure(
-            replace(changed, stranded=False), reasons.reason(Code.RESTORE_CANCELLED), tx.now
-        )
-    if left_on(volume):
-        changed = with_left_on(changed, ())
-        _choose_for_replica(tx, volume, node_id)
+    # Earlier failures are settled, but a command that waits for the cancelled operation must see why it ended.
+    failure = reasons.move_failure(volume) if before.move else None
+    changed = with_left_on(reasons.with_move_failure(changed, failure, tx.now), ())
     if changed != volume:
         tx.put(changed)
     retry_if_data_was_missing(tx, volume)
-    return changed
 
 
 def _has_replica(volume: Volume, node_id: str) -> bool:
@@ -124,7 +134,7 @@ def _choose_for_replica(tx: Transaction, chosen: Volume, node_id: str) -> None:
 
 
 def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
-    """Start moving a volume's data to `node`. Volumes that are mounted by the same tasks move with it.
+    """Start moving a volume's data to `node`. Its `move_group` moves with it. Naming the home node cancels a move.
 
     Raises NotFound if `node` is unknown. Raises Conflict if the volume's data is not assigned to any node, or if the
     source or target node is unavailable.
@@ -141,13 +151,14 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
         raise Conflict(f"volume {name} cannot be copied: node {host}, which has its data, is unreachable")
     if reason := node_reason((), to):
         raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: the node is {reason}")
-    if volume.node_id == to.id:
+    destination = volume.move.to if volume.move else volume.node_id
+    if to.id == volume.node_id == destination:
         return volume
     group = move_group(tx.view, volume)
-    if restored := [each.spec.name for each in group if each.move is not None and each.move.snapshot]:
-        raise Conflict(
-            f"volume {name} cannot move while volume {restored[0]} is being restored: wait for the restore to finish"
-        )
+    admit_operation(tx, group, Operation.MOVE)
+    if to.id == volume.node_id:
+        cancel_operations(tx, group)
+        return tx.view.get(Volume, volume.id) or volume
     # The data of stopped services may go ahead of a change to their constraints.
     is_running = any(
         live(task) for member in group for task in users(tx.view, member.spec.name, member.node_id)
@@ -174,7 +185,7 @@ def request_backup(
         )
     if not tx.view.is_ready(volume.node_id):
         raise Conflict(f"volume {volume.spec.name} cannot be backed up: no reachable node has its data")
-    for each in consistency_group(tx.view, volume):
+    for each in staged_group(tx.view, volume):
         if each.id == volume.id or (destination_of(tx.view, each) and (take_over or new_repository)):
             if take_over and (each.id == volume.id or is_copy(each.backups.series)):
                 each = take_over_volume(each)
@@ -211,11 +222,7 @@ def restore_volume(
     wanted = query.find(tx.view, "node", node).id if node else first_home([volume, *members])
     names = sources(tx.view, volume, reference.volume, members)
     group = [each for each in members if each.id in names]
-    moving = next((member for member in group if member.move and not member.move.snapshot), None)
-    if moving and not lost(tx.view.node(moving.node_id)):  # a move from a lost node cannot finish
-        raise Conflict(
-            f"volume {moving.spec.name} is moving to another node: restore it when the move has finished"
-        )
+    admit_operation(tx, [*group, *staged_group(tx.view, volume)], Operation.RESTORE)
     eligible = eligible_nodes(tx.view, group)
     to = tx.view.get(Node, wanted) or next(iter(eligible), None)
     if to is None:
@@ -275,7 +282,7 @@ def record_loaded_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
 
 def _refuse_split(view: View, volume: Volume, restored: Sequence[Volume], hostname: str) -> None:
     """Raise Conflict if a restore on another node would part volumes that a service reads together."""
-    if staying := [other for other in consistency_group(view, volume) if other not in restored]:
+    if staying := [other for other in staged_group(view, volume) if other not in restored]:
         name = display_name(volume)
         raise Conflict(
             f"volume {name} cannot be restored on node {hostname}: it must share a node with "

@@ -29,6 +29,7 @@ from manager.orchestrator.task_routes import TaskRoutesReconciler
 from manager.orchestrator.volume_discovery import HomeFinder
 from manager.orchestrator.volume_drain import IdleVolumeDrain
 from manager.orchestrator.volume_failover import VolumeFailover
+from manager.orchestrator.volume_groups import GroupRecorder
 from manager.orchestrator.volume_migration import VolumeMoves
 from manager.orchestrator.volume_owners import VolumeOwners
 from manager.orchestrator.volume_rejoin import RejoinedNodes
@@ -59,6 +60,7 @@ def reconcilers(
         PreviewVolumes(),
         LeftData(),
         PathRecorder(),
+        GroupRecorder(),
         VolumeMoves(),
         GroupSettings(),
         VolumeFailover(),

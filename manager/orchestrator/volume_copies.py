@@ -5,6 +5,7 @@ Such a copy is a move whose data comes from `VolumeMove.source`. See `manager.or
 from __future__ import annotations
 
 import posixpath
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from manager import replica_volumes, shared_volumes
@@ -71,10 +72,17 @@ def obstacle(view: View, source: Volume, target: Volume) -> str:
 
 def started(source: Volume, target: Volume, now: float) -> Volume:
     """Return `target` with the copy started. Its services keep running until `source` is on its node."""
-    node_id = target.node_id or source.node_id
-    phase = "stopping" if node_id == source.node_id else "copied"
-    move = VolumeMove(to=node_id, group=target.id, phase=phase, since=now, source=source.spec.name)
-    return replace(target, node_id=node_id, anywhere=False, move=move, trouble="", move_reason=None)
+    return next(started_together([(source, target)], now))
+
+
+def started_together(copies: Sequence[tuple[Volume, Volume]], now: float) -> Iterator[Volume]:
+    """Yield the target of each (source, target) pair, with all copies started as one operation."""
+    first_source, first_target = copies[0]
+    node_id = first_target.node_id or first_source.node_id
+    phase = "stopping" if all(source.node_id == node_id for source, _ in copies) else "copied"
+    for source, target in copies:
+        move = VolumeMove(to=node_id, group=first_target.id, phase=phase, since=now, source=source.spec.name)
+        yield replace(target, node_id=node_id, anywhere=False, move=move, trouble="", move_reason=None)
 
 
 def failure(view: View, move: VolumeMove) -> str:

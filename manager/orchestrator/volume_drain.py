@@ -41,7 +41,9 @@ class IdleVolumeDrain:
             if volume.id in seen or _busy(view, volume):
                 continue
             group = move_group(view, volume)
-            is_needed = any(local_volumes(view, task) for task in future_tasks(view, volume))
+            is_needed = any(
+                local_volumes(view, task) for member in group for task in future_tasks(view, member)
+            )
             seen.update(each.id for each in group)
             if (
                 is_needed

@@ -16,7 +16,8 @@ from functools import partial
 
 from manager.heartbeats import registration_time
 from manager.orchestrator.stale_replicas import mark_stale_replicas
-from manager.orchestrator.volume_replication import consistency_group, snapshot_time, specs_with_volume
+from manager.orchestrator.volume_groups import consistency_group
+from manager.orchestrator.volume_replication import snapshot_time, specs_with_volume
 from manager.orchestrator.volume_users import eligible_targets, is_data_missing, users
 from manager.scheduler.volume_affinity import awaits_disk_check
 from manager.state import Changed, Key, Plan, View

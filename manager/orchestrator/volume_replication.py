@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
 from manager import replica_volumes, shared_volumes
 from manager.backup_series import PROVISIONAL_PERIOD, withholds_state
 from manager.orchestrator.config_gc import versions
+from manager.orchestrator.volume_groups import consistency_group, groups
 from manager.orchestrator.volume_users import eligible_targets, users
 from manager.scheduler.usage import volumes_of
 from manager.scheduler.volume_affinity import awaits_disk_check
@@ -26,15 +27,13 @@ from pyswarm.objects import (
     VolumeCopy,
 )
 from pyswarm.rules.generations import generation_of, has_data, outdated_replicas
-from pyswarm.rules.tasks import holds_resources, lost
+from pyswarm.rules.tasks import holds_resources
 from pyswarm.specs import COPY_EVERY, VERSION_OF_LABEL, ServiceSpec
 from pyswarm.stack_names import has_stack_label, member_name, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason, same, with_copy_failure
 from pyswarm.validation.volume_groups import (
     failover_obstacle,
-    forms_groups,
-    group_of,
 )
 
 RETRY_COPY = 60.0
@@ -81,42 +80,11 @@ def snapshot_time(volume: Volume, node_id: str) -> float:
     return copy.at if copy is not None else 0.0
 
 
-def consistency_group(view: View, volume: Volume, *, readers: bool = True) -> Sequence[Volume]:
-    """Return the volumes that are replicated, backed up and failed over together with this one. See `group_of`."""
-
-    def inherited(service: str, replica: str) -> Iterable[Volume]:
-        yield from (v for v in view.inherited_volumes(service, replica) if replica_volumes.owner(view, v))
-        if (sharer := view.service_named(service)) and forms_groups(sharer.spec):
-            mounts = shared_volumes.mounts(view, sharer)
-            yield from filter(None, (find(m.source) for m in mounts if readers or not m.read_only))
-
-    find, services_with = partial(view.by_name, Volume), partial(specs_with_volume, view)
-    return group_of(volume, find, services_with, inherited, readers=readers)
-
-
-def restore_group(view: View, volume: Volume) -> Sequence[Volume]:
-    """Return the volumes that go back in time together with this one: those that services write together.
-
-    If their node is lost, the volumes that services only read with them have to come from a backup too."""
-    return consistency_group(view, volume, readers=bool(volume.node_id) and lost(view.node(volume.node_id)))
-
-
 def specs_with_volume(view: View, name: str) -> Iterable[ServiceSpec]:
     services, volume = list(view.services_with_volume(name)), view.by_name(Volume, name)
     if volume is not None and (owner := replica_volumes.owner(view, volume)):
         services += [owner[0], *shared_volumes.sharers(view, volume)]
     return [service.spec for service in services if not service.pending_delete]
-
-
-def groups(view: View, wanted: Callable[[Volume], bool]) -> Iterable[Sequence[Volume]]:
-    """Yield each consistency group (volumes that are copied together), reduced to the volumes that pass `wanted`.
-    Groups without such a volume are skipped."""
-    seen: set[str] = set()
-    for volume in view.volumes():
-        if volume.id not in seen and wanted(volume):
-            members = [each for each in consistency_group(view, volume) if wanted(each)]
-            seen.update(each.id for each in members)
-            yield members
 
 
 def due(view: View, now: float) -> ReplicationPlan:

@@ -6,9 +6,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from manager.orchestrator.volume_replication import consistency_group, specs_with_volume
+from manager.orchestrator.volume_groups import consistency_group
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume
+from pyswarm.objects import Service, Task, Volume
 from pyswarm.validation.group_settings import extend_settings, follow, is_source
 
 
@@ -33,16 +33,5 @@ class GroupSettings:
                 wanted |= {member.id: member for member in extend_settings(consistency_group(view, source))}
         for volume in failing_over:
             if volume.id not in wanted:
-                wanted[volume.id] = _outside_group(view, volume)
+                wanted[volume.id] = follow(volume, ())
         return Plan(puts=[volume for volume in wanted.values() if volume != view.get(Volume, volume.id)])
-
-
-def _outside_group(view: View, follower: Volume) -> Volume:
-    """Return the record for a follower that no service uses together with a source."""
-    source = view.by_name(Volume, follower.settings_from)
-    if source is None or any(
-        specs_with_volume(view, source.spec.labels.get(SLOT_OF_LABEL, source.spec.name))
-    ):
-        return follow(follower, ())
-    # After `stack rm` the source still fails over, and its data may be useless without the follower's.
-    return follow(follower, [source])

@@ -35,10 +35,12 @@ from pyswarm.workloads import RUN, workload_of
 def move_group(view: View, volume: Volume) -> Sequence[Volume]:
     """Return `volume` and all volumes that must move to another node together with it.
 
-    Two volumes on the same node move together if one task mounts both, or will when its service runs again. This rule
-    is applied transitively."""
+    These are its consistency group, and the volumes that a task outside the group mounts with a member: a job, or a
+    task with an earlier spec."""
 
     def mounted_with(member: Volume) -> Iterable[Volume]:
+        for membership in member.memberships:
+            yield from view.volumes_with_membership(membership.service, membership.replica)
         for task in (*users(view, member.spec.name, volume.node_id), *future_tasks(view, member)):
             yield from local_volumes(view, task)
 

@@ -6,16 +6,17 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.planner import Transaction
 from manager.state import Changed, View
-from manager.volume_generations import kept_volume, with_kept_data
+from manager.volume_generations import kept_volume, moment_of_data, with_kept_data
 from manager.volumes.locks import Holder, Locks, Waiting
 from pyswarm.clock import Clock, IdSource
 from pyswarm.concurrency import within
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Cluster, Node, NodeState, Volume
 
@@ -158,8 +159,10 @@ class ScheduledWork(VolumeWork, ABC):
 
 def record_kept(tx: Transaction, volume: Volume, name: str, node_id: str) -> None:
     """Record that the node has kept replaced data of `volume` as the volume `name`."""
-    if tx.view.by_name(Volume, name) is None:
-        tx.put(kept_volume(tx.view.new_id(), volume, name, node_id))
+    # The node's description may have reported it first.
+    kept = tx.view.by_name(Volume, name) or kept_volume(tx.view.new_id(), volume, name, node_id)
+    if kept.spec.labels.get(KEPT_OF) == volume.spec.name and not kept.kept_moment:
+        tx.put(replace(kept, kept_moment=moment_of_data(volume, node_id)))
     if (current := tx.view.get(Volume, volume.id)) and current.other_data:
         tx.put(with_kept_data(current, name, node_id))
 

@@ -213,6 +213,18 @@ class VolumeUse(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class GroupMembership(Message):
+    """Puts a volume into one consistency group with the other volumes of a service's replica."""
+
+    stack: str
+    service: str
+    """The service's name, which outlasts `stack rm`."""
+    replica: str = ""
+    """As in `VolumeOwner`, or "" if all replicas mount the volume."""
+    writes: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Volume(Message):
     id: str
     meta: Meta = field(default_factory=Meta)
@@ -279,6 +291,11 @@ class Volume(Message):
     """The mounted parts, such as `/`, in which a task has found a known database's files."""
     settings_from: str = ""
     """The name of the volume from which `spec` has taken `copies`, `every` and `failover`, if they are not its own."""
+    memberships: tuple[GroupMembership, ...] = ()
+    """What ties the volume to its consistency group. See `manager.orchestrator.volume_groups`."""
+    kept_moment: float = 0.0
+    """In a kept volume: when its data was snapshotted or began to be replaced, or 0 if unknown. The kept volumes of a
+    consistency group belong together if this is equal."""
 
     @property
     def is_stranded(self) -> bool:

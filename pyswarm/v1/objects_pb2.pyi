@@ -2148,8 +2148,20 @@ class VolumeUse(_message.Message):
     stack_removed: bool
     def __init__(self, stack: _Optional[str] = ..., service: _Optional[str] = ..., slot: _Optional[int] = ..., path: _Optional[str] = ..., subpath: _Optional[str] = ..., since: _Optional[float] = ..., left: _Optional[_Union[Reason, _Mapping]] = ..., left_in_version: _Optional[int] = ..., settled: _Optional[bool] = ..., stack_removed: _Optional[bool] = ...) -> None: ...
 
+class GroupMembership(_message.Message):
+    __slots__ = ("stack", "service", "replica", "writes")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    REPLICA_FIELD_NUMBER: _ClassVar[int]
+    WRITES_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    service: str
+    replica: str
+    writes: bool
+    def __init__(self, stack: _Optional[str] = ..., service: _Optional[str] = ..., replica: _Optional[str] = ..., writes: _Optional[bool] = ...) -> None: ...
+
 class Volume(_message.Message):
-    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home", "verification", "owner", "uses", "failed_over_from", "generation", "stored_on", "replaced_copies", "unchecked_nodes", "other_data", "replaced_at", "unchecked_epoch", "failed_targets", "moved_at", "database_subpaths", "settings_from")
+    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home", "verification", "owner", "uses", "failed_over_from", "generation", "stored_on", "replaced_copies", "unchecked_nodes", "other_data", "replaced_at", "unchecked_epoch", "failed_targets", "moved_at", "database_subpaths", "settings_from", "memberships", "kept_moment")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -2181,6 +2193,8 @@ class Volume(_message.Message):
     MOVED_AT_FIELD_NUMBER: _ClassVar[int]
     DATABASE_SUBPATHS_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FROM_FIELD_NUMBER: _ClassVar[int]
+    MEMBERSHIPS_FIELD_NUMBER: _ClassVar[int]
+    KEPT_MOMENT_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: VolumeSpec
@@ -2212,7 +2226,9 @@ class Volume(_message.Message):
     moved_at: float
     database_subpaths: _containers.RepeatedScalarFieldContainer[str]
     settings_from: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ..., verification: _Optional[_Union[Verification, _Mapping]] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ..., uses: _Optional[_Iterable[_Union[VolumeUse, _Mapping]]] = ..., failed_over_from: _Optional[str] = ..., generation: _Optional[_Union[Generation, _Mapping]] = ..., stored_on: _Optional[str] = ..., replaced_copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., unchecked_nodes: _Optional[_Iterable[str]] = ..., other_data: _Optional[_Union[OtherData, _Mapping]] = ..., replaced_at: _Optional[_Iterable[float]] = ..., unchecked_epoch: _Optional[int] = ..., failed_targets: _Optional[_Iterable[str]] = ..., moved_at: _Optional[float] = ..., database_subpaths: _Optional[_Iterable[str]] = ..., settings_from: _Optional[str] = ...) -> None: ...
+    memberships: _containers.RepeatedCompositeFieldContainer[GroupMembership]
+    kept_moment: float
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ..., verification: _Optional[_Union[Verification, _Mapping]] = ..., owner: _Optional[_Union[VolumeOwner, _Mapping]] = ..., uses: _Optional[_Iterable[_Union[VolumeUse, _Mapping]]] = ..., failed_over_from: _Optional[str] = ..., generation: _Optional[_Union[Generation, _Mapping]] = ..., stored_on: _Optional[str] = ..., replaced_copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., unchecked_nodes: _Optional[_Iterable[str]] = ..., other_data: _Optional[_Union[OtherData, _Mapping]] = ..., replaced_at: _Optional[_Iterable[float]] = ..., unchecked_epoch: _Optional[int] = ..., failed_targets: _Optional[_Iterable[str]] = ..., moved_at: _Optional[float] = ..., database_subpaths: _Optional[_Iterable[str]] = ..., settings_from: _Optional[str] = ..., memberships: _Optional[_Iterable[_Union[GroupMembership, _Mapping]]] = ..., kept_moment: _Optional[float] = ...) -> None: ...
 
 class Secret(_message.Message):
     __slots__ = ("id", "meta", "spec", "operator", "reserved_for")

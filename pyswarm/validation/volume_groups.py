@@ -19,9 +19,6 @@ from pyswarm.workloads import RUN, workload_of
 
 ServicesWith = Callable[[str], Iterable[ServiceSpec]]
 """A function that returns the services that mount the volume with a given name."""
-Inherited = Callable[[str, str], Iterable[Volume]]
-"""A function that returns the inherited and shared volumes in use, given a service's name and a replica, or ""
-for all."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,6 +39,16 @@ def forms_groups(service: ServiceSpec) -> bool:
     return service.mode.kind == "replicated" and workload_of(service) is not RUN
 
 
+def grouping_mounts(service: ServiceSpec, volume: Volume) -> list[Mount]:
+    """Return the mounts through which a named volume belongs to the service's consistency group."""
+    slot_of = volume.spec.labels.get(SLOT_OF_LABEL)
+    if not forms_groups(service) or service.volumes_per_slot != bool(slot_of):
+        return []
+    if not slot_of and (volume.scattered or _on_every_node(volume.spec)):
+        return []
+    return [mount for mount in _named_mounts(service) if mount.source == (slot_of or volume.spec.name)]
+
+
 def connected(volume: Volume, mounted_with: Callable[[Volume], Iterable[Volume]]) -> list[Volume]:
     """Return the volume, and those on its node that are mounted with it, directly or through others."""
     group, pending = {volume.spec.name: volume}, [volume]
@@ -54,38 +61,14 @@ def connected(volume: Volume, mounted_with: Callable[[Volume], Iterable[Volume]]
 
 
 def group_of(
-    volume: Volume,
-    find: Callable[[str], Volume | None],
-    services_with: ServicesWith,
-    inherited: Inherited = lambda _service, _replica: (),
-    *,
-    readers: bool = True,
+    volume: Volume, find: Callable[[str], Volume | None], services_with: ServicesWith
 ) -> Sequence[Volume]:
-    """Return the volume's consistency group: the named and inherited volumes that replicas use together with it. They
-    are sorted by name, and all are on the same node. Without `readers`, a read-only mount connects nothing."""
-
-    def sources(service: ServiceSpec) -> list[str]:
-        mounts = _named_mounts(service) if forms_groups(service) else ()
-        return [mount.source for mount in mounts if readers or not mount.read_only]
-
-    def of_replica(service: ServiceSpec, replica: str) -> Iterator[Volume]:
-        yield from inherited(service.name, replica)
-        suffix = f".{replica}" if service.volumes_per_slot else ""
-        for named in filter(None, (find(source + suffix) for source in sources(service))):
-            if suffix or not (named.scattered or _on_every_node(named.spec)):
-                yield named
+    """Return the consistency group that a stack's specs will give a named volume, sorted by name."""
 
     def mounted_with(member: Volume) -> Iterator[Volume]:
-        source = member.spec.labels.get(SLOT_OF_LABEL, member.spec.name)
-        slot = member.spec.name.removeprefix(source).removeprefix(".")
-        for service in services_with(source):
-            if member.owner is not None and member.owner.service == service.name:
-                yield from of_replica(service, member.owner.replica)
-            elif source in sources(service) and service.volumes_per_slot == bool(slot):
-                yield from of_replica(service, slot)
-            elif member.owner is not None and member in inherited(service.name, ""):  # `volumes_from`
-                for replica in range(1, max(service.mode.replicas, 1) + 1):
-                    yield from of_replica(service, str(replica))
+        for service in services_with(member.spec.name):
+            mounted = filter(None, (find(mount.source) for mount in _named_mounts(service)))
+            yield from (other for other in mounted if grouping_mounts(service, other))
 
     return sorted(connected(volume, mounted_with), key=lambda member: member.spec.name)
 

@@ -201,6 +201,8 @@ def check_step(
             _check_volume_affinity(old if isinstance(old, Task) else None, new, before, after)
         if isinstance(old, Volume) and isinstance(new, Volume) and not after.reassigning:
             _check_home_during_move(old, new)
+        if isinstance(old, Volume) and isinstance(new, Volume):
+            _check_operation_ends_for_all(old, new, after)
     by_service = after.by_service()
     for service in _affected_services(after, changed):
         tasks = by_service.get(service.id, [])
@@ -250,6 +252,15 @@ def tasks_to_stop_first(service: Service, world: World) -> list[Task]:
     ids = {s.id for s in removed if s.spec.name in names and s.id != service.id}
     tasks = (t for t in world.tasks.values() if t.service_id in ids)
     return [t for t in tasks if _holds_resources(t) and not lost(world, t.node_id)]
+
+
+def _check_operation_ends_for_all(old: Volume, new: Volume, world: World) -> None:
+    """A move, restore or copy that ends for one of its volumes ends for the others in the same commit."""
+    if old.move is None or new.move is not None:
+        return
+    for other in world.volumes.values():
+        continues = other.move and (other.move.group, other.move.since) == (old.move.group, old.move.since)
+        require(not continues, f"{other.spec.name} goes on moving without {new.spec.name}")
 
 
 def _check_home_during_move(old: Volume, new: Volume) -> None:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from manager.backup_series import destination_of
 from manager.changes.restore_sources import source_of
 from manager.changes.risks.staged import Staged
-from manager.orchestrator.volume_replication import restore_group
+from manager.orchestrator.volume_groups import restore_group
 from manager.orchestrator.volume_users import is_data_missing
 from manager.planner import HIDDEN_NAME
 from manager.scheduler.volume_affinity import writers
@@ -167,7 +167,7 @@ def find_split_groups(staged: Staged) -> Iterator[Reason]:
             continue
         with_kept_data = {kept.spec.labels.get(KEPT_OF) for kept in view.volumes()}
         for member in filter(staged.tx.sees, restore_group(view, target)):
-            if member.id != target.id and member.spec.name in with_kept_data:
+            if member.move is None and member.spec.name in with_kept_data:
                 text = (
                     f"{display_name(target)} is written together with {display_name(member)}, which this copy does "
                     "not change. Keep their services stopped until both have data of the same time: "

@@ -230,12 +230,11 @@ class Storm:
             self._wait_for_writes()
         names = stack.VOLUMES[service]
         with self._bringing_back(service):
-            commands = self._read_advice(service, kept)
+            command = self._read_advice(service, kept)
             (task,) = self._swarm.wait_running(f"storm_{service}", 1, TIMEOUT)
             # A hung server makes the copy wait for the whole grace period.
             os.kill(containers_of(self._home(names[0]))[task.id], signal.SIGSTOP)
-            for command in commands:
-                self._swarm.cli(*command, "--detach")
+            self._swarm.cli(*command, "--detach")
             self._prune(service)
             self.totals["prunes that ended during a copy"] += any(self._volume(name).move for name in names)
             until(lambda: not any(self._volume(name).move for name in names), "the copies end", TIMEOUT)
@@ -288,16 +287,16 @@ class Storm:
         assert kept, done.stderr
         return kept
 
-    def _read_advice(self, service: str, kept: Sequence[str]) -> list[list[str]]:
-        """Return the commands that `pyswarm why` gives to bring back these kept volumes."""
+    def _read_advice(self, service: str, kept: Sequence[str]) -> list[str]:
+        """Return one of the commands that `pyswarm why` gives for these kept volumes. Each brings back all of them."""
         answers = " ".join(self._swarm.cli("why", name, ok=False) for name in kept)
         advised = [command.split() for command in re.findall(r"`pyswarm\s+(volume\s+copy[^`]+)`", answers)]
         assert sorted(command[-1] for command in advised) == sorted(stack.VOLUMES[service]), answers
-        return advised
+        return self._rng.choice(advised)
 
     def _follow_advice(self, service: str, kept: Sequence[str]) -> list[str]:
         """Bring back kept volumes, and return those that this leaves in turn."""
-        return [name for command in self._read_advice(service, kept) for name in self._replace_data(*command)]
+        return self._replace_data(*self._read_advice(service, kept))
 
     # ------------------------------------------------------------------------------ faults
 
