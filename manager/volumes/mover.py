@@ -26,14 +26,15 @@ from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, list_r
 from manager.volumes.locks import Holder
 from manager.volumes.stored_data import protect_replica, require_data
 from manager.volumes.work import VolumeWork, record_kept
-from pyswarm.api.node_commands import ListBackups
+from pyswarm.api.node_commands import ListBackups, SettleVolumes
 from pyswarm.backups.reference import LATEST, BackupReference
 from pyswarm.backups.volume_rules import choose_group
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background, within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.objects import Node, Task, Volume, VolumeMove
-from pyswarm.rules.generations import generation_of
+from pyswarm.grouping import group_by
+from pyswarm.objects import Generation, Node, Task, Volume, VolumeMove
+from pyswarm.rules.generations import generation_of, to_json
 from pyswarm.rules.tasks import running
 
 log = logging.getLogger(__name__)
@@ -77,9 +78,8 @@ class VolumeMover(VolumeWork):
             stack.push_async_callback(self._clearing.end)
             while True:
                 self._wakeup.clear()
-                for volume in await self._controller.read(to_copy):
-                    if volume.id not in self._working:
-                        self._start(group, [volume], self._advance(volume))
+                for volumes in filter(self._idle, await self._controller.read(_due_batches)):
+                    self._start(group, volumes, self._advance(volumes))
                 await self._wakeup.wait()
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
@@ -116,36 +116,36 @@ class VolumeMover(VolumeWork):
             else:
                 await within(CLEANUP_WAIT, copy.clear() if arrived else copy.discard())
 
-    async def _advance(self, volume: Volume) -> None:
-        """Run the move's current phase, and record its completion or its error."""
-        move = volume.move
-        assert move is not None, "it moves"
+    async def _advance(self, volumes: Sequence[Volume]) -> None:
+        """Run the current phase of one of the `_due_batches`, and record its completion or its error."""
         try:
-            done = await self._run_phase(volume, move)
-            if done != move:
-                await self._controller.submit(lambda tx: record_move(tx, volume, done))
+            if moves := await self._run_phase(volumes):
+                await self._controller.submit(lambda tx: _record_moves(tx, volumes, moves))
         except (Conflict, Unavailable) as error:  # the next attempt repeats it, possibly under a new leader
-            log.info("volume %s: cannot record the move's progress: %s", volume.spec.name, error)
+            log.info("volume %s: cannot record the move's progress: %s", volumes[0].spec.name, error)
             await asyncio.sleep(RETRY_DELAY)
 
-    async def _run_phase(self, volume: Volume, move: VolumeMove) -> VolumeMove:
-        """Run the current phase of a volume move, and return the updated `move`. If the data transfer is interrupted,
-        `move` is returned unchanged."""
+    async def _run_phase(self, volumes: Sequence[Volume]) -> Sequence[VolumeMove] | None:
+        """Run the current phase, and return the volumes' updated moves, or None if the transfer was interrupted."""
+        volume, move = volumes[0], _move_of(volumes[0])
         copy = await self._controller.read(lambda view: copy_between(view, self._broker, volume, move.to))
         try:
+            if move.source:
+                await self._clone_together(volumes, move.to)
+                return [replace(_move_of(member), phase="finished") for member in volumes]
             if move.phase == "copying":
                 await self._fetch_images(copy, move)
             async with self._turn(volume, move), self._locks[volume.id]:
                 if move.phase == "copying":
-                    return await self._copy_live(copy, volume, move)
-                return await self._copy_final(copy, volume, move)
+                    return [await self._copy_live(copy, volume, move)]
+                return [await self._copy_final(copy, volume, move)]
         except Unavailable as error:  # the reconciler aborts the move if a node stays down
             log.info("copying volume %s to another node was interrupted, will retry: %s", copy.name, error)
             await asyncio.sleep(RETRY_DELAY)
-            return move
+            return None
         except PyswarmError as error:
             log.warning("volume %s cannot be moved: %s", copy.name, error)
-            return replace(move, error=str(error) or type(error).__name__)
+            return [replace(_move_of(member), error=str(error) or type(error).__name__) for member in volumes]
 
     def _turn(self, volume: Volume, move: VolumeMove) -> AbstractAsyncContextManager[object]:
         """Return the queue in which the move's current phase waits for other work."""
@@ -240,20 +240,44 @@ class VolumeMover(VolumeWork):
         if move.snapshot:
             move = replace(move, backup=move.backup or await self._choose_backup(volume, move))
             move = replace(move, series=await self._fetch(copy, volume, move))
-        elif move.source:
-            clone = await self._controller.read(lambda view: volume_copies.node_command(view, volume, move))
-            await ask_node(self._broker, move.to, clone)
         else:
             known = await self._last(copy, volume, move)
+        generation = await self._prepare_swap(volume, move)
+        if kept := await copy.settle(volume.spec.labels, generation):
+            await self._controller.submit(lambda tx: record_kept(tx, volume, kept, move.to))
+        return replace(move, phase="finished", known=known)
+
+    async def _clone_together(self, volumes: Sequence[Volume], node_id: str) -> None:
+        """Copy each volume's source, and only then swap all copies into place, so that a failure changes none."""
+        async with AsyncExitStack() as stack:
+            for volume in sorted(volumes, key=lambda volume: volume.id):
+                await stack.enter_async_context(self._locks[volume.id])
+            clones = await self._controller.read(
+                lambda view: [volume_copies.node_command(view, v, _move_of(v)) for v in volumes]
+            )
+            for clone in clones:
+                await ask_node(self._broker, node_id, clone)
+            labels = {volume.spec.name: dict(volume.spec.labels) for volume in volumes}
+            generations = {v.spec.name: to_json(await self._prepare_swap(v, _move_of(v))) for v in volumes}
+            swap = SettleVolumes(labels=labels, copied=0.0, generations=generations)
+            kept = await ask_node(self._broker, node_id, swap)
+
+            def record(tx: Transaction) -> None:
+                for volume in volumes:
+                    if name := kept.get(volume.spec.name):
+                        record_kept(tx, volume, name, node_id)
+
+            await self._controller.submit(record)
+
+    async def _prepare_swap(self, volume: Volume, move: VolumeMove) -> Generation:
+        """Protect the target's replica, and return the arriving generation. Raises Unavailable if the move is over."""
         generation = arriving_generation(volume, move)
         target = await self._controller.read(lambda view: view.node(move.to))
         await protect_replica(self._broker, target, volume, generation)
         current = await self._controller.read(lambda view: view.get(Volume, volume.id))
         if current is None or current.move != volume.move:
             raise Unavailable("it was aborted or superseded")  # so it must not replace the data after all
-        if kept := await copy.settle(volume.spec.labels, generation):
-            await self._controller.submit(lambda tx: record_kept(tx, volume, kept, move.to))
-        return replace(move, phase="finished", known=known)
+        return generation
 
     async def _fetch(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
         """Make the target node of a restore download the backup, without replacing the volume's data yet. The download
@@ -317,6 +341,25 @@ class VolumeMover(VolumeWork):
 def to_copy(view: View) -> list[Volume]:
     moving = (v for v in view.volumes() if v.move is not None and v.move.phase in ("copying", "finishing"))
     return [volume for volume in moving if not awaits_disk_check(view, volume)]
+
+
+def _due_batches(view: View) -> list[list[Volume]]:
+    """Return the volumes `to_copy`: the targets of one `volume copy` together, and each other volume alone."""
+    copying = (volume for volume in view.volumes() if volume.move and volume.move.source)
+    copies = group_by(copying, lambda volume: _move_of(volume).group).values()
+    due = to_copy(view)
+    alone = [[volume] for volume in due if not _move_of(volume).source]
+    return alone + [targets for targets in copies if all(target in due for target in targets)]
+
+
+def _move_of(volume: Volume) -> VolumeMove:
+    assert volume.move is not None, "it moves"
+    return volume.move
+
+
+def _record_moves(tx: Transaction, volumes: Sequence[Volume], moves: Sequence[VolumeMove]) -> None:
+    for volume, move in zip(volumes, moves, strict=True):
+        record_move(tx, volume, move)
 
 
 def record_move(tx: Transaction, volume: Volume, move: VolumeMove) -> None:

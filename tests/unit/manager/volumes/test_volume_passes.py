@@ -512,3 +512,37 @@ async def test_a_move_fails_without_its_running_tasks_image(
     objects = [replace(task, meta=Meta()), _moving("data", "source", "target")]
     move = await _run_mover(objects, reply, after)
     assert move.phase == "copying" and "cannot get the image a:1" in move.error and cause in move.error
+
+
+@pytest.mark.parametrize("has_room", [True, False])
+async def test_a_copy_replaces_all_of_its_volumes_or_none(has_room: bool) -> None:
+    ids, clock = RandomIds(), SystemClock()
+    controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
+    mover = VolumeMover(controller, broker, clock, ids, Locks(), bytes)
+    move = VolumeMove(to="n1", group="data", phase="finishing", since=1.0)
+    volumes = [
+        Volume(id=name, spec=VolumeSpec(name=name), node_id="n1", move=replace(move, source=f"{name}.old"))
+        for name in ("data", "wal")
+    ]
+    verbs: list[str] = []
+
+    async def answer(demand: Demand) -> AsyncIterator[AnswerMessage]:
+        yield AnswerMessage(demand_id=demand.id)
+        verbs.append(demand.command.verb)
+        if "wal.old" in demand.command.args and not has_room:
+            yield AnswerMessage(reply=NodeReply(kind="error", text="no space", error_class="Conflict"))
+        else:
+            yield AnswerMessage(reply=NodeReply(kind="result", text='{"data": "data.kept", "wal": ""}'))
+
+    async def agent() -> None:
+        async for demand in broker.listen("n1"):
+            async for _ in broker.answer("n1", answer(demand)):
+                pass
+
+    async with asyncio.timeout(5), run_concurrently(agent(), controller.run(), mover.run()):
+        await controller.submit(lambda tx: [tx.put(volume) for volume in volumes])
+        await controller.until(
+            lambda view: all(v.move.error or v.move.phase == "finished" for v in view.volumes() if v.move)
+        )
+    assert [verb for verb in verbs if verb != "volume.clone"] == (["volume.settle-group"] if has_room else [])
+    assert bool(controller.state.view.by_name(Volume, "data.kept")) == has_room
