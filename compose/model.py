@@ -556,7 +556,7 @@ class PyswarmVolume(Part, extensions=False):
     every = SPAN
     """The time between replica updates, at least `10s`. Default: `5m`."""
     before = maybe(SCRIPT)
-    """A command that runs before each copy or backup, in a container that mounts the volume."""
+    """A command that runs before each copy or backup, in a container that writes to the volume."""
     after = maybe(SCRIPT)
     """A command that runs after the snapshot for a copy or backup is taken, in the same container as `before`."""
     failover = SPAN

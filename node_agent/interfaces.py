@@ -385,6 +385,10 @@ class StoragePort(Protocol):
         """Raise ProjectFileConflict if one of the task's bundles changes a file that a container has changed too."""
         ...
 
+    async def rebind_subpaths(self, task: Task) -> None:
+        """Bind the parts of volumes that a prepared task mounts again, after a volume's data was replaced."""
+        ...
+
     async def mount_project_files(self, launch: Launch, bundles: Mapping[str, UnpackedBundle]) -> None:
         """Apply a prepared task's bundles to its project volumes, and mount both kinds of project files."""
         ...

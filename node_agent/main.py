@@ -63,6 +63,7 @@ from node_agent.threads import ThreadPool, in_thread
 from node_agent.volumes.freeze import VolumeFreezer
 from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.peer_transfer import PeerTransfers
+from node_agent.volumes.readers import VolumeReaders
 from node_agent.volumes.store import remove_tree
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
@@ -305,11 +306,11 @@ class Agent:
 
     async def _recover_volumes(self) -> VolumeMoves:
         """Finish the snapshots and moves that the previous agent left, and return the component for new ones."""
-        users = self._storage.uses.users_of
-        freezer = VolumeFreezer(self._paths.run / "still", users, self._worker.controls)
+        readers = VolumeReaders(self._storage.uses.users_of, self._worker.controls)
+        freezer = VolumeFreezer(self._paths.run / "still", readers.writers_of, self._worker.controls)
         moves = VolumeMoves(
             self._paths.state / "volumes",
-            users,
+            readers,
             self._clock,
             freezer=freezer,
             peers=self._peers,

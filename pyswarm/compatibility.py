@@ -191,6 +191,7 @@ class Feature:
     REQUESTED_BACKUPS = _by_version(
         "0.8.0", "a requested backup prunes nothing, but later counts as scheduled"
     )
+    DURABLE_VOLUME_REMOVAL = _by_version("0.8.0", "a node that misses a `volume rm` keeps the data")
     DRAIN_CHECKS = Refused("0.8.0", "a drain waits neither for routes nor for images", UnknownRequest)
     REBOOTS = _by_version("0.8.0", "`node reboot` is refused for the node, and with such a manager for all")
     RISK_CHECKS = Refused("0.8.0", "the client estimates the risks from what it can read", UnknownRequest)

@@ -847,8 +847,8 @@ class VolumeSpec(Message):
     every: float = 0.0
     """Seconds between replications; 0 means COPY_EVERY."""
     before: tuple[str, ...] = ()
-    """Command that makes the data consistent before each replication and backup. It runs in a container that mounts the
-    volume."""
+    """Command that makes the data consistent before each replication and backup. It runs in a container that writes to
+    the volume."""
     after: tuple[str, ...] = ()
     """Command that runs after the snapshot for each replication and backup, in the same container as the command
     `before`."""

@@ -279,6 +279,9 @@ class FakeStorage:
     async def has_changed_file(self, volume: str) -> bool:
         return False
 
+    async def rebind_subpaths(self, task: Task) -> None:
+        self._machine.journal.append(f"rebind {task.id}")
+
     async def mount_project_files(self, launch: Launch, bundles: Mapping[str, UnpackedBundle]) -> None:
         self._machine.journal.append(f"mount project files {launch.task.id}")
 

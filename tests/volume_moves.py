@@ -3,15 +3,18 @@
 from pathlib import Path
 from unittest.mock import Mock
 
+from node_agent.task.controls import TaskControls
 from node_agent.volumes.freeze import VolumeFreezer
 from node_agent.volumes.moves import VolumeMoves
 from node_agent.volumes.peer_transfer import PeerTransfers
+from node_agent.volumes.readers import VolumeReaders
 from pyswarm.clock import SystemClock
 
 
 def volume_moves(
     root: Path,
     *,
+    readers: VolumeReaders | None = None,
     freezer: VolumeFreezer | None = None,
     peers: PeerTransfers | None = None,
     memory: Path | None = None,
@@ -20,7 +23,7 @@ def volume_moves(
     unused = Mock(spec=())
     return VolumeMoves(
         root,
-        lambda name: (),
+        readers or VolumeReaders(lambda name: (), TaskControls({})),
         SystemClock(),
         freezer=freezer or unused,
         peers=peers or unused,

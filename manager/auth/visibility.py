@@ -56,7 +56,9 @@ class _Filter:
     def message(self, message: T) -> T:
         match message:
             case Node():
-                return replace(message, description=self._description(message.description))
+                return replace(
+                    message, description=self._description(message.description), removed_volumes=()
+                )
             case Cluster():
                 services = tuple(id for id in message.unrestored_services if self._sees(Service, id))
                 return replace(message, unrestored_services=services)

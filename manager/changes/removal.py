@@ -12,6 +12,7 @@ from manager.changes.nodes import remove_node
 from manager.changes.volumes import forget_copies
 from manager.orchestrator.volume_replication import backup_secret
 from manager.planner import Transaction
+from manager.removed_volumes import record_removal
 from manager.scheduler.volume_affinity import writers
 from pyswarm.errors import Conflict, InUse, Invalid
 from pyswarm.objects import (
@@ -52,6 +53,7 @@ def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
             _refuse_in_use(tx, obj)
             tx.delete(obj)
             if isinstance(obj, Volume):
+                record_removal(tx, obj)
                 forget_copies(tx, obj.spec.name)
         case _:
             raise Invalid(f"a {kind} cannot be removed directly")

@@ -26,6 +26,7 @@ from manager.releases.preview_cleanup import PreviewCleanup
 from manager.volumes.disk_check import DiskCheck
 from manager.volumes.locks import Locks
 from manager.volumes.mover import VolumeMover
+from manager.volumes.remover import VolumeRemover
 from manager.volumes.replicator import VolumeReplicator
 from pyswarm.backups.rehearsal import is_rehearsal
 
@@ -56,6 +57,7 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
         "reboots": RebootSender(controller, parts.images.ask_node, dispatcher.confirm_routes).run,
         "encryption switch": parts.data_path.run,
         "volume moves": VolumeMover(controller, broker, clock, parts.ids, locks, factory.unseal, waiting).run,
+        "volume removals": VolumeRemover(controller, broker, clock).run,
         "disk check": DiskCheck(controller, broker, clock, parts.ids, locks, factory.unseal).run,
         "volume replicas": VolumeReplicator(controller, broker, clock, parts.ids, locks, factory.unseal).run,
         "volume backups": BackupScheduler(

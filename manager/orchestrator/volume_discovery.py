@@ -14,6 +14,7 @@ import re
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
+from manager.removed_volumes import has_removed_data
 from manager.scheduler.usage import volumes_of
 from manager.scheduler.volume_affinity import Homes, is_unbound, writers
 from manager.state import Changed, Key, Plan, View
@@ -91,7 +92,11 @@ def _kept_volumes(view: View, nodes: Iterable[Node]) -> Iterable[Volume]:
     for node in nodes:
         for kept in filter(None, map(_KEPT_NAME.fullmatch, node.description.volumes)):
             name, original = kept[0], view.by_name(Volume, kept["original"])
-            if original is not None and view.by_name(Volume, name) is None:
+            if (
+                original is not None
+                and view.by_name(Volume, name) is None
+                and not has_removed_data(node, name)
+            ):
                 yield kept_volume(view.new_id(), original, name, node.id)
                 if original.other_data:
                     yield with_kept_data(original, name, node.id)

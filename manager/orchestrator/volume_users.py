@@ -11,7 +11,7 @@ from manager import replica_volumes, shared_volumes
 from manager.orchestrator.tasks import blank_task
 from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
-from manager.scheduler.volume_affinity import is_unbound
+from manager.scheduler.volume_affinity import is_standalone_reader, is_unbound
 from manager.state import View
 from pyswarm.grouping import group_by
 from pyswarm.objects import (
@@ -72,11 +72,16 @@ def volumes_moving_with(view: View, task: Task) -> Sequence[Volume]:
 
 
 def users(view: View, name: str, node_id: str) -> Sequence[Task]:
-    """Return the tasks on a node that use, or may still use, a volume. Tasks of global services are left out."""
+    """Return the tasks on a node that use, or may still use, a volume.
+
+    Tasks of global services and standalone readers are left out: they neither follow the volume nor hold it up."""
     return [
         task
         for task in view.tasks_of_node(node_id)
-        if task.slot and holds_resources(task) and name in volumes_of(task)
+        if task.slot
+        and holds_resources(task)
+        and name in volumes_of(task)
+        and not is_standalone_reader(task, name)
     ]
 
 

@@ -91,7 +91,8 @@ class Scheduler:
     def _keys_of_node(self, change: Changed, obj: Node) -> list[Key]:
         self.usage.note_node(obj.id, change.after is not None)
         if same_for_placement(change):
-            return []
+            had_removals = isinstance(change.before, Node) and change.before.removed_volumes
+            return [("node", obj.id)] if had_removals else []
         self._statics.clear()
         return [("node", obj.id)]
 
@@ -122,7 +123,7 @@ class Scheduler:
             for task in waiting.pop(id, ()):
                 self._wait(task, _UNRESTORED, ("service", id), plan, now)
         for id, tasks in waiting.items():
-            waiting[id] = [task for task in tasks if not self._wait_for_disk_check(task, plan, now)]
+            waiting[id] = [task for task in tasks if not self._wait_for_disks(task, plan, now)]
         for tasks in waiting.values():
             for task in tasks:
                 if task.node_id:
@@ -138,14 +139,17 @@ class Scheduler:
             self._place_group(view, ("service", id), group, plan, now)
         return plan
 
-    def _wait_for_disk_check(self, task: Task, plan: Plan, now: float) -> bool:
+    def _wait_for_disks(self, task: Task, plan: Plan, now: float) -> bool:
         if name := self._homes.unchecked(task):
             why = reason(Code.WAITING_FOR_VOLUME_CHECK, volume=name)
-            self._wait(task, why, ("service", task.service_id), plan, now)
-            plan.wake_at(
-                ("service", task.service_id), now + REASON_REFRESH
-            )  # a node that goes down ends it too
-        return name is not None
+        elif name := self._homes.awaited_removal(task):
+            why = reason(Code.WAITING_FOR_VOLUME_REMOVAL, volume=name)
+        else:
+            return False
+        key = ("service", task.service_id)
+        self._wait(task, why, key, plan, now)
+        plan.wake_at(key, now + REASON_REFRESH)  # a node that goes down ends it too
+        return True
 
     def _waiting_tasks(self, view: View, service_id: str) -> list[Task]:
         tasks = [view.get(Task, id) for id in self.usage.waiting_tasks(service_id)]

@@ -22,6 +22,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from manager import replica_volumes, shared_volumes
+from manager.removed_volumes import awaits_removal
 from manager.state import View
 from manager.volume_generations import with_home
 from pyswarm.changed_files import holds_changed_file
@@ -38,6 +39,7 @@ from pyswarm.objects import (
     volume_name,
 )
 from pyswarm.objects.anonymous_volumes import is_inherited, mounts_of
+from pyswarm.objects.volumes import only_reads
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.tasks import live
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
@@ -45,6 +47,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.validation.constraints import meets_placement
 from pyswarm.validation.group_settings import own_spec
+from pyswarm.workloads import RUN, workload_of
 
 
 class Homes:
@@ -64,7 +67,7 @@ class Homes:
         id is "" while the volume is in the last phase of a move to another node, when no task may use it."""
         found = ((name, self.record(name)) for name, _ in self._bound(task))
         return tuple(
-            (name, "" if in_final_sync(known) else known.node_id)
+            (name, "" if in_final_sync(known) and not is_standalone_reader(task, name) else known.node_id)
             for name, known in found
             if known is not None and known.node_id
         )
@@ -73,6 +76,14 @@ class Homes:
         """Return the name of a volume of the task whose data is still being looked for."""
         records = filter(None, (self.record(name) for name, _ in self._bound(task)))
         return next((record.spec.name for record in records if awaits_disk_check(self._view, record)), None)
+
+    def awaited_removal(self, task: Task) -> str | None:
+        """Return the name of a volume under which the task could still find a removed volume's data."""
+        for name in filter(None, (volume_name(task, mount) for mount in mounts_of(task))):
+            home = dict(self.of(task)).get(name, "")
+            if awaits_removal(self._view, name, task.node_id or home):
+                return name
+        return None
 
     def awaited_operation(self, task: Task) -> Reason | None:
         """Return the move, copy or restore that is running on one of the task's volumes, as a reason to wait."""
@@ -161,6 +172,12 @@ def is_unbound(volume: Volume | None, mount: Mount) -> bool:
         return True
     driver = volume.spec.driver if volume is not None else mount.volume_driver
     return driver is not None and bool(driver.options.get("device") or driver.options.get("type"))
+
+
+def is_standalone_reader(task: Task, name: str) -> bool:
+    """Return whether the task is a standalone container that only reads the volume. Nothing would start it again, so
+    the managers do not stop it for a restore: its node restarts it on the new data."""
+    return workload_of(task) is RUN and only_reads(task, name)
 
 
 def in_final_sync(volume: Volume) -> bool:

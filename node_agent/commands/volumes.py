@@ -22,6 +22,7 @@ from node_agent.volumes.uses import VolumeUse
 from pyswarm.api import node_commands as ask
 from pyswarm.backups.restic import Repository, check_repository, is_missing
 from pyswarm.clock import SystemClock, rfc3339
+from pyswarm.concurrency import unbroken
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Task
@@ -44,6 +45,7 @@ class VolumeCommands:
             **on(ask.VolumeCopies, self._copies),
             **on(ask.MakeVolume, self._make),
             **on(ask.RemoveVolume, self._remove),
+            **on(ask.TrashRemovedVolume, self._trash_removed),
             **on(ask.PruneVolumes, self._prune),
             **on(ask.ListTrash, self._list_trash),
             **on(ask.RestoreTrash, self._restore_trash),
@@ -92,16 +94,27 @@ class VolumeCommands:
             await asyncio.to_thread(self._storage.trash.delete_moved, request.name)
         use = await asyncio.to_thread(self._storage.uses.inspect, request.name)
         (row,) = await self._storage.copies.rows([request.name])
+        leaving = (
+            await in_thread(self._moves.readers.writers_of, request.name) if request.moved else use.tasks
+        )
         # The managers know that no task uses the volume, but a task that just exited may still be cleaning up here.
-        await self._removal(use.tasks)
+        await self._removal(leaving)
         await self._moves.release_memory(request.name)
         if request.moved:
-            await asyncio.to_thread(
-                self._storage.uses.discard, request.name, "moved to another node", redundant=True
-            )
+            readers = set(use.tasks) - set(leaving)
+            async with self._moves.readers.stopped([request.name]):
+                await unbroken(asyncio.to_thread(self._storage.uses.discard_moved, request.name, readers))
         else:
             await asyncio.to_thread(self._storage.uses.remove, request.name)
         return dict(row)
+
+    async def _trash_removed(self, request: ask.TrashRemovedVolume, exchange: Exchange) -> ask.Nothing:
+        # With a clock that is behind the leader's, a new volume would look older than the removal.
+        clock_lag = max(0.0, request.sent_at - SystemClock().now())
+        removed_at, discard = request.removed_at - clock_lag, self._storage.uses.discard_removed
+        async with self._moves.receive_lock(request.name):
+            await unbroken(asyncio.to_thread(discard, request.name, request.volume_id, removed_at))
+        return {}
 
     async def _prune(self, request: ask.PruneVolumes, exchange: Exchange) -> ask.Pruned:
         deleted, freed = await asyncio.to_thread(

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
 
 from node_agent.task import lifecycle
 from node_agent.task.lifecycle import STOP_PER_SPEC, StopOverrides
 from node_agent.task.supervisor import Supervisor
+from pyswarm.concurrency import first_result
 from pyswarm.container_ids import task_reference
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import (
@@ -23,6 +25,10 @@ class TaskControls:
         self._supervisors = supervisors
         self.run_watchers: set[Callable[[str], None]] = set()
         """Called before a container's processes start or resume, with the id of its task or standalone container."""
+
+    def assigned_tasks(self) -> Sequence[Task]:
+        """Return this node's tasks. Safe to call from a thread."""
+        return [supervisor.task for supervisor in list(self._supervisors.values())]
 
     def started(self, task_id: str) -> Supervisor:
         """Return the supervisor of a task whose container is running. Raises NotFound for any other task."""
@@ -92,6 +98,16 @@ class TaskControls:
         if supervisor is None or not supervisor.running:
             raise NotFound(f"task {task_id} does not run on this node")
         await supervisor.restarter.request(overrides)
+
+    async def stop_until(self, task_id: str, replaced: asyncio.Event) -> None:
+        """Stop a task's process, and start it with its volumes mounted anew once `replaced` is set.
+
+        A task that has yet to start is not waited for: it is restarted when it has."""
+        if (supervisor := self._supervisors.get(task_id)) is None or supervisor.gone.is_set():
+            return
+        stopped = supervisor.restarter.request_remount(replaced)
+        if supervisor.status.started_at:
+            await first_result(stopped.wait(), supervisor.gone.wait())
 
     async def pause(self, task_id: str, paused: bool) -> None:
         """Pause or unpause a task's container. Raises NotFound if the task is not running on this node."""

@@ -1,4 +1,4 @@
-"""Restarts a task's process in place, either on request (`docker restart`) or because no manager is reachable."""
+"""Restarts a task's process in place: for `docker restart`, on new volume data, or while no manager is reachable."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import logging
 from collections.abc import Generator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from node_agent.interfaces import Exit
 from node_agent.task.assigned import AssignedTask
@@ -23,6 +23,13 @@ from pyswarm.objects import TaskState
 from pyswarm.rules import restarts
 
 _log = logging.getLogger(__name__)
+
+
+class _Remount(NamedTuple):
+    """A request to keep a container stopped while the data of a volume that it reads is replaced."""
+
+    stopped: asyncio.Event
+    replaced: asyncio.Event
 
 
 class Restarter:
@@ -45,6 +52,7 @@ class Restarter:
         """Set while a request waits for the supervisor."""
         self._request: asyncio.Future[None] | None = None
         """The future that the callers of `request` wait for."""
+        self._remounts: list[_Remount] = []
         self._overrides = STOP_PER_SPEC
         self._crashes = assigned.task.backoff
         """The number of consecutive failures, which sets the backoff of `restart_offline`."""
@@ -66,16 +74,47 @@ class Restarter:
             self.requested.set()
         await asyncio.shield(self._request)
 
+    def request_remount(self, replaced: asyncio.Event) -> asyncio.Event:
+        """Ask the supervisor to stop the process until `replaced` is set. Returns an event that says it has stopped."""
+        remount = _Remount(stopped=asyncio.Event(), replaced=replaced)
+        self._remounts.append(remount)
+        self.requested.set()
+        return remount.stopped
+
     async def serve_request(self, waiter: asyncio.Future[Exit]) -> None:
-        """Carry out the pending request. `waiter` finishes when the current process exits."""
+        """Carry out a pending request. `waiter` finishes when the current process exits."""
+        if self._remounts:
+            await self._serve_remounts(waiter)
+        else:
+            await self._serve_restart(waiter)
+        if self._request is None and not self._remounts:
+            self.requested.clear()
+
+    async def _serve_remounts(self, waiter: asyncio.Future[Exit]) -> None:
+        with self._marked_restarting():
+            exit_ = await self._stop_process(waiter, STOP_PER_SPEC)
+            if not self._container.prepared:  # it was started by a previous agent
+                await self._container.prepare()
+            while self._remounts:
+                remount = self._remounts.pop(0)
+                remount.stopped.set()
+                await remount.replaced.wait()
+            await self._container.rebind_volumes()
+            await self._run_again(
+                self._assigned.status.state, exit_, message="restarted on a volume's new data"
+            )
+
+    async def _stop_process(self, waiter: asyncio.Future[Exit], overrides: StopOverrides) -> Exit:
+        await self._pauser.resume_before_stop()
+        await self._hooks.pre_stop(waiter)
+        return await self._container.terminate(waiter, overrides)
+
+    async def _serve_restart(self, waiter: asyncio.Future[Exit]) -> None:
         assert self._container.prepared and self._request is not None
         request, self._request = self._request, None
-        self.requested.clear()
         try:
             with self._marked_restarting():
-                await self._pauser.resume_before_stop()
-                await self._hooks.pre_stop(waiter)
-                exit_ = await self._container.terminate(waiter, self._overrides)
+                exit_ = await self._stop_process(waiter, self._overrides)
                 await self._run_again(TaskState.RUNNING, exit_, message="restarted")
             request.set_result(None)
         except BaseException as error:

@@ -176,6 +176,11 @@ class TaskContainer:
         pid = await self._create()
         return pid, await self._start_process()
 
+    async def rebind_volumes(self) -> None:
+        """Make the next start mount the volumes' present data."""
+        assert self._launch is not None
+        await self._context.storage.rebind_subpaths(self._launch.task)
+
     async def _create(self) -> int:
         assert self._launch is not None
         spec = self._assigned.task.spec.container

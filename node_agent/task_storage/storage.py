@@ -77,6 +77,10 @@ class Storage:
         """Raise ProjectFileConflict if one of the task's bundles changes a file that a container has changed too."""
         await self._project.check(task, bundles)
 
+    async def rebind_subpaths(self, task: Task) -> None:
+        """Bind the parts of volumes that a prepared task mounts again, after a volume's data was replaced."""
+        await in_thread(self._mounts.rebind_subpaths, task)
+
     async def mount_project_files(self, launch: Launch, bundles: Mapping[str, UnpackedBundle]) -> None:
         """Apply a prepared task's bundles to its project volumes, and mount both kinds of project files."""
         await self._project.mount(launch, bundles)
@@ -221,7 +225,7 @@ class Storage:
 
     def _discard(self, name: str, task_id: str) -> None:
         with suppress(Conflict):  # Another container has mounted it by name, so it stays until it is pruned.
-            self.uses.discard(name, "its container was removed", owner=task_id)
+            self.uses.discard(name, "its container was removed", stopped=[task_id])
 
     def _forget(self, task_id: str) -> None:
         self._release(task_id, False)

@@ -222,7 +222,9 @@ class TaskMounts:
             return self._volumes.create(wanted, change=replaces_options)
         self._copies.require_data(record)
         volume = self._volumes.create(wanted, change=replaces_options)
-        self._copies.record_home(record)
+        # A reader may start just after a restore's swap, while the record still has the previous generation.
+        if not mount.read_only:
+            self._copies.record_home(record)
         return volume
 
     def _volume_to_create(self, work: _MountPlan, mount: Mount) -> tuple[LocalVolume, bool]:
@@ -287,13 +289,21 @@ class TaskMounts:
                 try:
                     bind_subpath(Path(prepared.source), mount.volume_subpath, mount_point)
                 except OSError as error:
-                    raise Invalid(
-                        f"mounts[{number}]: cannot access path in {mount.type} {mount.source}: "
-                        f"subpath {mount.volume_subpath!r}: {error.strerror}"
-                    ) from error
+                    raise _subpath_error(number, mount, error) from error
                 work.mounts[number] = BindMount(
                     source=str(mount_point), target=prepared.target, options=prepared.options
                 )
+
+    def rebind_subpaths(self, task: Task) -> None:
+        """Bind the task's read-only subpaths of volumes again. A whole volume is mounted by its path at each start."""
+        for number, mount in enumerate(task.spec.container.mounts):
+            mount_point = self._paths.mount_source(task.id, number)
+            if mount.type == "volume" and mount.source and mount.read_only and mounts.is_mount(mount_point):
+                mounts.unmount(mount_point)
+                try:
+                    bind_subpath(self._volumes.data(mount.source), mount.volume_subpath, mount_point)
+                except OSError as error:
+                    raise _subpath_error(number, mount, error) from error
 
     def _shared_memory(self, task: Task) -> BindMount:
         """Mount a tmpfs for the task's /dev/shm so that other containers can share it. If the OCI runtime created
@@ -305,6 +315,13 @@ class TaskMounts:
             flags = mounts.MS_NOSUID | mounts.MS_NODEV | mounts.MS_NOEXEC
             mounts.mount("shm", mount_point, "tmpfs", flags, f"mode=1777,size={size}")
         return shared_memory(mount_point)
+
+
+def _subpath_error(number: int, mount: Mount, error: OSError) -> Invalid:
+    return Invalid(
+        f"mounts[{number}]: cannot access path in {mount.type} {mount.source}: "
+        f"subpath {mount.volume_subpath!r}: {error.strerror}"
+    )
 
 
 def _touches_devices(work: _MountPlan) -> bool:

@@ -1,4 +1,4 @@
-"""Pauses (freezes) the containers that use a volume, so that a consistent copy (a volume snapshot) can be made.
+"""Pauses (freezes) the containers that write to a volume, so that a consistent copy (a volume snapshot) can be made.
 
 Such a copy is crash-consistent: it looks like the result of a power cut, which databases are designed to recover from.
 A hook command in the container may flush the data before the pause (`before`), and another may run after it (`after`).
@@ -47,7 +47,7 @@ class TaskControls(Protocol):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FreezeHooks:
     """Commands to run before a volume's containers are paused for a snapshot, and after they resume. They run in the
-    first running task that uses the volume.
+    first running task that writes to the volume.
     """
 
     before: Sequence[str] = ()
@@ -55,17 +55,17 @@ class FreezeHooks:
 
 
 class VolumeFreezer:
-    """Freezes the containers that use a volume."""
+    """Freezes the containers that write to a volume."""
 
     def __init__(
-        self, directory: Path, users: Callable[[str], Sequence[str]], controls: TaskControls
+        self, directory: Path, writers: Callable[[str], Sequence[str]], controls: TaskControls
     ) -> None:
         """Create the freezer. `directory` is the directory for the lists of frozen tasks.
 
-        `users` returns the tasks and standalone containers that use a volume.
+        `writers` returns the tasks and standalone containers that write to a volume.
         """
         self._marks = directory
-        self._users = users
+        self._writers = writers
         self._controls = controls
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
         """One lock per task, so that freezes which involve the same container run one at a time."""
@@ -83,7 +83,7 @@ class VolumeFreezer:
     async def hold(
         self, volumes: Mapping[str, FreezeHooks], report: Callable[[float], object] = float
     ) -> AsyncGenerator[None]:
-        """Pause every container that uses one of the volumes for the duration of the block, and call `report` with the
+        """Pause every writer of the volumes for the duration of the block, and call `report` with the
         length of the pause in seconds.
 
         `volumes` maps each volume to its hook commands. All `before` hooks run before any container is paused.
@@ -122,7 +122,7 @@ class VolumeFreezer:
             report(time.monotonic() - started_at)
 
     async def _tasks(self, name: str) -> tuple[str, ...]:
-        users = await asyncio.to_thread(self._users, name)
+        users = await asyncio.to_thread(self._writers, name)
         return tuple(self._controls.run_of(user) or user for user in users)
 
     async def _run(self, tasks: Sequence[str], command: Sequence[str], where: str) -> None:
@@ -152,7 +152,7 @@ class VolumeFreezer:
         runs: list[asyncio.Future[bool]] = []
 
         def uses_volumes(user: str) -> bool:
-            return any(user in self._users(name) for name in names)
+            return any(user in self._writers(name) for name in names)
 
         def note_run(user: str) -> None:
             runs.append(asyncio.get_running_loop().run_in_executor(None, uses_volumes, user))

@@ -18,7 +18,7 @@ import asyncio
 import json
 import logging
 from collections import defaultdict
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, nullcontext, suppress
 from datetime import UTC, datetime
 from functools import partial
@@ -45,6 +45,7 @@ from node_agent.volumes.copy import (
 )
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from node_agent.volumes.peer_transfer import ExpectedTransfer, PeerTransfers, Target
+from node_agent.volumes.readers import VolumeReaders
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, is_empty, remove_tree
 from node_agent.volumes.trash import Trash
 from pyswarm.backups.restic import Repository
@@ -65,7 +66,7 @@ class VolumeMoves:
     def __init__(
         self,
         root: Path,
-        users: Callable[[str], Sequence[str]],
+        readers: VolumeReaders,
         clock: Clock,
         *,
         freezer: VolumeFreezer,
@@ -75,14 +76,14 @@ class VolumeMoves:
     ) -> None:
         """Set up transfers for the volumes in the directory `root`.
 
-        `users` takes a volume's name, and returns the tasks on this node that use it. `freezer` pauses them for
+        `readers` tells a volume's readers on this node from its writers. `freezer` pauses the writers for
         snapshots, and `peers` makes direct connections to other nodes. `memory` is a directory on a tmpfs."""
         self._root = root
         self._memory = memory
         self._store = VolumeStore(root)
         self.backups = VolumeBackups(root, trash)
         self._trash = trash
-        self._users = users
+        self.readers = readers
         self._clock = clock
         self._freezer = freezer
         self._peers = peers
@@ -190,7 +191,7 @@ class VolumeMoves:
         if not staged:
             hold = None if freeze_hooks is None else self.hold({name: freeze_hooks})
             preparing = sender.prepare_pass(
-                number, since, hold, in_use=bool(await in_thread(self._users, name))
+                number, since, hold, in_use=bool(await in_thread(self.readers.writers_of, name))
             )
         elif (name, number) in self._snapshots:
             preparing = nullcontext(self._snapshots[name, number])
@@ -340,11 +341,10 @@ class VolumeMoves:
 
         If the copy is a replica of a volume that stays on another node, `copied` is the time of its snapshot. The
         previous data may be saved as a separate volume; the result is that volume's name, or "". Raises Conflict while
-        a task on this node uses the volume."""
+        a task on this node writes to the volume."""
         await self.release_memory(name)  # the data that a move has left here may be turning into a replica
         async with self._receive_locks[name]:
-            replacing = asyncio.to_thread(self._replace_data, {name: labels}, copied, {name: generation})
-            return (await unbroken(replacing))[name]
+            return (await self._replace_under_readers({name: labels}, copied, {name: generation}))[name]
 
     async def settle_group(
         self,
@@ -360,7 +360,25 @@ class VolumeMoves:
                 await stack.enter_async_context(self._receive_locks[name])
                 if not await in_thread(self._has_arrived, name):
                     raise Conflict(f"volume {name}: the new replica has not arrived on this node")
+            return await self._replace_under_readers(labels, copied, generations)
+
+    async def _replace_under_readers(
+        self,
+        labels: Mapping[str, Mapping[str, str]],
+        copied: float,
+        generations: Mapping[str, Generation | None],
+    ) -> Mapping[str, str]:
+        await in_thread(self._refuse_writers, labels)  # so that no reader stops in vain
+        arrived = [name for name in labels if await in_thread(self._has_arrived, name)]
+        async with self.readers.stopped(arrived):
             return await unbroken(asyncio.to_thread(self._replace_data, labels, copied, generations))
+
+    def _refuse_writers(self, names: Iterable[str]) -> None:
+        for name in names:
+            if writers := self.readers.writers_of(name):
+                raise Conflict(
+                    f"volume {name} is in use on this node by {', '.join(writers)}, so its data cannot be replaced"
+                )
 
     def _has_arrived(self, name: str) -> bool:
         return all((self._root / check_name(name) / part).exists() for part in (RECEIVED, "arriving"))
@@ -374,11 +392,7 @@ class VolumeMoves:
         """Swap the received data of all these volumes into place, or of none. Nothing else replaces a volume's data.
 
         If the agent crashes midway, it completes the swap from a journal file when it restarts."""
-        for name in labels:
-            if users := self._users(name):
-                raise Conflict(
-                    f"volume {name} is in use on this node by {', '.join(users)}, so its data cannot be replaced"
-                )
+        self._refuse_writers(labels)
         entries: dict[str, object] = {}
         for name in labels:
             home, inode = self._root / check_name(name), 0
@@ -478,6 +492,10 @@ class VolumeMoves:
             durable.rename(self._root / name / WRITER, self._root / kept / WRITER)
         self._store.create(LocalVolume(name=kept, labels={KEPT_OF: name}, created=self._clock.now()))
         return kept
+
+    def receive_lock(self, name: str) -> asyncio.Lock:
+        """Return the lock that keeps new data from arriving under this name."""
+        return self._receive_locks[name]
 
     async def discard(self, name: str) -> None:
         """Delete the files of a failed move. A volume that was on this node before the move is kept."""

@@ -10,10 +10,11 @@ from dataclasses import dataclass
 from itertools import islice
 
 from node_agent.interfaces import Paths
+from node_agent.volumes.copies import RECEIVED, stored_data
 from node_agent.volumes.store import LocalVolume, VolumeStore
 from node_agent.volumes.trash import Trash
 from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
-from pyswarm.errors import Conflict, PyswarmError
+from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.host import durable, json_records
 
 MAX_REPORTED = 2_000
@@ -98,18 +99,45 @@ class VolumeUses:
         """
         self._volumes.remove(name, self.users_of(name))
 
-    def discard(self, name: str, reason: str, *, owner: str = "", redundant: bool = False) -> None:
+    def discard(
+        self, name: str, reason: str, *, stopped: Collection[str] = (), redundant: bool = False
+    ) -> None:
         """Remove a volume as part of automatic cleanup. If the volume holds data, it goes to the trash.
 
         Set `redundant` if another node has the same data; the trash then deletes this volume before others. Raises
-        Conflict if a task other than `owner` uses the volume.
+        Conflict if the volume has a user other than the `stopped` ones.
         """
-        if users := sorted(set(self.users_of(name)) - {owner}):
+        if users := sorted(set(self.users_of(name)) - set(stopped)):
             raise Conflict(f"volume {name} is in use by {', '.join(users)}")
         if self._volumes.holds_data(name):
             self._trash.put(name, reason, redundant=redundant)
         else:
             self._volumes.remove(name)
+
+    def discard_moved(self, name: str, readers: Collection[str]) -> None:
+        """Discard the data that a move has left. The stopped `readers` get an empty volume, as on any other node."""
+        volume = self._volumes.describe(name)
+        self.discard(name, "moved to another node", stopped=readers, redundant=True)
+        if readers:
+            self._volumes.create(volume)
+
+    def discard_removed(self, name: str, volume_id: str, removed_at: float) -> None:
+        """Discard the data of a volume that the cluster has removed, unless the name has another volume's data by now.
+
+        Raises Conflict while a task uses the removed volume."""
+        with suppress(NotFound):
+            volume = self._volumes.describe(name)
+            directory = self._volumes.data(name).parent
+            stored = stored_data(directory)
+            if stored is not None and stored.generation is not None:
+                is_removed = stored.generation.volume_id == volume_id
+            else:  # per-node data, and data that a client has just loaded, have no generation
+                received = directory / RECEIVED
+                loaded_at = received.stat().st_mtime if received.exists() else 0.0
+                is_removed = max(volume.created, loaded_at) <= removed_at
+            if is_removed:
+                self._volumes.create(volume)  # rebuilds a damaged record, which the trash needs
+                self.discard(name, "the volume was removed")
 
     def prune(
         self, *, all_volumes: bool = False, keep: Collection[str] = (), only: Collection[str] = ()

@@ -189,6 +189,16 @@ class NodeReboot(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RemovedVolume(Message):
+    """A volume that the cluster has removed."""
+
+    name: str
+    volume_id: str
+    """The `Generation.volume_id` of its data."""
+    at: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Node(Message):
     id: str
     meta: Meta = field(default_factory=Meta)
@@ -218,6 +228,8 @@ class Node(Message):
     """Other addresses at which joining nodes say that they reached this manager."""
     reboot: NodeReboot | None = None
     """The node's part in the current or last series of planned reboots."""
+    removed_volumes: tuple[RemovedVolume, ...] = ()
+    """The removed volumes whose data the node has yet to give up."""
 
     @property
     def hostname_or_id(self) -> str:

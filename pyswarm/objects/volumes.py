@@ -321,3 +321,8 @@ def writes_to(task: Task, name: str) -> bool:
     """Return whether the task is a writer of the volume: one of its mounts of it is not read-only. Any other task that
     mounts the volume is a reader."""
     return any(volume_name(task, mount) == name and not mount.read_only for mount in mounts_of(task))
+
+
+def only_reads(task: Task, name: str) -> bool:
+    """Return whether the task is a reader of the volume."""
+    return any(volume_name(task, mount) == name for mount in mounts_of(task)) and not writes_to(task, name)

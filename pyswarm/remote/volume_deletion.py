@@ -31,6 +31,8 @@ if TYPE_CHECKING:
 async def remove_volume(client: Client, volume: Volume, *, force: bool = False) -> Sequence[Copy]:
     """Delete a volume from the cluster's state and its data from every reachable node, and return the deleted copies.
 
+    The leader sees to the data that this call does not reach: see `manager.volumes.remover`.
+
     Raises Conflict if a service uses the volume. Unless `force` is set, it also raises Conflict if the volume's home
     node is unreachable.
     """
@@ -46,7 +48,7 @@ async def refuse_away(client: Client, volume: Volume) -> None:
     if home is not None and home.status.state != NodeState.READY:
         raise Conflict(
             f"volume {volume.spec.name} is on node {home.description.hostname}, which does not answer: wait for it, or "
-            "remove the volume with --force, which leaves its data on that node"
+            "remove the volume with --force, which leaves its data on that node until it returns"
         )
 
 

@@ -88,6 +88,7 @@ def holds_resources(task: Task) -> bool:
 
 _VOLUME_WAITS = (
     Code.WAITING_FOR_VOLUME_CHECK,
+    Code.WAITING_FOR_VOLUME_REMOVAL,
     Code.WAITING_FOR_VOLUME_MOVE,
     Code.WAITING_FOR_VOLUME_RESTORE,
     Code.WAITING_FOR_VOLUME_COPY,

@@ -177,6 +177,7 @@ TEXT: dict[str, Template] = {
     Code.WAITING_FOR_VOLUME_COPY: "waiting for the volume {volume}, into which data is being copied",
     Code.WAITING_FOR_VOLUME_RESTORE: "waiting for the volume {volume}, which is being restored from its backup",
     Code.WAITING_FOR_VOLUME_CHECK: "waiting for the nodes to report which of them has the volume {volume}",
+    Code.WAITING_FOR_VOLUME_REMOVAL: "waiting for the nodes to discard the data of the removed volume {volume}",
     Code.WAITING_FOR_DEPENDENCIES: "waiting for {causes}",  # 0.2.0
     Code.DEPENDENCY_UNMET: "{service} ({condition})",
     Code.DEPENDENCY_NOT_DEPLOYED: "{service} (not deployed)",  # 0.2.0

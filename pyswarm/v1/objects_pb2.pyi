@@ -1313,8 +1313,18 @@ class NodeReboot(_message.Message):
     awaited: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, phase: _Optional[str] = ..., since: _Optional[float] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., settled_at: _Optional[float] = ..., boot_id: _Optional[str] = ..., excused: _Optional[_Iterable[str]] = ..., awaited: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class RemovedVolume(_message.Message):
+    __slots__ = ("name", "volume_id", "at")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    volume_id: str
+    at: float
+    def __init__(self, name: _Optional[str] = ..., volume_id: _Optional[str] = ..., at: _Optional[float] = ...) -> None: ...
+
 class Node(_message.Message):
-    __slots__ = ("id", "meta", "spec", "description", "status", "manager_status", "role", "data_path_addr", "certificate_serial", "certificates", "certificate_wanted", "number", "addresses", "external_addrs", "learned_addrs", "reboot")
+    __slots__ = ("id", "meta", "spec", "description", "status", "manager_status", "role", "data_path_addr", "certificate_serial", "certificates", "certificate_wanted", "number", "addresses", "external_addrs", "learned_addrs", "reboot", "removed_volumes")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -1331,6 +1341,7 @@ class Node(_message.Message):
     EXTERNAL_ADDRS_FIELD_NUMBER: _ClassVar[int]
     LEARNED_ADDRS_FIELD_NUMBER: _ClassVar[int]
     REBOOT_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: NodeSpec
@@ -1347,7 +1358,8 @@ class Node(_message.Message):
     external_addrs: _containers.RepeatedScalarFieldContainer[str]
     learned_addrs: _containers.RepeatedScalarFieldContainer[str]
     reboot: NodeReboot
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., manager_status: _Optional[_Union[ManagerStatus, _Mapping]] = ..., role: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., certificate_serial: _Optional[str] = ..., certificates: _Optional[_Iterable[_Union[IssuedCertificate, _Mapping]]] = ..., certificate_wanted: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Union[NodeAddresses, _Mapping]] = ..., external_addrs: _Optional[_Iterable[str]] = ..., learned_addrs: _Optional[_Iterable[str]] = ..., reboot: _Optional[_Union[NodeReboot, _Mapping]] = ...) -> None: ...
+    removed_volumes: _containers.RepeatedCompositeFieldContainer[RemovedVolume]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., manager_status: _Optional[_Union[ManagerStatus, _Mapping]] = ..., role: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., certificate_serial: _Optional[str] = ..., certificates: _Optional[_Iterable[_Union[IssuedCertificate, _Mapping]]] = ..., certificate_wanted: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Union[NodeAddresses, _Mapping]] = ..., external_addrs: _Optional[_Iterable[str]] = ..., learned_addrs: _Optional[_Iterable[str]] = ..., reboot: _Optional[_Union[NodeReboot, _Mapping]] = ..., removed_volumes: _Optional[_Iterable[_Union[RemovedVolume, _Mapping]]] = ...) -> None: ...
 
 class VirtualIP(_message.Message):
     __slots__ = ("network_id", "addr")

@@ -297,7 +297,10 @@ from pyswarm.clock import SystemClock
 exchange = moves.mounts.exchange
 moves.mounts.exchange = lambda *paths: (exchange(*paths), os._exit(9))
 root = pathlib.Path(sys.argv[1])
-node = moves.VolumeMoves(root, lambda name: (), SystemClock(), freezer=None, peers=None, memory=None)
+from node_agent.volumes.readers import VolumeReaders
+from node_agent.task.controls import TaskControls
+readers = VolumeReaders(lambda name: (), TaskControls({}))
+node = moves.VolumeMoves(root, readers, SystemClock(), freezer=None, peers=None, memory=None)
 asyncio.run(node.settle_group({"data": {}, "wal": {}}, 2.0, {}))
 """
 

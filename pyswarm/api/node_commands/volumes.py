@@ -51,6 +51,18 @@ class RemoveVolume(NodeRequest[Struct]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class TrashRemovedVolume(NodeRequest[Nothing]):
+    """Move a removed volume's data to the trash, if the node still has it. A newer volume of that name is left alone.
+    Both times are by the leader's clock."""
+
+    verb = "volume.trash-removed"
+    name: str
+    volume_id: str
+    removed_at: float
+    sent_at: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PruneVolumes(NodeRequest[Pruned]):
     verb = "volume.prune"
     all: bool = False

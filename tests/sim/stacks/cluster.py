@@ -41,6 +41,7 @@ from tests.unit.leader import FACTS
 WORKERS = (
     "volume moves",
     "disk check",
+    "volume removals",
     "volume replicas",
     "volume backups",
     "releases",

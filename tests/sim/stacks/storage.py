@@ -152,6 +152,13 @@ class VolumeCommands:
             self._storage.removed[name].update(rows)
         return {"Name": name}
 
+    def trash_removed(self, name, volume_id, **_):
+        generation = self._generations.get(name)
+        if name in self.disk and (generation is None or generation.volume_id == volume_id):
+            self._storage.removed[name].update(self.disk[name])
+            self.rm(name, moved=True)
+        return {}
+
     def prune(self, only, **_):
         unused = [name for name in only if name in self.disk and not self._is_mounted(name)]
         return {"deleted": [self.rm(name)["Name"] for name in unused], "reclaimed": 0}
