@@ -58,8 +58,15 @@ def will_ask() -> bool:
     return not accepts_all and sys.stdin.isatty() and sys.stderr.isatty()
 
 
+def confirm_loss(warnings: Sequence[str], *, force: bool) -> None:
+    """Print what a command puts at risk. At a terminal, ask whether to continue unless `force` is set."""
+    for text in warnings:
+        click.echo(f"warning: {text}", err=True)
+    if warnings and not force and sys.stdin.isatty():
+        click.confirm("Are you sure you want to continue?", abort=True, err=True)
+
+
 def _ask(risks: Sequence[Reason]) -> None:
-    from cli.pruning import confirm_loss
     from pyswarm.status.risks import select_questions
 
     if will_ask() and select_questions(risks):

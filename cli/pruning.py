@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Sequence
 
 import click
@@ -19,14 +18,6 @@ def confirmed(warning: str, force: bool) -> bool:
         return True
     click.echo(f"WARNING! This will remove {warning}")
     return click.confirm("Are you sure you want to continue?")
-
-
-def confirm_loss(warnings: Sequence[str], *, force: bool) -> None:
-    """Print the data that a command is about to lose. At a terminal, ask whether to continue unless `force` is set."""
-    for text in warnings:
-        click.echo(f"warning: {text}", err=True)
-    if warnings and not force and sys.stdin.isatty():
-        click.confirm("Are you sure you want to continue?", abort=True, err=True)
 
 
 def chosen(filters: Sequence[str], now: float, *, until: bool = True) -> Chosen:

@@ -385,8 +385,8 @@ def leave(force: bool, purge: bool, abandon_volumes: bool) -> None:
     Waits while volumes that services need are moving off the node, and refuses if it has the only copy of one.
     If pyswarm keeps DNS records, it first removes the node's addresses from them, and waits for their TTL.
     """
+    from cli.consent import confirm_loss
     from cli.machine import leaving
-    from cli.pruning import confirm_loss
 
     app = current_app()
     announce, confirm = partial(confirm_loss, force=force), partial(confirm_loss, force=False)

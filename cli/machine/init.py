@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cli.app import warn, warn_of_ignored
+from cli.consent import confirm_loss
 from cli.machine.initializing import InitOptions, InitResult, create_cluster
 from cli.machine.unlock_key import read_unlock_key
-from cli.pruning import confirm_loss
 
 
 def init(options: InitOptions, flags: Sequence[str] = ()) -> InitResult:

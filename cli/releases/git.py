@@ -16,7 +16,7 @@ import click
 from cli.app import connected, current_app, format_option, quiet_option, read_only, show_warning, warn
 from cli.backups.rehearsal import warn_if_rehearsal
 from cli.completers import complete_stacks
-from cli.consent import will_ask
+from cli.consent import confirm_loss, will_ask
 from cli.lazy import LazyGroup
 from cli.output.activity import activity
 from cli.output.deploy import deploy_display
@@ -24,7 +24,6 @@ from cli.output.outcome import show_outcome
 from cli.output.status import deploy_warnings
 from cli.output.table import Layout, formatted, is_fitted, row
 from cli.project import stack_argument
-from cli.pruning import confirm_loss
 from cli.releases.project import show_target
 from deployer import credentials
 from deployer.events import if_interrupted

@@ -16,9 +16,9 @@ from pathlib import Path
 import click
 
 from cli.app import App, warn, warn_of_ignored
+from cli.consent import confirm_loss
 from cli.output.address_pools import pool_hint
 from cli.output.autolock import UNLOCK_HINT
-from cli.pruning import confirm_loss
 from cli.ssh import checks, firewall, payload
 from cli.ssh.checks import Facts
 from cli.ssh.server import AskPassword, Server, log_in

@@ -13,8 +13,8 @@ import pytest
 
 from cli import main
 from cli.app import App
+from cli.consent import confirm_loss
 from cli.machine import leaving
-from cli.pruning import confirm_loss
 from cli.ssh import checks, provisioning, server
 from manager.startup import voting
 from pyswarm.contexts.ssh.address import Address
