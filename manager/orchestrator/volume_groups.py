@@ -111,7 +111,7 @@ def _find_volumes_of(view: View, service_name: str) -> Iterator[Volume]:
         return
     yield from view.inherited_volumes(service_name)
     yield from _find_shareable_volumes(view, service)
-    names = named_volumes(service.spec.task)
+    names = list(named_volumes(service.spec.task))
     if service.spec.volumes_per_slot:
         yield from (volume for volume in view.volumes() if volume.spec.labels.get(SLOT_OF_LABEL) in names)
     else:
