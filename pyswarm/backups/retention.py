@@ -82,9 +82,8 @@ def _apply_counts(times: Sequence[float], keep: Keep) -> set[float]:
         pattern = _PERIOD_FORMATS[period]
         last_by_period = {datetime.fromtimestamp(time, UTC).strftime(pattern): time for time in times}
         kept.update(list(last_by_period.values())[-int(count) :])
-        if len(last_by_period) < int(
-            count
-        ):  # like newer versions of restic, spend a spare count on the oldest
+        # Like newer versions of restic, spend a spare count on the oldest.
+        if len(last_by_period) < int(count):
             kept.update(times[:1])
     return kept
 
