@@ -17,6 +17,8 @@ from cli.backups import recovery
 from cli.compose.run import Foreground
 from manager import bootstrap, query, replica_volumes, volume_generations
 from manager.changes import desired, scaling
+from manager.changes import volumes as volume_changes
+from manager.changes.restore_members import members_to_restore
 from manager.changes.risks import passwords
 from manager.changes.risks import volumes as volume_risks
 from manager.dispatcher.proxy_table import ProxyTracker
@@ -29,7 +31,6 @@ from manager.orchestrator import (
     tasks,
     update,
     volume_failover,
-    volume_replication,
 )
 from manager.releases import deploys, preview_cleanup, rollbacks
 from manager.routing import targets
@@ -286,9 +287,9 @@ MUTANTS = DATA_MUTANTS | {
         left_data.LeftData, "keys", _always(()), "silent loss:", History((), (Step(name_volume),))
     ),
     "an anonymous volume is restored alone": Mutant(
-        volume_replication,
-        "specs_with_volume",
-        lambda view, name: [s.spec for s in view.services_with_volume(name)],
+        volume_changes,
+        "members_to_restore",
+        lambda view, target, *backup: [target] if target.owner else members_to_restore(view, target, *backup),
         "restore:",
         History(("cluster backups", "second volume"), (Step(restore, 3),)),
     ),
