@@ -394,7 +394,7 @@ def _change(kind: Kind, spec: Spec, existing: Object | None, names: Mapping[str,
                 action="keep",
                 reason=("the existing volume does not belong to the stack: set `external: true`"),
             )
-        if all(change.path in ("copies", "every", "failover") for change in fields):
+        if all(change.path.startswith(("copies", "every", "failover", "backup")) for change in fields):
             return replace(base, action="update")
         return replace(
             base, action="update", reason=("the change applies only to containers started from now on")

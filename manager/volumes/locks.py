@@ -59,5 +59,8 @@ class Locks:
                 stack.callback(self.release, key)
             yield
 
+    def list_backups(self) -> list[Holder]:
+        return [holder for holder in self._holders.values() if holder.work == "backup"]
+
     def list_holders(self, keys: Iterable[str]) -> list[Holder]:
         return [self._holders[key] for key in keys if key in self._holders]

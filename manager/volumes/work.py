@@ -72,7 +72,8 @@ class VolumeWork:
         """Hold the locks. Until all are acquired, the volumes count as waiting for other work on the repositories."""
 
         def find_holder() -> Holder | None:
-            holders = self._locks.list_holders(repositories)
+            # With a free repository, a backup waits for its turn. The oldest of the others has one.
+            holders = (*self._locks.list_holders(repositories), *self._locks.list_backups())
             return next((holder for holder in holders if holder.volume not in volumes), None)
 
         names = [volume.spec.name for volume in volumes]

@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.extended, pytest.ma
 
 @pytest.fixture
 def swarm() -> Iterator[LabCluster]:
-    cluster = LabCluster("u", 1, 2)
+    cluster = LabCluster("s", 1, 2)
     try:
         wheel = versions.previous_wheel(cluster.directory / "wheels", versions.PREVIOUS_CODE)
         versions.install(cluster.lab.machines, wheel)

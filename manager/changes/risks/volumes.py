@@ -14,6 +14,7 @@ from manager.planner import HIDDEN_NAME
 from manager.scheduler.volume_affinity import writers
 from manager.volume_generations import copy_on
 from pyswarm.backups.reference import LATEST, BackupReference
+from pyswarm.backups.volume_rules import exclusion
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import SLOT_OF_LABEL, Reason, Volume, VolumeMove, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
@@ -116,7 +117,7 @@ def find_other_services_data(staged: Staged) -> Iterator[Reason]:
 
 
 def find_unrestored_members(staged: Staged) -> Iterator[Reason]:
-    """Find the volumes that a restore leaves as they are, because the group has changed since the backup."""
+    """Find the volumes that a restore leaves as they are, although they belong to the group, or did at the backup."""
     for named, move in _list_started_moves(staged):
         if not move.backup_group or move.group != named.id:
             continue
@@ -130,12 +131,12 @@ def find_unrestored_members(staged: Staged) -> Iterator[Reason]:
 
 
 def _describe_new_members(staged: Staged, restored: Sequence[Volume]) -> dict[str, str]:
-    """Return a warning, by name, for each other volume with backups that is now written with a restored one."""
+    """Return a warning, by name, for each volume that is written with a restored one and has not opted out."""
     restored_ids = {volume.id for volume in restored}
     texts: dict[str, str] = {}
     for volume in restored:
         for member in filter(staged.tx.sees, restore_group(staged.view, volume)):
-            if member.id not in restored_ids and destination_of(staged.view, member):
+            if member.id not in restored_ids and exclusion(member) != "opted-out":
                 texts[member.spec.name] = (
                     f"{display_name(member)} stays as it is: it is now written together with {display_name(volume)}, "
                     "but is not part of this backup"
@@ -167,13 +168,20 @@ def find_split_groups(staged: Staged) -> Iterator[Reason]:
             continue
         with_kept_data = {kept.spec.labels.get(KEPT_OF) for kept in view.volumes()}
         for member in filter(staged.tx.sees, restore_group(view, target)):
-            if member.move is None and member.spec.name in with_kept_data:
-                text = (
-                    f"{display_name(target)} is written together with {display_name(member)}, which this copy does "
-                    "not change. Keep their services stopped until both have data of the same time: "
+            if member.move is not None:
+                continue
+            text = (
+                f"{display_name(target)} is written together with {display_name(member)}, which this copy does "
+                "not change"
+            )
+            if member.spec.name in with_kept_data:
+                text += (
+                    ". Keep their services stopped until both have data of the same time: "
                     f"`pyswarm why {member.spec.name}` lists its kept volumes"
                 )
-                yield new_risk(RiskCode.GROUP_SPLIT, text, volume=target.spec.name, other=member.spec.name)
+            elif exclusion(member) == "opted-out":
+                continue  # its data is disposable
+            yield new_risk(RiskCode.GROUP_SPLIT, text, volume=target.spec.name, other=member.spec.name)
 
 
 def _list_started_moves(staged: Staged) -> list[tuple[Volume, VolumeMove]]:

@@ -5,7 +5,9 @@ from dataclasses import replace
 import pytest
 
 from manager.changes.restore_members import group_to_record
+from manager.changes.volume_copy import copy_volume
 from manager.changes.volumes import restore_volume
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.objects import Volume
 from pyswarm.specs import STACK_LABEL, BackupSpec, VolumeSpec
 from tests.golden.stage import Stage
@@ -68,6 +70,21 @@ def test_an_added_member_stays_and_is_named():
     targets, (risk,) = restore(staged(DATABASE), ("data",))
     assert list(targets) == ["data"]
     assert risk.startswith("wal stays as it is")
+
+
+def test_a_member_without_backups_is_named():
+    stage = staged(DATABASE)
+    wal = stage.view.by_name(Volume, "wal")
+    stage._put(replace(wal, spec=replace(wal.spec, backup=None)))
+    _, (risk,) = restore(stage, ("data",))
+    assert risk.startswith("wal stays as it is")
+
+
+def test_kept_data_that_returns_without_its_partners_names_the_partner():
+    kept = Volume(id="kept", node_id="n1", spec=VolumeSpec(name="data.kept", labels={KEPT_OF: "data"}))
+    stage = staged(DATABASE, volumes=[kept])
+    (risk,) = risks_of(stage.view.objects(), lambda tx: copy_volume(tx, kept, "data", tx.sees))
+    assert "wal, which this copy does not change" in risk.text
 
 
 def test_no_member_stays_behind_on_a_lost_node():
