@@ -37,7 +37,7 @@ from pyswarm.errors import Conflict
 from pyswarm.objects import Node, OtherData, Volume, VolumeMove
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.generations import generation_of, has_data
-from pyswarm.rules.tasks import live
+from pyswarm.rules.tasks import live, lost
 from pyswarm.specs import VolumeSpec
 from pyswarm.status import reasons
 from pyswarm.validation.group_settings import with_own_spec
@@ -110,6 +110,8 @@ def _other_data(view: View, before: Volume, after: Volume) -> OtherData | None:
     """Return the data that a user has passed over, perhaps by mistake, in setting the volume's home node."""
     if after.generation == before.generation:
         return None  # the user keeps the present data
+    if before.spec.failover and copy_on(before, after.node_id) and lost(view.node(before.node_id)):
+        return OtherData(node_id=before.node_id, went_back_to=after.started_from)  # as after a failover
     if after.other_data or _has_replica(before, after.node_id) or left_on(before):
         return after.other_data
     generation = generation_of(before).id

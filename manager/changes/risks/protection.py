@@ -5,16 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from manager.changes.risks.staged import Staged
+from manager.orchestrator.volume_groups import staged_group, with_memberships
 from pyswarm.backups.retention import STATE_KEEP, Keep, describe_keep, is_shortened
 from pyswarm.backups.volume_rules import backup_settings, data_settings
-from pyswarm.objects import Cluster, Reason, Volume
+from pyswarm.objects import Cluster, Reason, Service, Volume
 from pyswarm.specs import BackupSpec
 from pyswarm.status.risks import RiskCode, new_risk
+from pyswarm.validation.group_settings import follow
 from pyswarm.volume_owners import display_name
 
 
 def find_ended_replicas(staged: Staged) -> Iterator[Reason]:
-    for before, after in _list_reconfigured(staged):
+    regrouped = [(follower, follower) for follower in _find_followers_of_updated_services(staged)]
+    for before, declared in (*_list_reconfigured(staged), *regrouped):
+        after = follow(declared, staged_group(staged.view, declared))
         name, shown = after.spec.name, display_name(after)
         if before.spec.copies > 1 >= after.spec.copies:
             text = (
@@ -24,6 +28,14 @@ def find_ended_replicas(staged: Staged) -> Iterator[Reason]:
         elif before.spec.failover and not after.spec.failover:
             text = f"volume {shown} no longer fails over, so its services wait while its node is down"
             yield new_risk(RiskCode.FAILOVER_ENDS, text, volume=name)
+
+
+def _find_followers_of_updated_services(staged: Staged) -> Iterator[Volume]:
+    """Yield the volumes that stay in use, but may lose the volume from which they take their settings."""
+    for _, service in staged.updated(Service):
+        for volume in filter(staged.tx.sees, staged.view.volumes_with_membership(service.spec.name)):
+            if volume.settings_from and with_memberships(staged.view, volume).memberships:
+                yield volume
 
 
 def find_reduced_volume_backups(staged: Staged) -> Iterator[Reason]:

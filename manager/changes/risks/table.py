@@ -33,6 +33,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     volumes.find_stopped_runs,
     volumes.find_passed_over_replicas,
     volumes.find_needless_failovers,
+    volumes.find_members_without_replica,
     volumes.find_cut_off_writers,
     volumes.find_other_services_data,
     volumes.find_unrestored_members,

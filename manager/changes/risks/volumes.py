@@ -8,7 +8,7 @@ from typing import NamedTuple
 from manager.backup_series import destination_of
 from manager.changes.restore_sources import source_of
 from manager.changes.risks.staged import Staged
-from manager.orchestrator.volume_groups import restore_group
+from manager.orchestrator.volume_groups import restore_group, staged_group
 from manager.orchestrator.volume_users import is_data_missing
 from manager.planner import HIDDEN_NAME
 from manager.scheduler.volume_affinity import writers
@@ -91,6 +91,21 @@ def find_needless_failovers(staged: Staged) -> Iterator[Reason]:
                 f"`pyswarm volume move {name} {host}` would move it without losing writes"
             )
             yield new_risk(RiskCode.LIVE_DATA_PASSED_OVER, text, volume=name, node=after.node_id)
+
+
+def find_members_without_replica(staged: Staged) -> Iterator[Reason]:
+    """Find the volumes that stay on their node while another of their group switches to a replica."""
+    view = staged.view
+    for before, after in staged.updated(Volume):
+        if copy_on(before, after.node_id) is None:
+            continue
+        for member in filter(staged.tx.sees, staged_group(view, before)):
+            if member.id != before.id:
+                text = (
+                    f"{display_name(member)} is used together with {display_name(after)}, but has no copy on "
+                    f"{view.hostname(after.node_id)}. It stays behind, so their services cannot start"
+                )
+                yield new_risk(RiskCode.GROUP_SPLIT, text, volume=after.spec.name, other=member.spec.name)
 
 
 def find_cut_off_writers(staged: Staged) -> Iterator[Reason]:

@@ -83,7 +83,7 @@ def test_a_held_back_failover_names_the_command_that_decides_it():
     remedy = verdict(stage).problem.remedy
     assert "held back" in remedy and "`pyswarm volume update --node n2 data`" in remedy
     assert remedy in [notice.body for notice in service_notices(stage)]
-    assert verdict(run(stage, "bind data n2", "tick 10s")).state == State.HEALTHY
+    assert verdict(run(stage, "bind data n2", "tick 10s")).state == State.CHECK_DATA
 
 
 def copy_back(stage):

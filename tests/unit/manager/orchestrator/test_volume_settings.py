@@ -4,13 +4,16 @@ from dataclasses import replace
 
 import pytest
 
-from manager.changes.volumes import with_new_spec
+from manager.changes.desired import update_service
+from manager.changes.volumes import bind_volume, with_new_spec
 from node_agent.fence import failover_times
 from pyswarm.objects import Volume
-from pyswarm.specs import VolumeSpec
+from pyswarm.specs import VolumeSpec, with_container
 from pyswarm.stack_names import stack_labels
+from pyswarm.status.risks import RiskCode
 from tests.unit.manager.orchestrator.replica_steps import mounted, play, running, write
 from tests.unit.manager.orchestrator.staged_volumes import staged
+from tests.unit.staged_risks import risks_of
 
 SOURCE = "volume data copies=2 failover=1m"
 DATABASE = ("node n1 n2", SOURCE, "create db image=a:1 volume=data+wal")
@@ -64,3 +67,27 @@ def test_a_volumes_own_setting_wins(own, expected):
     stage._put(with_new_spec(stage.view.by_name(Volume, "wal"), VolumeSpec(name="wal", **own)))
     stage.do("tick 1s")
     assert settings(stage, "wal") == expected
+
+
+def risk_codes(stage, change):
+    return [risk.code for risk in risks_of(stage.view.objects(), change)]
+
+
+def test_a_follower_that_loses_its_source_is_announced():
+    stage = staged(*DATABASE)
+    db = stage.view.service_named("db")
+    only_wal = with_container(db.spec, mounts=db.spec.task.container.mounts[1:])
+    assert RiskCode.REPLICAS_END in risk_codes(stage, lambda tx: update_service(tx, db, only_wal))
+
+
+def test_becoming_a_follower_is_no_risk():
+    stage = staged("volume wal copies=2 failover=1m", *DATABASE)
+    plain = with_new_spec(stage.view.by_name(Volume, "wal"), VolumeSpec(name="wal"))
+    assert risk_codes(stage, lambda tx: tx.put(plain)) == []
+
+
+@pytest.mark.parametrize(("copied", "is_split"), [(["data"], True), (["data", "wal"], False)])
+def test_a_manual_failover_names_a_member_without_a_replica(copied, is_split):
+    stage = staged(*DATABASE, *(f"copied {name} n2" for name in copied), "down n1")
+    codes = risk_codes(stage, lambda tx: bind_volume(tx, tx.view.by_name(Volume, "data"), "n2"))
+    assert (RiskCode.GROUP_SPLIT in codes) == is_split
