@@ -192,6 +192,7 @@ class Feature:
         "0.8.0", "a requested backup prunes nothing, but later counts as scheduled"
     )
     DURABLE_VOLUME_REMOVAL = _by_version("0.8.0", "a node that misses a `volume rm` keeps the data")
+    VOLUME_READERS = _by_version("0.8.0", "a node on which a task reads a volume gets no replica of it")
     DRAIN_CHECKS = Refused("0.8.0", "a drain waits neither for routes nor for images", UnknownRequest)
     REBOOTS = _by_version("0.8.0", "`node reboot` is refused for the node, and with such a manager for all")
     RISK_CHECKS = Refused("0.8.0", "the client estimates the risks from what it can read", UnknownRequest)

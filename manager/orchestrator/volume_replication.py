@@ -17,6 +17,7 @@ from manager.scheduler.volume_affinity import awaits_disk_check
 from manager.state import View
 from manager.volume_generations import copy_on
 from pyswarm.backups.volume_rules import backup_settings
+from pyswarm.compatibility import Feature, supports
 from pyswarm.objects import (
     Node,
     Reason,
@@ -26,6 +27,7 @@ from pyswarm.objects import (
     VolumeBackups,
     VolumeCopy,
 )
+from pyswarm.objects.volumes import writes_to
 from pyswarm.rules.generations import generation_of, has_data, outdated_replicas
 from pyswarm.rules.tasks import holds_resources
 from pyswarm.specs import COPY_EVERY, VERSION_OF_LABEL, ServiceSpec
@@ -228,11 +230,17 @@ def _replica_nodes(view: View, group: Sequence[Volume]) -> Sequence[str] | None:
 
 
 def _in_use(view: View, volume: Volume, node: Node) -> bool:
-    """Return whether a task on `node` mounts a volume of this name, so that the node cannot also hold a replica.
+    """Return whether a task on `node` writes to a volume of this name, so that the node cannot also hold a replica.
 
     This happens with global services, whose tasks each use a separate local volume on their own node.
     """
-    return any(holds_resources(t) and volume.spec.name in volumes_of(t) for t in view.tasks_of_node(node.id))
+    name = volume.spec.name
+    tasks = [
+        task for task in view.tasks_of_node(node.id) if holds_resources(task) and name in volumes_of(task)
+    ]
+    if not supports(node, Feature.VOLUME_READERS):
+        return bool(tasks)
+    return any(writes_to(task, name) for task in tasks)
 
 
 def replica_shortfall(view: View, volume: Volume) -> Reason | None:

@@ -6,6 +6,7 @@ import pytest
 
 from manager.changes.desired import update_service
 from manager.changes.volumes import bind_volume, with_new_spec
+from manager.orchestrator.volume_replication import due
 from node_agent.fence import failover_times
 from pyswarm.objects import Volume
 from pyswarm.specs import VolumeSpec, with_container
@@ -91,3 +92,8 @@ def test_a_manual_failover_names_a_member_without_a_replica(copied, is_split):
     stage = staged(*DATABASE, *(f"copied {name} n2" for name in copied), "down n1")
     codes = risk_codes(stage, lambda tx: bind_volume(tx, tx.view.by_name(Volume, "data"), "n2"))
     assert (RiskCode.GROUP_SPLIT in codes) == is_split
+
+
+def test_a_global_reader_blocks_no_replica():
+    stage = staged(*DATABASE, "create logs image=a:1 mode=global reads=data")
+    assert [copy.node_id for copy in due(stage.view, stage.now).copies] == ["n2"]
