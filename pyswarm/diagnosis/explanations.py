@@ -20,7 +20,7 @@ from pyswarm.backups.volume_state import (
     on_its_way,
 )
 from pyswarm.bundles import FILE_LABEL
-from pyswarm.diagnosis import channels, dns, domains, health
+from pyswarm.diagnosis import channels, dns, domains, health, volume_groups
 from pyswarm.diagnosis.convergence.causes import obstacles, root_cause
 from pyswarm.diagnosis.convergence.progress import Progress, Verb
 from pyswarm.diagnosis.failed_releases import advice_for, failure_text, rollback_command
@@ -33,6 +33,7 @@ from pyswarm.docker import human
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.grouping import group_by
 from pyswarm.objects import (
+    Argument,
     Channel,
     GitSource,
     Node,
@@ -214,7 +215,8 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: S
     state = replace(state, notice=next(iter(notices), None))
     notes = (*map(_notice, notices), *_describe_operation(found, tasks, progress, cluster))
     volumes = _volumes_of(found, tasks, cluster)
-    failovers = tuple(text for volume in volumes for text in _failover(volume, cluster))
+    failovers = tuple(dict.fromkeys(text for volume in volumes for text in _failover(volume, cluster)))
+    of_data = (*failovers, *_describe_offers(notices))
     failed = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)
     if state.healthy:
         nodes = cluster.known.nodes.values()
@@ -225,7 +227,7 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: S
             about=name,
             well=True,
             said=(_healthy(found, progress, cluster), *details),
-            of_data=failovers,
+            of_data=of_data,
             health=state,
             explained=(*notices, *map(end_reason, recent[:1])),
         )
@@ -246,7 +248,7 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: S
         said=(*shortfall, *failovers, *attempts, *update, *notes),
         todo=remedies or (f"Follow its progress with `pyswarm service ps {name}`.",),
         log_of=last.id if last is not None and last.status.container_id else "",
-        of_data=failovers,
+        of_data=of_data,
         health=state,
         explained=(*explained, *notices),
     )
@@ -264,7 +266,7 @@ def _find_notices(
 ) -> Iterable[Reason]:
     """Yield the notices, most important first. Data that was left behind gets one even if the service is healthy."""
     volumes = _volumes_of(service, tasks, cluster)
-    of_volumes = [notice for volume in volumes for notice in left_data.notices(volume, cluster.known.nodes)]
+    of_volumes = dict.fromkeys(notice for volume in volumes for notice in _data_notices(volume, cluster))
     own = state.notice or unused_inherited_volume(service, tasks, cluster.volumes)
     # Lost writes come first, except in a scheduled job, whose first notice raises the alarms about its runs.
     if service.spec.cron is None and any(notice.code == Code.VOLUME_WENT_BACK for notice in of_volumes):
@@ -272,6 +274,17 @@ def _find_notices(
     else:
         yield from filter(None, (own, *of_volumes))
     yield from left_data.in_volumes(cluster.volumes, service=service.spec.name)
+
+
+def _data_notices(volume: Volume, cluster: Snapshot) -> list[Reason]:
+    """Return the volume's notices. That of a failover is equal for all members that it covers."""
+    named, *partners = volume_groups.with_same_choice(volume, cluster.volumes)
+    return left_data.notices(named, cluster.known.nodes, partners)
+
+
+def _describe_offers(notices: Iterable[Reason]) -> list[str]:
+    """Return the sentences that state a failover and offer the newer data."""
+    return [_sentence(notice) for notice in notices if notice.code == Code.VOLUME_WENT_BACK]
 
 
 def _describe_operation(
@@ -296,13 +309,14 @@ def _suggest_remedies(
 ) -> Iterable[str | None]:
     name = service.spec.name
     volumes = _volumes_of(service, tasks, cluster)
-    yield from (held_back_failover(volume, cluster) for volume in volumes)
+    yield from dict.fromkeys(held_back_failover(volume, cluster) for volume in volumes)
     restores = [_restore_advice(volume, cluster) for volume in volumes]
+    volume_wait = _wait_with_group(state, cluster)
     if state.level == "converging" and not any(_is_held_back(task, cluster.now) for task in tasks):
-        yield advice(*state.reasons, _canary(service), name=name)
+        yield advice(volume_wait, *state.reasons, _canary(service), name=name)
         yield from restores
         return  # nothing has gone wrong, so neither an earlier task's failure nor a rollback is relevant
-    reasons = (*state.reasons, _canary(service), task_error(failed.status) if failed else None)
+    reasons = (volume_wait, *state.reasons, _canary(service), task_error(failed.status) if failed else None)
     if service.spec.cron is not None and progress.running:  # do not advise a run beside the active one
         unfinished = (Code.RUN_LOST, Code.RUN_UNREACHABLE, Code.RUN_DRAINED, Code.RUN_INTERRUPTED)
         reasons = [why for why in reasons if why and not any(map(why.find, unfinished))]
@@ -320,6 +334,26 @@ def _suggest_remedies(
     # A rollback brings back neither a volume's node nor an image.
     if can_roll_back(service) and not image_lost and not state.find(Code.WAITING_FOR_VOLUME_NODE):
         yield f"To return to the previous version, run `{rollback_command(service)}`."
+
+
+def _wait_with_group(state: Health, cluster: Snapshot) -> Reason | None:
+    """Return the wait for a volume's node, with what its advice needs to know of the group's replicas and backups."""
+    if (wait := state.find(Code.WAITING_FOR_VOLUME_NODE)) is None:
+        return None
+    awaited = next((each for each in cluster.volumes if each.spec.name == wait.argument("volume")), None)
+    if awaited is None:
+        return wait
+    group = volume_groups.members(awaited, cluster.volumes)
+    facts = {"backed_up": next((display_name(member) for member in group if member.backups.at), "")}
+    if len(group) > 1:
+        facts["members"] = ", ".join(map(display_name, group))
+        facts["uncopied"] = ", ".join(
+            display_name(member)
+            for member in group
+            if not any(cluster.host(copy.node_id) == wait.argument("copy") for copy in member.copies)
+        )
+    added = (Argument(name=name, value=value) for name, value in facts.items())
+    return replace(wait, arguments=(*wait.arguments, *added))
 
 
 def _is_held_back(task: Task, now: float) -> bool:
@@ -688,7 +722,7 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
     if found.verification.at and "verification" not in failed:
         sentences.append(f"A backup was last verified {cluster.ago(found.verification.at)}.")
     data = tuple(_failover(found, cluster))
-    left = (*left_data.notices(found, cluster.known.nodes), *left_data.in_volumes([found]))
+    left = (*_data_notices(found, cluster), *left_data.in_volumes([found]))
     sentences += [*_freeze_cost(found, cluster), *data, *map(_sentence, left), *_kept_data(found, cluster)]
     sentences += _describe_successors(found, cluster)
     retry = {
@@ -714,7 +748,7 @@ def volume(found: Volume, cluster: Snapshot) -> Answer:
             "The volume has no home node: either each node has its own volume, or no task has written to it.",
         ),
         todo=tuple(filter(None, remedies)),
-        of_data=data,
+        of_data=(*data, *_describe_offers(left)),
         health=state,
     )
 
@@ -790,7 +824,10 @@ def _failover(found: Volume, cluster: Snapshot) -> Iterable[str]:
             f"`pyswarm volume update --node {host} {name}` starts from that older data."
         )
     elif found.started_from:
-        yield lost_writes(found, cluster)
+        if _describe_offers(left_data.notices(found, cluster.known.nodes)):  # that notice states the failover
+            yield from _failover_caveats(volume_groups.with_same_failover(found, cluster.volumes), cluster)
+        else:
+            yield lost_writes(found, cluster)
 
 
 def _failover_outlook(volume: Volume, cluster: Snapshot) -> str:
@@ -818,7 +855,16 @@ def _newest_reachable_copy(volume: Volume, cluster: Snapshot) -> VolumeCopy | No
 
 
 def held_back_failover(volume: Volume, cluster: Snapshot) -> str | None:
-    """Describe the user's choice, if the volume does not fail over because its replica is stale."""
+    """Describe the user's choice, if the volume does not fail over because its replica is stale.
+
+    The text is equal for all such members of a group."""
+    if _stale_replica_choice(volume, cluster) is None:
+        return None
+    group = volume_groups.members(volume, cluster.volumes)
+    return next(filter(None, (_stale_replica_choice(member, cluster) for member in group)))
+
+
+def _stale_replica_choice(volume: Volume, cluster: Snapshot) -> str | None:
     home, copy = cluster.known.node(volume.node_id), _newest_reachable_copy(volume, cluster)
     is_home_lost = lost(home) and not (home is not None and home.is_expected_back)
     if volume.spec.failover is None or not is_home_lost or copy is None or not copy.is_stale:
@@ -831,11 +877,15 @@ def held_back_failover(volume: Volume, cluster: Snapshot) -> str | None:
 
 
 def lost_writes(volume: Volume, cluster: Snapshot) -> str:
-    """Say what a volume's failover has cost, and where that data is unless a notice offers it."""
+    """Say what the failover of a volume's group has cost, and where that data is unless a notice offers it."""
+    group = volume_groups.with_same_failover(volume, cluster.volumes)
+    volume, *partners = group
     text = (
         f"The volume {volume.spec.name} failed over to a copy from {left_data.format_moment(volume.started_from)}. "
         "Writes made on its previous node after that time are missing."
     )
+    if partners:
+        text += f" {', '.join(map(display_name, partners))} failed over with it."
     previous = cluster.known.node(volume.failed_over_from)
     if previous and not left_data.holds_offered_data(previous.id, volume):
         text += f" That data stays on {previous.hostname_or_id}: see `pyswarm volume ls`."
@@ -843,16 +893,22 @@ def lost_writes(volume: Volume, cluster: Snapshot) -> str:
         is_fenced = volume.spec.failover and previous.status.since + volume.spec.failover <= cluster.now
         if may_be_cut_off(previous) and not is_fenced:
             text += " That node is unreachable, and may still be writing."
+    return " ".join((text, *_failover_caveats(group, cluster)))
+
+
+def _failover_caveats(group: Sequence[Volume], cluster: Snapshot) -> Iterable[str]:
+    """Yield a sentence for a revision and for a backup that are newer than the replicas which took over."""
+    volume = group[0]
     stack, failed_over_at = stack_of(volume), max(volume.replaced_at, default=0.0)
     for revision in cluster.revisions:
         if revision.stack == stack and volume.started_from < revision.applied_at < failed_over_at:
-            text += (
-                f" The copy is older than revision {revision.number}: repeat any `pre_deploy` migration with "
+            yield (
+                f"The copy is older than revision {revision.number}: repeat any `pre_deploy` migration with "
                 "`pyswarm stack run`, and any change of the database's password."
             )
-    if backup := volume.backups.ahead_of_failover[:8]:
-        text += f" A backup is newer than the copy: `pyswarm volume restore --snapshot {backup} {volume.spec.name}`."
-    return text
+    if saved := next((member for member in group if member.backups.ahead_of_failover), None):
+        backup = saved.backups.ahead_of_failover[:8]
+        yield f"A backup is newer than the copy: `pyswarm volume restore --snapshot {backup} {saved.spec.name}`."
 
 
 def _restore_advice(found: Volume, cluster: Snapshot) -> str:

@@ -20,6 +20,7 @@ from pyswarm.rules.tasks import may_be_cut_off
 from pyswarm.specs import Mount, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.volume_owners import display_name
 from pyswarm.workloads import SWARM, workload_of
 
 
@@ -48,8 +49,10 @@ def format_moment(timestamp: float) -> str:
     return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(timestamp))
 
 
-def notices(volume: Volume, nodes: Mapping[str, Node]) -> list[Reason]:
-    """Return a notice for each node of the cluster that has data which the volume was started without."""
+def notices(volume: Volume, nodes: Mapping[str, Node], partners: Iterable[Volume] = ()) -> list[Reason]:
+    """Return a notice for each node of the cluster that has data which the volume was started without.
+
+    The notice of a failover also covers the `partners`."""
     home, owner = nodes.get(volume.node_id), volume.owner
     if (other := volume.other_data) and home is not None and other.node_id in nodes:
         hosts = {"node": nodes[other.node_id].hostname_or_id, "home": home.hostname_or_id}
@@ -57,7 +60,12 @@ def notices(volume: Volume, nodes: Mapping[str, Node]) -> list[Reason]:
             moment = format_moment(other.went_back_to)
             return [
                 reason(
-                    Code.VOLUME_WENT_BACK, volume=volume.spec.name, kept=other.kept_in, moment=moment, **hosts
+                    Code.VOLUME_WENT_BACK,
+                    volume=volume.spec.name,
+                    kept=other.kept_in,
+                    moment=moment,
+                    partners=", ".join(map(display_name, partners)),
+                    **hosts,
                 )
             ]
         code = Code.VOLUME_DIVERGED if other.is_newer else Code.VOLUME_STARTED_EMPTY

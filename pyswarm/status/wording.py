@@ -60,8 +60,10 @@ def _other_data(problem: str) -> Template:
     )
     in_kept = "is kept in volume {kept}. To use that data, run `pyswarm volume copy {kept} {volume}`"
     keep = "To keep the present data, run `pyswarm volume update --node {home} {volume}`"
+    group = ". Either choice also applies to {partners}, which failed over with it"
     return lambda fields: (
         f"{problem}, which {in_kept if fields['kept'] else on_node}. {keep}{fields['cut_off'] and _CUT_OFF}"
+        f"{fields['partners'] and group}"
     ).format_map(fields)
 
 
@@ -470,15 +472,30 @@ _NODE_LOST = (Code.NODE_DOWN, Code.NODE_DISCONNECTED)
 _NODE_INACTIVE = (Code.NODE_DRAINED, Code.NODE_PAUSED)
 
 
+def _start_elsewhere(fields: Fields) -> str:
+    """Say how a service can start without its volumes' home node."""
+    if fields["uncopied"]:
+        text = (
+            "`pyswarm volume update --node NODE VOLUME` is needed for each of {members}. "
+            "A volume without a copy on NODE starts empty, and may not match the others."
+        )
+        text += " {copy} has no copy of {uncopied}." if fields["copy"] else ""
+    elif fields["copy"]:
+        text = "`pyswarm volume update --node {copy} {volume}` starts the service from the copy on {copy}."
+    else:
+        text = (
+            "`pyswarm volume update --node NODE {volume}` starts the service on NODE. "
+            "If NODE has no copy, the volume starts empty."
+        )
+    if fields["backed_up"] and (fields["uncopied"] or not fields["copy"]):
+        text = "`pyswarm volume restore --node NODE {backed_up}` restores its backup. Otherwise, " + text
+    return text.format_map(fields)
+
+
 def _volume_node_advice(fields: Fields) -> str:
-    node, volume, copy = fields["node"], fields["volume"], fields["copy"]
+    node, volume = fields["node"], fields["volume"]
     cause = fields.causes[0].code if fields.causes else ""
-    alternative = (
-        f"`pyswarm volume update --node {copy} {volume}` starts the service from the copy on {copy}."
-        if copy
-        else f"`pyswarm volume update --node NODE {volume}` starts the service on NODE. "
-        "If NODE has no copy, the volume starts empty."
-    )
+    alternative = _start_elsewhere(fields)
     if found_on := fields["found_on"]:
         return (
             f"{found_on} has joined again as a new node and has data of this volume. "

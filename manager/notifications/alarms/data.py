@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from manager.notifications.alarms.alarm import Alarm
 from manager.state import View
-from pyswarm.diagnosis import domains, explanations
+from pyswarm.diagnosis import domains, explanations, volume_groups
 from pyswarm.diagnosis.explanations import Snapshot
 from pyswarm.objects import (
     Notice,
@@ -48,6 +48,8 @@ def _empty_starts(cluster: Snapshot) -> Iterator[Alarm]:
 def _failovers(view: View, cluster: Snapshot) -> Iterator[Alarm]:
     for volume in cluster.volumes:
         if volume.started_from and volume.failed_over_from:
+            if volume.id != volume_groups.with_same_failover(volume, cluster.volumes)[0].id:
+                continue  # that member's message covers this one
             newest = view.revisions(stack_of(volume))[-1:]
             body = explanations.lost_writes(volume, replace(cluster, revisions=newest))
             if left_data.notices(volume, cluster.known.nodes):
@@ -61,15 +63,22 @@ def _failovers(view: View, cluster: Snapshot) -> Iterator[Alarm]:
                 body=body,
                 final=True,
             )
-            yield Alarm(f"volume/{volume.id}/failover/{volume.node_id}", notice)
+            # The key must stay the same while members are added, or get their newer data back one by one.
+            oldest = min(
+                volume_groups.members(volume, cluster.volumes), key=lambda m: (m.meta.created_at, m.id)
+            )
+            yield Alarm(f"volume/{oldest.id}/failover/{volume.node_id}", notice)
 
 
 def _held_back_failovers(cluster: Snapshot) -> Iterator[Alarm]:
     for volume in cluster.volumes:
         if choice := explanations.held_back_failover(volume, cluster):
-            title = f"The failover of volume {display_name(volume)} needs a decision"
-            notice = Notice(topic="service", stack=stack_of(volume), title=title, body=choice)
-            yield Alarm(f"volume/{volume.id}/held-back", notice, subject_id=volume.id)
+            group = volume_groups.members(volume, cluster.volumes)
+            named = next(member for member in group if explanations.held_back_failover(member, cluster))
+            if named.id == volume.id:
+                title = f"The failover of volume {display_name(volume)} needs a decision"
+                notice = Notice(topic="service", stack=stack_of(volume), title=title, body=choice)
+                yield Alarm(f"volume/{volume.id}/held-back", notice, subject_id=volume.id)
 
 
 def _left_data(cluster: Snapshot) -> Iterator[Alarm]:

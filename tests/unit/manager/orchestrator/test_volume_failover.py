@@ -9,11 +9,13 @@ from manager.changes.volume_copy import copy_volume
 from manager.changes.volumes import with_new_spec
 from manager.notifications import problems
 from manager.volumes.work import record_kept
+from pyswarm.diagnosis import explanations
 from pyswarm.diagnosis.stacks import State, judge_service
-from pyswarm.objects import Volume
+from pyswarm.objects import Volume, VolumeBackups, VolumeOwner
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_copy_failure
 from tests.unit.manager.orchestrator.staged_volumes import home, staged
+from tests.unit.pyswarm.diagnosis.staged_diagnosis import snapshot
 
 
 def replicated(*lines, options=""):
@@ -129,3 +131,78 @@ def test_a_former_replica_is_not_advised():
     change_spec(stage, copies=1, failover=None)
     answer = verdict(run(stage, "down n1", "tick 2m")).answer
     assert "no longer replicated" in answer.summary and "--node n2" not in " ".join(answer.todo)
+
+
+COPIED = ("copied data n2", "copied wal n2")
+LOST = ("down n1", "tick 2m")
+
+
+def database(*lines, settings="copies=2 failover=1m"):
+    create = "create db image=a:1 volume=data+wal"
+    return staged(f"volume data wal {settings}", "node n1", create, "node n2", "tick 5m", *lines)
+
+
+def keep_data(stage, *names):
+    stage._change(lambda tx: [record_kept(tx, record(stage, n), f"{n}.kept-1", "n1") for n in names])
+
+
+def failover_sentences(answer):
+    return [text for text in answer.said if "failed over" in text]
+
+
+@pytest.mark.parametrize(
+    ("kept", "command", "choose"),
+    [
+        ((), "update --node n1 data", lambda stage: stage.do("bind data n1")),
+        ((), "update --node n2 data", lambda stage: stage.do("bind data n2")),
+        (("data", "wal"), "update --node n2 data", lambda stage: stage.do("bind data n2")),
+        (("data", "wal"), "copy data.kept-1 data", copy_back),
+    ],
+)
+def test_a_failover_has_one_notice_whose_commands_settle_the_group(kept, command, choose):
+    stage = database(*COPIED, *LOST, "up n1", "tick 1m")
+    keep_data(stage, *kept)
+    (text,) = failover_sentences(verdict(stage).answer)
+    assert f"`pyswarm volume {command}`" in text and "also applies to wal" in text
+    assert failover_sentences(explanations.volume(record(stage, "wal"), snapshot(stage))) == [text]
+    (notification,) = service_notices(stage)
+    assert "wal failed over with it" in notification.body
+    choose(stage)
+    assert verdict(run(stage, "tick 1m")).state == State.HEALTHY
+    assert len(failover_sentences(verdict(stage).answer)) <= 1
+
+
+def test_a_member_that_needs_another_command_has_its_own_notice():
+    stage = database(*COPIED, *LOST, "up n1")
+    keep_data(stage, "data")
+    texts = failover_sentences(verdict(stage).answer)
+    assert len(texts) == 2 and "also applies" not in " ".join(texts)
+
+
+def test_a_named_volume_stands_for_the_group():
+    stage = database(*COPIED, *LOST)
+    anonymous = replace(record(stage), owner=VolumeOwner(service="db", replica="1", path="/data"))
+    cluster = replace(snapshot(stage), volumes=[anonymous, record(stage, "wal")])
+    (text,) = failover_sentences(explanations.volume(anonymous, cluster))
+    assert "--node n2 wal`" in text and "also applies to db:/data" in text
+
+
+def test_a_held_back_group_asks_for_one_decision():
+    stage = database(*COPIED, "tick 60m", *LOST)
+    assert sum("held back" in text for text in verdict(stage).answer.todo) == 1
+    assert sum("needs a decision" in notice.title for notice in service_notices(stage)) == 1
+
+
+@pytest.mark.parametrize("copied", [(), COPIED[:1], COPIED[1:], COPIED])
+def test_a_start_is_promised_only_if_every_member_has_a_copy(copied):
+    remedy = verdict(database(*copied, *LOST, settings="copies=2")).problem.remedy
+    assert ("starts the service" in remedy) == (copied == COPIED)
+    assert ("for each of data, wal" in remedy) == (copied != COPIED)
+
+
+@pytest.mark.parametrize("name", ["data", "wal"])
+def test_a_backup_is_advised_before_an_empty_start(name):
+    stage = database(*LOST, settings="copies=1")
+    stage._put(replace(record(stage, name), backups=VolumeBackups(at=stage.now)))
+    remedy = verdict(stage).problem.remedy
+    assert remedy.index(f"`pyswarm volume restore --node NODE {name}`") < remedy.index("starts empty")
