@@ -28,6 +28,7 @@ from manager.volumes.locks import Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.remover import VolumeRemover
 from manager.volumes.replicator import VolumeReplicator
+from manager.volumes.work import wait_for_reconnects
 from pyswarm.backups.rehearsal import is_rehearsal
 
 Worker = Callable[[], Coroutine[None, None, None]]
@@ -50,6 +51,15 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
 
         return run
 
+    def after_reconnects(worker: Worker) -> Worker:
+        """Delay a worker that would record a failure for a node which has yet to find this leader."""
+
+        async def run() -> None:
+            await wait_for_reconnects(controller, broker)
+            await worker()
+
+        return run
+
     return {
         "heartbeats": dispatcher.watch_heartbeats,
         "image prefetch": ImagePrefetch(controller, broker).run,
@@ -59,10 +69,12 @@ def workers(parts: LeaderParts, writers: Mapping[str, Worker]) -> dict[str, Work
         "volume moves": VolumeMover(controller, broker, clock, parts.ids, locks, factory.unseal, waiting).run,
         "volume removals": VolumeRemover(controller, broker, clock).run,
         "disk check": DiskCheck(controller, broker, clock, parts.ids, locks, factory.unseal).run,
-        "volume replicas": VolumeReplicator(controller, broker, clock, parts.ids, locks, factory.unseal).run,
-        "volume backups": BackupScheduler(
-            controller, broker, clock, parts.ids, locks, factory.unseal, waiting
-        ).run,
+        "volume replicas": after_reconnects(
+            VolumeReplicator(controller, broker, clock, parts.ids, locks, factory.unseal).run
+        ),
+        "volume backups": after_reconnects(
+            BackupScheduler(controller, broker, clock, parts.ids, locks, factory.unseal, waiting).run
+        ),
         "backup verification": BackupVerifier(
             controller, broker, clock, parts.ids, locks, factory.unseal
         ).run,

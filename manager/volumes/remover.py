@@ -26,7 +26,7 @@ from pyswarm.objects.nodes import RemovedVolume
 
 log = logging.getLogger(__name__)
 
-CLIENT_TIME = 10.0
+CLIENT_TIME = 30.0
 """Seconds that the client gets to delete the data, which frees the space at once, unless the name is needed again."""
 CHECK_PERIOD = 0.5
 ANSWER_TIMEOUT = 15.0

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
+from manager.heartbeats import registration_time
 from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.volume_generations import kept_volume, moment_of_data, with_kept_data
@@ -156,6 +157,19 @@ class ScheduledWork(VolumeWork, ABC):
             return text
 
         return await self._controller.read(describe)
+
+
+async def wait_for_reconnects(controller: Controller, broker: LogBroker) -> None:
+    """Wait until the nodes that an earlier leader saw Ready have connected, or have had their time to."""
+
+    def is_node_missing(view: View) -> bool:
+        return any(view.is_ready(node.id) and not broker.connected(node.id) for node in view.nodes())
+
+    seconds = await controller.read(lambda view: registration_time(view.settings, len(list(view.nodes()))))
+    for _ in range(round(seconds)):
+        if not await controller.read(is_node_missing):
+            return
+        await asyncio.sleep(1)
 
 
 def record_kept(tx: Transaction, volume: Volume, name: str, node_id: str) -> None:

@@ -158,11 +158,12 @@ class VolumeUses:
                 continue
             if self._volumes.is_damaged(volume.name):  # its lost labels might have protected it
                 continue
-            if KEPT_OF in volume.labels:
-                self.discard(volume.name, "pruned")
-            else:
-                freed += self._volumes.size(volume.name)
-                self._volumes.remove(volume.name)
+            with suppress(NotFound):  # during a long prune, the leader may complete a removal first
+                if KEPT_OF in volume.labels:
+                    self.discard(volume.name, "pruned")
+                else:
+                    freed += self._volumes.size(volume.name)
+                    self._volumes.remove(volume.name)
             gone.append(volume.name)
         return gone, freed
 

@@ -16,7 +16,7 @@ from manager.volumes.copy import Copy
 from manager.volumes.locks import Holder, Locks, Waiting
 from manager.volumes.mover import REPOSITORY_WAIT, VolumeMover
 from manager.volumes.replicator import VolumeReplicator
-from manager.volumes.work import MAX_CONCURRENT
+from manager.volumes.work import MAX_CONCURRENT, wait_for_reconnects
 from pyswarm import __version__
 from pyswarm.api import AnswerMessage, Demand, NodeReply
 from pyswarm.api.node_commands import BackUpVolume, NodeRequest, read
@@ -546,3 +546,16 @@ async def test_a_copy_replaces_all_of_its_volumes_or_none(has_room: bool) -> Non
         )
     assert [verb for verb in verbs if verb != "volume.clone"] == (["volume.settle-group"] if has_room else [])
     assert bool(controller.state.view.by_name(Volume, "data.kept")) == has_room
+
+
+async def test_a_new_leader_waits_for_a_ready_node_to_connect_or_go_down():
+    ids = RandomIds()
+    controller = Controller(MemoryStore(), State(ids), (), SystemClock())
+    async with asyncio.timeout(20), run_concurrently(controller.run()):
+        await controller.submit(lambda tx: tx.put(Node(id="n1", status=NodeStatus(state=NodeState.READY))))
+        async with run_concurrently(wait_for_reconnects(controller, LogBroker(ids))) as (waiting,):
+            await asyncio.sleep(0.1)
+            assert not waiting.done()
+            down = NodeStatus(state=NodeState.DOWN)
+            await controller.submit(lambda tx: tx.put(replace(tx.view.node("n1"), status=down)))
+            await waiting
