@@ -69,7 +69,7 @@ def test_a_failed_copy_is_retried_before_the_last_one_is_too_old() -> None:
 
 def test_a_node_whose_tasks_have_their_own_volume_gets_no_replica() -> None:
     stage = _stage("volume data copies=3", "create db image=a:1 volume=data")
-    stage.do("create each image=b:1 mode=global reads=data constraint=node.id==n3")
+    stage.do("create each image=b:1 mode=global volume=data constraint=node.id==n3")
     assert _due(stage)[0] == ["n2"]
 
 
