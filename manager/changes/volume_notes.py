@@ -22,7 +22,7 @@ from pyswarm.status.note_codes import NoteCode
 from pyswarm.status.notes import lasting_note, select_new
 from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
-from pyswarm.validation.group_settings import extend_settings, follow, is_source
+from pyswarm.validation.group_settings import extend_settings, is_source
 from pyswarm.validation.volume_groups import advise_on_binds, declared_followers
 from pyswarm.volume_titles import describe_volume, describe_volumes
 
@@ -91,14 +91,18 @@ def notes_on_followers(
 
 def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[Reason]:
     """Return the notes about volumes with replication or backups. Those about a whole group appear once."""
-    volumes = filter(None, (view.by_name(Volume, spec.name) for spec in specs))
-    return select_new((note for volume in volumes for note in _protection_notes(view, volume)), ())
+    extended: dict[str, tuple[Volume, Sequence[Volume]]] = {}
+    notes: list[Reason] = []
+    for volume in filter(None, (view.by_name(Volume, spec.name) for spec in specs)):
+        if volume.id not in extended:
+            # A staged deploy has not yet changed the settings that volumes take from their group.
+            group = extend_settings(staged_group(view, volume))
+            extended |= {member.id: (member, group) for member in group}
+        notes += _protection_notes(view, *extended[volume.id])
+    return select_new(notes, ())
 
 
-def _protection_notes(view: View, volume: Volume) -> Iterator[Reason]:
-    # A staged deploy has not yet changed the settings that volumes take from their group.
-    group = extend_settings(staged_group(view, volume))
-    volume = follow(volume, group)
+def _protection_notes(view: View, volume: Volume, group: Sequence[Volume]) -> Iterator[Reason]:
     spec = volume.spec
     if not _is_protected(volume):
         if (spec.before or spec.after) and not destination_of(view, volume):

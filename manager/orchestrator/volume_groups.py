@@ -20,9 +20,11 @@ def consistency_group(view: View, volume: Volume, *, readers: bool = True) -> Se
     """Return the volume's recorded group, sorted by name. Without `readers`, a read-only mount connects nothing.
 
     A request must use `staged_group` instead."""
+    visited: set[GroupMembership] = set()
 
     def mounted_with(member: Volume) -> Iterator[Volume]:
-        for membership in member.memberships:
+        for membership in set(member.memberships) - visited:
+            visited.add(membership)
             for other in view.volumes_with_membership(membership.service, membership.replica):
                 if readers or (membership.writes and _is_written_by(other, membership.service)):
                     yield other
@@ -49,10 +51,13 @@ def staged_group(view: View, volume: Volume, *, readers: bool = True) -> Sequenc
 
     Requests are staged before the reconcilers run. So the records that they see lack the round's deploys, and may
     come from a release that stored no groups."""
+    visited: set[str] = set()
 
     def sharing_a_service(member: Volume) -> Iterator[Volume]:
         for membership in with_memberships(view, member).memberships:
-            yield from _find_volumes_of(view, membership.service)
+            if membership.service not in visited:
+                visited.add(membership.service)
+                yield from _find_volumes_of(view, membership.service)
 
     candidates = {other.id: other for other in connected(volume, sharing_a_service)}
     recorded = {id: with_memberships(view, other) for id, other in candidates.items()}

@@ -79,9 +79,9 @@ class Homes:
 
     def awaited_removal(self, task: Task) -> str | None:
         """Return the name of a volume under which the task could still find a removed volume's data."""
+        homes = dict(self.of(task))
         for name in filter(None, (volume_name(task, mount) for mount in mounts_of(task))):
-            home = dict(self.of(task)).get(name, "")
-            if awaits_removal(self._view, name, task.node_id or home):
+            if awaits_removal(self._view, name, task.node_id or homes.get(name, "")):
                 return name
         return None
 

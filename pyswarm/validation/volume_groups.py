@@ -46,7 +46,7 @@ def grouping_mounts(service: ServiceSpec, volume: Volume) -> list[Mount]:
         return []
     if not slot_of and (volume.scattered or _on_every_node(volume.spec)):
         return []
-    return [mount for mount in _named_mounts(service) if mount.source == (slot_of or volume.spec.name)]
+    return _mounts_of(service, slot_of or volume.spec.name)
 
 
 def connected(volume: Volume, mounted_with: Callable[[Volume], Iterable[Volume]]) -> list[Volume]:
@@ -215,14 +215,20 @@ def single_home_volumes(service: ServiceSpec, find: Callable[[str], VolumeSpec |
     return [name for name in names if (spec := find(name)) is None or not _on_every_node(spec)]
 
 
+def _is_named(mount: Mount) -> bool:
+    return mount.type in ("volume", "cluster") and bool(mount.source) and ANONYMOUS not in mount.volume_labels
+
+
 def _named_mounts(service: ServiceSpec) -> Iterator[Mount]:
-    for mount in service.task.container.mounts:
-        if mount.type in ("volume", "cluster") and mount.source and ANONYMOUS not in mount.volume_labels:
-            yield mount
+    return filter(_is_named, service.task.container.mounts)
+
+
+def _mounts_of(service: ServiceSpec, name: str) -> list[Mount]:
+    return [mount for mount in service.task.container.mounts if mount.source == name and _is_named(mount)]
 
 
 def _writes(service: ServiceSpec, name: str) -> bool:
-    return any(mount.source == name and not mount.read_only for mount in _named_mounts(service))
+    return any(not mount.read_only for mount in _mounts_of(service, name))
 
 
 def _on_every_node(spec: VolumeSpec) -> bool:

@@ -18,9 +18,11 @@ from pyswarm.volume_owners import display_name
 def find_ended_replicas(staged: Staged) -> Iterator[Reason]:
     regrouped = [(follower, follower) for follower in _find_followers_of_updated_services(staged)]
     for before, declared in (*_list_reconfigured(staged), *regrouped):
+        if before.spec.copies <= 1:
+            continue
         after = follow(declared, staged_group(staged.view, declared))
         name, shown = after.spec.name, display_name(after)
-        if before.spec.copies > 1 >= after.spec.copies:
+        if after.spec.copies <= 1:
             text = (
                 f"volume {shown} is no longer replicated, so no other node can take over with its recent data"
             )
