@@ -61,7 +61,7 @@ def coloured() -> bool:
 
 
 def report_step(kind: str, name: str, subject: str) -> None:
-    """Report one progress step as Docker Compose does: ` Container shop-web-1  Started`."""
+    """Report one progress step as Docker Compose does: ` Container shop-web-1 Started`."""
     form = settings().progress
     if form == "quiet":
         return
@@ -69,7 +69,7 @@ def report_step(kind: str, name: str, subject: str) -> None:
         click.echo(json.dumps({"id": f"{kind} {name}", "status": subject}), err=True)
         return
     prefix = "DRY-RUN MODE - " if settings().dry_run else ""
-    click.echo(f"{prefix} {kind} {name}  {subject}", err=True)
+    click.echo(f"{prefix} {kind} {name} {subject}", err=True)
 
 
 @dataclass(slots=True)

@@ -62,10 +62,10 @@ def test_a_project_from_up_to_down(shared: Cluster, project: Path) -> None:
     up = shared.run_cli("compose", "up", "-d", cwd=project)
     assert up.returncode == 0, up.stderr
     lines = [line.strip() for line in up.stderr.splitlines()]
-    assert "Image shop-web:latest  Built" in lines
-    assert "Network shop_default  Created" in lines
-    assert "Volume shop_data  Created" in lines
-    assert lines.index("Container shop-db-1  Started") < lines.index("Container shop-web-1  Started")
+    assert "Image shop-web:latest Built" in lines
+    assert "Network shop_default Created" in lines
+    assert "Volume shop_data Created" in lines
+    assert lines.index("Container shop-db-1 Started") < lines.index("Container shop-web-1 Started")
 
     rows = compose("ps", "--format", "{{.Name}} {{.Service}} {{.State}} {{.Image}}").splitlines()
     assert rows == ["shop-db-1 db running busybox", "shop-web-1 web running shop-web"]
@@ -79,7 +79,7 @@ def test_a_project_from_up_to_down(shared: Cluster, project: Path) -> None:
     assert compose("exec", "-T", "web", "sh", "-c", "echo $COLOUR") == "blue\n"
 
     again = shared.run_cli("compose", "up", "-d", cwd=project)
-    assert "Container shop-web-1  Running" in again.stderr and "Recreate" not in again.stderr
+    assert "Container shop-web-1 Running" in again.stderr and "Recreate" not in again.stderr
 
     once = shared.run_cli(
         "compose", "run", "--rm", "-T", "-e", "A=1", "web", "sh", "-c", "echo $A$COLOUR; exit 3", cwd=project
@@ -146,7 +146,7 @@ services:
     compose("exec", "-T", "db", "touch", "/data/kept", "/more/kept")
     (project / "compose.yml").write_text(text.replace("VERSION=1", "VERSION=2"))
     again = shared.run_cli("compose", "up", "-d", cwd=project).stderr
-    assert "Container shop-db-1  Recreated" in again, again
+    assert "Container shop-db-1 Recreated" in again, again
     assert compose("exec", "-T", "db", "sh", "-c", "echo $VERSION; ls /data /more").split() == [
         *("2", "/data:", "kept", "/more:", "kept")
     ]
@@ -192,7 +192,7 @@ def test_the_foreground_ends_with_ctrl_c(shared: Cluster, project: Path) -> None
         typist.type("\x03")
         typist.expect("Gracefully stopping... (press Ctrl+C again to force)")
         assert typist.end() == 130, typist.text
-        assert "Container shop-web-1  Stopped" in typist.text
+        assert "Container shop-web-1 Stopped" in typist.text
     finally:
         typist.close()
     assert shared.cli("compose", "ps", "-q", cwd=project) == ""
@@ -215,7 +215,7 @@ services:
         typist.expect("Gracefully stopping...")
         typist.type("\x03")
         assert typist.end() == 130, typist.text
-        assert "Container shop-deaf-1  Stopped" in typist.text
+        assert "Container shop-deaf-1 Stopped" in typist.text
     finally:
         typist.close()
 
@@ -240,7 +240,7 @@ services:
     arguments = ("compose", "up", "--exit-code-from", "second", "second", "third", "--no-deps")
     result = shared.run_cli(*arguments, cwd=project)
     assert result.returncode == 4, result.stderr
-    assert "Container shop-third-1  Stopped" in result.stderr
+    assert "Container shop-third-1 Stopped" in result.stderr
 
 
 @pytest.mark.extended

@@ -529,8 +529,8 @@ def _run_everything(swarm: CliManager) -> None:
 
 def _up(swarm: CliManager) -> None:
     result = swarm("compose", "create")
-    assert "Network shop_default  Created" in result.stderr
-    assert "Container shop-web-1  Creating" in result.stderr
+    assert "Network shop_default Created" in result.stderr
+    assert "Container shop-web-1 Creating" in result.stderr
     assert swarm.objects(lambda view: len(list(view.tasks()))) == 0
     # does what `up` does, without the wait: no agent would ever start the tasks
     import threading
@@ -539,7 +539,7 @@ def _up(swarm: CliManager) -> None:
     runner.start()
     result = swarm("compose", "up", "--wait", "--wait-timeout", "60")
     runner.join()
-    assert "Container shop-web-2  Healthy" in result.stderr
+    assert "Container shop-web-2 Healthy" in result.stderr
 
 
 def test_commands_on_a_project(swarm: CliManager) -> None:
@@ -573,15 +573,15 @@ def test_commands_on_a_project(swarm: CliManager) -> None:
 
     swarm.played.answers["task.kill"] = {}
     result = swarm("compose", "kill", "-s", "SIGHUP", "web")
-    assert "Container shop-web-1  Killed" in result.stderr
+    assert "Container shop-web-1 Killed" in result.stderr
     assert [args["signal"] for verb, args in swarm.played.asked if verb == "task.kill"] == [
         "SIGHUP",
         "SIGHUP",
     ]
 
     result = swarm("compose", "down", "--dry-run", "-v")
-    assert "DRY-RUN MODE -  Service web  Removing" in result.stderr
-    assert "DRY-RUN MODE -  Volume shop_data  Removing" in result.stderr
+    assert "DRY-RUN MODE -  Service web Removing" in result.stderr
+    assert "DRY-RUN MODE -  Volume shop_data Removing" in result.stderr
     assert swarm.objects(lambda view: len(list(view.services()))) == 3
 
 
@@ -633,7 +633,7 @@ def test_config_lists(swarm: CliManager) -> None:
 
 def test_dry_run_of_up_changes_nothing(swarm: CliManager) -> None:
     result = swarm("compose", "--dry-run", "up", "-d")
-    assert "DRY-RUN MODE -  Container shop-web-1  Creating" in result.stderr
+    assert "DRY-RUN MODE -  Container shop-web-1 Creating" in result.stderr
     assert swarm.objects(lambda view: len(list(view.services()))) == 0
 
 

@@ -163,7 +163,7 @@ def test_up_waits_for_a_repeated_migration(shop, image, flag):
 def test_orphans_are_gone_before_their_successor_starts(shop):
     write_services("renamed: {image: db}")
     steps = shop("compose", "up", "-d", "--remove-orphans").stderr
-    assert steps.index("shop-db-1  Removed") < steps.index("shop-renamed-1")
+    assert steps.index("shop-db-1 Removed") < steps.index("shop-renamed-1")
 
 
 def test_orphans_stay_if_a_risk_is_declined(shop, monkeypatch):

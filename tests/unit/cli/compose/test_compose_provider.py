@@ -66,7 +66,7 @@ async def test_variables_set_by_a_provider_reach_its_dependents(
 ) -> None:
     provided = await up(project, "data-base")
     assert (tmp_path / "calls").read_text() == "compose --project-name=p up --size=20 data-base\n"
-    assert "Service data-base  half" in capfd.readouterr().err
+    assert "Service data-base half" in capfd.readouterr().err
     specs = compose_provider.with_provider_variables(convert_stack(project, "p"), project, provided)
     web, other = (next(s for s in specs.services if s.name == f"p_{name}") for name in ("web", "other"))
     assert set(web.task.container.env) == {"KEPT=1", "DATA_BASE_URL=http://x?a=b"}
