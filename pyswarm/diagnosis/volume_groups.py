@@ -4,6 +4,7 @@ Each list begins with the member by which a message names the group."""
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable
 
 from pyswarm.bundles import FILE_LABEL
@@ -16,21 +17,21 @@ def members(volume: Volume, volumes: Collection[Volume], *, readers: bool = True
     """Return the volume's recorded group. Without `readers`, a read-only mount connects nothing.
 
     Members of other stacks are left out, because other people may read their messages."""
-    of_stack = [other for other in volumes if stack_of(other) == stack_of(volume)]
+    mounted: defaultdict[str, defaultdict[str, list[Volume]]] = defaultdict(lambda: defaultdict(list))
+    for other in volumes:
+        for membership in other.memberships:
+            if stack_of(other) == stack_of(volume) and (readers or membership.writes):
+                mounted[membership.service][membership.replica].append(other)
 
     def mounted_with(member: Volume) -> Iterable[Volume]:
-        return (other for other in of_stack if _share_a_replica(member, other, readers=readers))
+        for membership in member.memberships:
+            if readers or membership.writes:
+                by_replica = mounted[membership.service]
+                # The replica "" stands for all replicas. Each list is needed only once.
+                for replica in (membership.replica, "") if membership.replica else list(by_replica):
+                    yield from by_replica.pop(replica, ())
 
     return sorted(connected(volume, mounted_with), key=_naming_order)
-
-
-def _share_a_replica(first: Volume, second: Volume, *, readers: bool) -> bool:
-    return any(
-        one.service == other.service and (one.replica == other.replica or "" in (one.replica, other.replica))
-        for one in first.memberships
-        for other in second.memberships
-        if readers or (one.writes and other.writes)
-    )
 
 
 def _naming_order(volume: Volume) -> tuple[bool, bool, bool, str]:
