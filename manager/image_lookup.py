@@ -24,6 +24,8 @@ from pyswarm.status.reasons import reason
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.constraints import has_platform, node_matches, normal_architecture, platform_name
 
+OUTAGE = "outage"
+"""The `cause` in the warning about a lookup that may succeed later."""
 RESOLVE_TIMEOUT = 30.0
 """The timeout in seconds for pinning one image to its digest."""
 BUILT_TIMEOUT = 5.0
@@ -119,9 +121,11 @@ class Images:
         """Yield a warning for each lookup that failed, or that skipped the registry despite `pull_policy: always`."""
         for (image, auth), answer in answers.items():
             if isinstance(answer, PyswarmError):
-                yield reason(Code.IMAGE_UNRESOLVED, image=image, detail=answer)
+                cause = OUTAGE if isinstance(answer, Unavailable) else ""
+                yield reason(Code.IMAGE_UNRESOLVED, image=image, detail=answer, cause=cause)
             elif text := answer.get("warning"):
-                yield reason(Code.IMAGE_UNAVAILABLE, detail=text)
+                cause = OUTAGE if answer.get("outage") else ""
+                yield reason(Code.IMAGE_UNAVAILABLE, detail=text, cause=cause)
             elif (image, auth) in always and answer.get("created"):  # 0 in a registry's answer
                 text = f"image {image} is not pulled, because it was built or loaded here: use `image pull`"
                 yield reason(Code.ERROR, detail=text)

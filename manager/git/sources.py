@@ -10,6 +10,7 @@ from manager.auth import counts
 from manager.auth.authors import InputDenied
 from manager.auth.rbac import Access, access_of
 from manager.changes.factory import ObjectFactory
+from manager.image_lookup import OUTAGE
 from manager.planner import Transaction
 from manager.releases import deploys, retries
 from manager.releases.rejected_images import record_settings
@@ -19,7 +20,6 @@ from pyswarm.backups.rehearsal import is_rehearsal
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
 from pyswarm.objects import GitSource, Grant, Reason, Secret, StackRevision
 from pyswarm.rules.revisions import in_progress
-from pyswarm.status.codes import Code
 from pyswarm.transport.rpc import Peer
 
 MAX_NOTES, MAX_NOTE_LENGTH = 100, 500
@@ -66,7 +66,7 @@ def count_missed_lookup(tx: Transaction, before: GitSource | None, image_warning
         return
     source = tx.view.stack(before.id).repository
     assert source is not None
-    if any(warning.code in (Code.IMAGE_UNRESOLVED, Code.IMAGE_UNAVAILABLE) for warning in image_warnings):
+    if any(warning.argument("cause") == OUTAGE for warning in image_warnings):
         earlier = before.missed_lookups if before.commit == source.commit else 0
         tx.put(replace(source, missed_lookups=earlier + 1, missed_lookup_at=tx.now))
     else:

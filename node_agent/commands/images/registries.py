@@ -74,6 +74,7 @@ class RegistryCommands:
             "created": pin.named_at,
             "platforms": platforms,
             "warning": pin.warning,
+            "outage": pin.outage,
             "built": build is not None,
             "members": self._lookups.known_members(pin.digest),
         }

@@ -17,7 +17,7 @@ from node_agent.images.store.platforms import known_platforms, node_platforms
 from node_agent.images.store.registry import MANIFEST_TYPES, Manifest, Registry
 from node_agent.threads import in_thread
 from pyswarm.api.node_commands import Located
-from pyswarm.errors import PermissionDenied, PyswarmError
+from pyswarm.errors import PermissionDenied, PyswarmError, Unavailable
 from pyswarm.images.references import HUB_INDEX, Reference, parse
 
 _PLATFORMS_CACHED = 1_000
@@ -33,6 +33,8 @@ class Pin:
     """A warning for the user, set if the registry could not be queried."""
     named_at: float = 0.0
     """If `digest` is that of this node's image, the Unix time at which it got the name."""
+    outage: bool = False
+    """Whether the registry was unavailable, so that a later lookup may succeed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +74,8 @@ class Lookups:
                 error = PermissionDenied(f"{error}. {_RENEW_LOGIN}")
             if (local := await in_thread(self.pin_local, reference)) is None:
                 raise error from None
-            return replace(local, warning=f"image {reference} may be out of date, because {error}")
+            warning = f"image {reference} may be out of date, because {error}"
+            return replace(local, warning=warning, outage=isinstance(error, Unavailable))
 
     def pin_local(self, reference: str) -> Pin | None:
         """Resolve a tag to this node's image with that name, if any."""

@@ -142,6 +142,8 @@ class Resolved(TypedDict):
     """The platforms (`os/architecture`) that can run the image; empty if unknown. Agents before 0.3.0 send neither this
     nor `warning`."""
     warning: NotRequired[str]
+    outage: NotRequired[bool]
+    """Whether `warning` is due to an unavailable registry. Agents before 0.8.0 do not send it."""
     built: NotRequired[bool]
     members: NotRequired[dict[str, str]]
     """For a multi-platform image: each member's architecture, by its digest. Agents before 0.8.0 do not send it."""

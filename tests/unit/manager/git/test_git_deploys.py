@@ -208,6 +208,15 @@ def test_an_unchanged_tag_is_looked_up_again_after_an_outage(moved_tag, swarm, r
     eventually(lambda: image(swarm) == pinned(2))
 
 
+def test_a_tag_that_the_registry_lacks_does_not_repeat_the_deploy(moved_tag, swarm, repository, monkeypatch):
+    async def resolve(*_):
+        return NotFound("no such tag")
+
+    monkeypatch.setattr(swarm.parts.images, "_resolve", resolve)
+    edit_readme(swarm, repository, "One")
+    assert source(swarm).missed_lookups == 0
+
+
 def test_a_commit_outlasts_outages_of_its_lookup_and_its_pull(moved_tag, swarm, repository, monkeypatch):
     errors = [Unavailable("the registry answered 503")]
 
