@@ -501,11 +501,11 @@ async def build(
             Path(iidfile).write_text(f"sha256:{response['id']}")
 
 
-def build_args(given: Sequence[str]) -> dict[str, str]:
+def build_args(given: Sequence[str], environment: Mapping[str, str] = os.environ) -> dict[str, str]:
     """Parse `NAME=VALUE` build arguments. A bare NAME takes its value from the environment; if it is not set there, the
     Dockerfile's default applies."""
     pairs = (each.partition("=") for each in given)
-    found = {name: value if equals else os.environ.get(name) for name, equals, value in pairs}
+    found = {name: value if equals else environment.get(name) for name, equals, value in pairs}
     return {name: value for name, value in found.items() if value is not None}
 
 

@@ -19,7 +19,7 @@ from cli.output.status_line import show_transfer
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from deployer.builds import context_archive
-from pyswarm.api.node_commands import ImageHistory, ImportImage, LoadImages, SaveImages
+from pyswarm.api.node_commands import ImageHistory, ImportImage, LoadImages, ReadFiles, SaveImages
 from pyswarm.clock import rfc3339
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct, Time
@@ -86,11 +86,18 @@ def _row(step: Mapping[str, Any], now: float, readable: bool, full: bool) -> Str
 @connected
 async def save(client: Client, names: tuple[str, ...], output: str | None, node: str) -> None:
     """Save one or more images to a tar archive in Docker's format."""
+    target = await node_client.chosen(client, node)
+    await save_archive(client, SaveImages(references=names), target, output)
+
+
+async def save_archive(
+    client: Client, request: SaveImages | ReadFiles, node: str, output: str | None
+) -> None:
+    """Write the archive with which a node answers to the file `output`, or else to standard output."""
     if output is None and sys.stdout.isatty():
         raise Invalid("cannot write an archive to a terminal: use --output or redirect")
-    target = await node_client.chosen(client, node)
     with _output(output) as file, show_transfer("Saving:") as meter:
-        async with aclosing(node_client.pieces(client, SaveImages(references=names), node=target)) as pieces:
+        async with aclosing(node_client.pieces(client, request, node=node)) as pieces:
             async for piece in meter.count(pieces):
                 file.write(piece)
 

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from compose.project import Project
 
 _KEY = "pyswarm.compose"
+PROGRESS_FORMS = ("auto", "tty", "plain", "json", "quiet")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -141,6 +142,8 @@ class Settings:
     progress: str = "auto"
     dry_run: bool = False
     allow_stack: bool = False
+    reserves_stdout: bool = False
+    """Whether standard output carries a container's output, so that build logs go to standard error."""
 
 
 def store_settings(ctx: click.Context, settings: Settings) -> None:

@@ -11,6 +11,7 @@ import click
 
 from cli.app import warn
 from cli.compose.files import (
+    PROGRESS_FORMS,
     Settings,
     Sources,
     environment_options,
@@ -29,6 +30,7 @@ _ENTRIES = {
         f"{_RUN}:attach_command", "Attach to a service's running container's input, output and errors"
     ),
     "build": Entry(f"{_IMAGES}:build", "Build or rebuild services"),
+    "commit": Entry("cli.compose.commit:commit", "Create an image from a service's container"),
     "config": Entry(
         "cli.compose.config:config", "Parse, resolve and render compose file in canonical format"
     ),
@@ -37,6 +39,7 @@ _ENTRIES = {
     "down": Entry("cli.compose.down:down", "Stop and remove containers, networks"),
     "events": Entry(f"{_PS}:events", "Receive real time events from containers"),
     "exec": Entry(f"{_RUN}:exec_command", "Execute a command in a running container"),
+    "export": Entry("cli.compose.commit:export", "Write a container's files as a tar archive"),
     "images": Entry(f"{_IMAGES}:images", "List images used by the created containers"),
     "kill": Entry("cli.compose.down:kill", "Force stop service containers"),
     "logs": Entry("cli.compose.logs:logs", "View output from containers"),
@@ -62,8 +65,6 @@ _ENTRIES = {
     "watch": Entry("cli.compose.watch:watch", "Rebuild or refresh containers when files are updated"),
 }
 UNSUPPORTED = {
-    "commit": "images are created only by `compose build`",
-    "export": "images are created only by `compose build`",
     "publish": "share a project by committing its Compose files",
     "bridge": "pyswarm does not convert Compose files to other formats, such as Kubernetes manifests",
 }
@@ -104,7 +105,7 @@ class _Group(LazyGroup):
 )
 @click.option(
     "--progress",
-    type=click.Choice(("auto", "tty", "plain", "json", "quiet")),
+    type=click.Choice(PROGRESS_FORMS),
     default="auto",
     envvar="COMPOSE_PROGRESS",
     help="Set type of progress output.",

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from cli.app import warn
-from cli.compose.files import settings
+from cli.compose.files import PROGRESS_FORMS, settings
 from cli.compose.local import checked, closure, select_services
+from cli.compose.service_images import ServiceImage, declared_service, reason_to_skip_pull, service_images
 from cli.compose.session import ComposeCommand, Scope, in_project, note, refuse, report_step, specs_of
 from cli.compose.state import containers
+from cli.lazy import option_set
 from cli.output.activity import activity, is_interactive
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
@@ -46,55 +48,38 @@ def build_all_services(builds: Sequence[Build]) -> list[Build]:
     return list({each.image: each for each in builds}.values())
 
 
-async def build_images(
-    scope: Scope, builds: Sequence[Build], *, quiet: bool = False, for_deploy: bool = False
-) -> None:
-    """Build the images on the project's node. With `for_deploy`, they are removed once they are superseded."""
-    from cli.output.deploy import deploy_display
-    from compose.builds import in_order
-    from deployer import events
-    from deployer.builds import images
-
-    if settings().dry_run:
-        for build in in_order(builds):
-            report_step("Image", build.image, "Building")
-        return
-
-    def on_event(event: events.Event) -> None:
-        if isinstance(event, events.BuildStarted):
-            report_step("Image", event.image, "Building")
-        if isinstance(event, events.Notice) or (not quiet and _allows_free_text()):
-            show(event)
-        if isinstance(event, events.BuildFinished):
-            report_step("Image", event.image, "Built")
-
+async def _build(scope: Scope, builds: Sequence[Build], *, quiet: bool, for_deploy: bool = False) -> None:
     if builds:
-        async with deploy_display() as show:
-            await images.build_images(
-                scope.client, builds, on_event, node=await scope.node(), for_deploy=for_deploy
-            )
+        from cli.compose.builds import build_images  # slow to import, and most commands build nothing
+
+        await build_images(scope, builds, quiet=quiet, for_deploy=for_deploy)
 
 
-async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
-    report_step("Image", reference, "Pulling")
+async def _pull(scope: Scope, image: ServiceImage, quiet: bool = False) -> None:
+    """Pull an image to the project's node. `quiet` leaves out the progress of its layers."""
+    report_step("Image", image.name, "Pulling")
     if settings().dry_run:
         return
-    request = PullImage(reference=reference, auth=credentials.registry_auth(reference))
-    if quiet or not _allows_free_text() or not is_interactive():
+    auth = credentials.registry_auth(image.reference)
+    request = PullImage(reference=image.reference, auth=auth, platform=image.platform)
+    if quiet or settings().progress not in ("auto", "tty") or not is_interactive():
         await node_client.ask(scope.client, request, node=await scope.node())
     else:
-        async with activity(f"Pulling {reference}", scope.app.clock) as show:
+        async with activity(f"Pulling {image.name}", scope.app.clock) as show:
             await node_client.ask(
                 scope.client, replace(request, bars=True), node=await scope.node(), say=show
             )
-    if not quiet:
-        report_step("Image", reference, "Pulled")
+    report_step("Image", image.name, "Pulled")
 
 
-def _allows_free_text() -> bool:
-    """Return whether plain text may be printed along with the progress output. `--progress json` and `--progress quiet`
-    do not allow it."""
-    return settings().progress not in ("json", "quiet")
+async def _try_pull(scope: Scope, image: ServiceImage, quiet: bool = False) -> bool:
+    """Pull an image, and return whether that worked. A failure is only a warning."""
+    try:
+        await _pull(scope, image, quiet)
+    except PyswarmError as error:
+        note(f"{image.name} cannot be pulled: {error}")
+        return False
+    return True
 
 
 async def prepare(
@@ -111,50 +96,39 @@ async def prepare(
 
     An image that is still missing afterwards is left out; the agent reports the error when it tries to pull it.
     """
-    found = {
-        image: await image_id(scope, image)
-        for image in sorted({spec.task.container.image for spec in specs.services})
-    }
-    wanted: list[Build] = []
-    for each in build_all_services(specs.builds):
-        image = values.tagged(each.image)
-        policy = _policy(specs, image) if pull == "policy" else pull
-        if policy == "always" and not build and not _is_default(specs, image):
-            try:
-                await pull_image(scope, image, quiet_pull)
-                continue
-            except PyswarmError as error:
-                note(f"{image} cannot be pulled: {error}")
-        missing = not found.get(image)
-        if build or (not no_build and (missing or "build" in (pull, _policy(specs, image)))):
-            wanted.append(each)
-        elif no_build and missing:
+    needed = service_images(scope.loaded(), specs)
+    builds: list[Build] = []
+    for image in needed:
+        if image.build is None:
+            continue
+        policy = image.pull_policy if pull == "policy" else pull
+        prefers_pull = policy == "always" and not build and not image.has_generated_name
+        if prefers_pull and await _try_pull(scope, image, quiet_pull):
+            continue
+        missing = not await image_id(scope, image.reference)
+        if build or (not no_build and (missing or "build" in (pull, image.pull_policy))):
+            builds.append(image.build)
+        elif missing:
             raise Invalid(
-                f"services.{each.service}: image {each.image} is missing, and --no-build prevents building it"
+                f"services.{image.build.service}: image {image.name} is missing, and --no-build prevents building it"
             )
-    await build_images(scope, wanted, quiet=quiet_build, for_deploy=True)
-    built = {values.tagged(each.image) for each in specs.builds}
-    for image in sorted(set(found) - built):
-        effective = _policy(specs, image) if pull in ("policy", "build") else pull
-        if effective == "always" or (not found[image] and effective != "never"):
-            await pull_image(scope, image, quiet_pull)
-        elif not found[image]:
-            raise NoSuchObject("image", image, ": it is not on the node, and the pull policy is never")
+    await _build(scope, builds, quiet=quiet_build, for_deploy=True)
+    for image in needed:
+        if image.build is None:
+            policy = image.pull_policy if pull in ("policy", "build") else pull
+            await _pull_if_needed(scope, image, policy, quiet_pull)
     if settings().dry_run:
         return {}
-    ids = {image: await image_id(scope, image) for image in sorted(found)}
-    return {image: identifier for image, identifier in ids.items() if identifier}
+    ids = {image.reference: await image_id(scope, image.reference) for image in needed}
+    return {reference: identifier for reference, identifier in ids.items() if identifier}
 
 
-def _policy(specs: StackSpecs, image: str) -> str:
-    return next(
-        (
-            spec.task.container.pull_policy
-            for spec in specs.services
-            if values.tagged(spec.task.container.image) == values.tagged(image)
-        ),
-        "",
-    )
+async def _pull_if_needed(scope: Scope, image: ServiceImage, policy: str, quiet: bool) -> None:
+    if policy != "always" and await image_id(scope, image.reference):
+        return
+    if policy == "never":
+        raise NoSuchObject("image", image.reference, ": it is not on the node, and the pull policy is never")
+    await _pull(scope, image, quiet)
 
 
 # ------------------------------------------------------------------------------------------- commands
@@ -175,6 +149,11 @@ def _selected(scope: Scope, names: Sequence[str], deps: bool) -> StackSpecs:
 _UNSUPPORTED = "Not supported, because pyswarm builds with buildah."
 
 
+def _ignored_flags(*names: str) -> Callable[[Any], Any]:
+    """Accept flags that old scripts still pass, and that have no effect in Docker Compose either."""
+    return option_set(*(click.option(name, is_flag=True, hidden=True, expose_value=False) for name in names))
+
+
 @click.command(cls=ComposeCommand)
 @click.option("--build-arg", "build_args", multiple=True, help="Set build-time variables for services.")
 @click.option("--no-cache", is_flag=True, help="Do not use cache when building the image.")
@@ -189,6 +168,8 @@ _UNSUPPORTED = "Not supported, because pyswarm builds with buildah."
 @click.option("--print", "print_bake", is_flag=True, help=_UNSUPPORTED)
 @click.option("--provenance", default="", help=_UNSUPPORTED)
 @click.option("--sbom", default="", help=_UNSUPPORTED)
+@click.option("--progress", type=click.Choice(PROGRESS_FORMS), hidden=True)
+@_ignored_flags("--parallel", "--compress", "--force-rm", "--no-rm")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project(needed=True, guarded=False)
 async def build(
@@ -200,6 +181,7 @@ async def build(
     quiet: bool,
     ssh: tuple[str, ...],
     with_dependencies: bool,
+    progress: str | None,
     names: tuple[str, ...],
     **options: Any,
 ) -> None:
@@ -207,6 +189,10 @@ async def build(
     for key in ("memory", "builder", "check", "print_bake", "provenance", "sbom"):
         if options[key]:
             refuse(f"--{key.partition('_')[0]}", "images are built by buildah on the node")
+    if quiet:
+        settings().progress = "quiet"
+    elif progress:
+        settings().progress = progress
     specs = _selected(scope, names, with_dependencies)
     if not specs.builds:
         warn("no services to build")
@@ -216,23 +202,26 @@ async def build(
     builds = [
         replace(
             each,
-            args={**each.args, **arguments(build_args)},
+            args={**each.args, **arguments(build_args, scope.loaded().environment)},
             no_cache=no_cache or each.no_cache,
             pull=pull or each.pull,
             ssh=(*each.ssh, *ssh),
         )
         for each in in_order(build_all_services(specs.builds))
     ]
-    await build_images(scope, builds, quiet=quiet)
-    for each in builds if then_push else ():
-        await _push(scope, each.image)
+    await _build(scope, builds, quiet=quiet)
+    if then_push:
+        await _push_builds(scope, builds)
 
 
 @click.command(cls=ComposeCommand)
 @click.option("--ignore-buildable", is_flag=True, help="Ignore images that can be built.")
 @click.option("--ignore-pull-failures", is_flag=True, help="Ignore images that fail to pull.")
 @click.option("--include-deps", is_flag=True, help="Also pull services declared as dependencies.")
-@click.option("--policy", type=click.Choice(("missing", "always")), default="always", help="Pull policy.")
+@click.option(
+    "--policy", type=click.Choice(("missing", "always")), help="Override the services' pull policies."
+)
+@_ignored_flags("--parallel", "--no-parallel")
 @click.option("-q", "--quiet", is_flag=True, help="Pull without printing progress information.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project(needed=True, guarded=False)
@@ -241,32 +230,31 @@ async def pull(
     ignore_buildable: bool,
     ignore_pull_failures: bool,
     include_deps: bool,
-    policy: str,
+    policy: str | None,
     quiet: bool,
     names: tuple[str, ...],
 ) -> None:
     """Pull service images."""
-    specs = _selected(scope, names, include_deps)
-    built = {values.tagged(each.image) for each in specs.builds}
-    for image in sorted({spec.task.container.image for spec in specs.services}):
-        if image in built and (ignore_buildable or _is_default(specs, image)):
-            continue
-        if policy == "missing" and await image_id(scope, image):
-            continue
-        try:
-            await pull_image(scope, image, quiet)
-        except PyswarmError as error:
-            if not ignore_pull_failures and image not in built:
-                raise
-            note(f"{image} cannot be pulled: {error}")
-
-
-def _is_default(specs: StackSpecs, image: str) -> bool:
-    """Return whether the image name was generated for a service that has no `image`.
-
-    Such an image is in no registry.
-    """
-    return image.startswith(f"{specs.stack}-") and "/" not in image
+    if quiet:
+        settings().progress = "quiet"
+    unbuilt: list[str] = []
+    for image in service_images(scope.loaded(), _selected(scope, names, include_deps)):
+        is_present = bool(await image_id(scope, image.reference))
+        reason = reason_to_skip_pull(
+            image, policy or image.pull_policy, is_present=is_present, ignore_buildable=ignore_buildable
+        )
+        if reason is not None:
+            report_step("Image", image.name, f"Skipped {reason}")
+        elif image.build is not None:
+            if not await _try_pull(scope, image):
+                unbuilt.append(image.build.service)
+        elif ignore_pull_failures:
+            await _try_pull(scope, image)
+        else:
+            await _pull(scope, image)
+    if unbuilt:
+        command = f"pyswarm compose build {' '.join(unbuilt)}"
+        note(f"Some service image(s) must be built from source by running: {command}")
 
 
 @click.command(cls=ComposeCommand)
@@ -279,29 +267,35 @@ async def push(
     scope: Scope, ignore_push_failures: bool, include_deps: bool, quiet: bool, names: tuple[str, ...]
 ) -> None:
     """Push the images of services that have a `build` section."""
-    del quiet
+    if quiet:
+        settings().progress = "quiet"
     specs = _selected(scope, names, include_deps)
-    for each in build_all_services(specs.builds):
-        if not scope.loaded().services[each.service].image:
-            report_step("Service", each.service, "Skipped: it has no `image` name to push to")
+    await _push_builds(scope, build_all_services(specs.builds), ignore_failures=ignore_push_failures)
+
+
+async def _push_builds(scope: Scope, builds: Sequence[Build], *, ignore_failures: bool = False) -> None:
+    """Push each build's image under its name and its `build.tags`."""
+    for built in builds:
+        if not declared_service(scope.loaded(), built.service).image:
+            report_step("Service", built.service, "Skipped: it has no `image` name to push to")
             continue
-        for image in dict.fromkeys((each.image, *each.tags)):
+        for image in dict.fromkeys((built.image, *built.tags)):
             try:
                 await _push(scope, image)
             except PyswarmError as error:
-                if not ignore_push_failures:
+                if not ignore_failures:
                     raise
                 note(f"{image} cannot be pushed: {error}")
 
 
 async def _push(scope: Scope, image: str) -> None:
     reference = values.tagged(image)
-    report_step("Image", reference, "Pushing")
+    report_step("Image", image, "Pushing")
     if settings().dry_run:
         return
     request = PushImage(reference=reference, auth=credentials.registry_auth(reference))
     await node_client.ask(scope.client, request, node=await scope.node())
-    report_step("Image", reference, "Pushed")
+    report_step("Image", image, "Pushed")
 
 
 @click.command(cls=ComposeCommand)

@@ -157,6 +157,7 @@ async def exec_command(
 @in_project(needed=True, guarded=False)
 async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any) -> int:
     """Run a one-off command on a service."""
+    settings().reserves_stdout = True
     project = scope.loaded()
     local.checked(project, service)
     specs = specs_of(project)

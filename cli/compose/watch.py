@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import io
+import logging
 import os
 import posixpath
 import signal
@@ -38,6 +39,8 @@ if TYPE_CHECKING:
     from compose.convert import StackSpecs
     from compose.project import Project
     from pyswarm.objects import Service, Task
+
+log = logging.getLogger(__name__)
 
 _ACTIONS = ("sync", "rebuild", "restart", "sync+restart", "sync+exec")
 Patterns = Sequence[tuple[Pattern, bool]]
@@ -190,6 +193,8 @@ class Watcher:
                         await self._act(work)
                     except PyswarmError as error:
                         note(f"{work.service}: {error}")
+                if actions:
+                    log.debug("batch complete: %s", actions)
         finally:
             tree.close()
 
@@ -222,16 +227,16 @@ class Watcher:
         await self._copy(work)
         for command in work.commands:
             for task in self._tasks(work.service):
-                code, _, errors = await output(self._scope.client, task.id, command)
+                code, printed, errors = await output(self._scope.client, task.id, command)
+                click.echo(printed.decode(errors="replace"), nl=False)
+                click.echo(errors.decode(errors="replace"), nl=False, err=True)
                 if code:
-                    note(
-                        f"{work.service}: {' '.join(command)}: exit code {code}: {errors.decode(errors='replace')}"
-                    )
+                    note(f"{work.service}: {' '.join(command)}: exit code {code}")
         if work.restart:
             click.echo(f'Restarting service "{work.service}" after changes were detected...', err=True)
             for service in self._services(work.service):
                 await restarted(self._scope, service)
-            click.echo(f'service "{work.service}" restarted', err=True)
+            click.echo(f'service(s) ["{work.service}"] restarted', err=True)
 
     def _services(self, name: str) -> list[Service]:
         return [each for each in self._scope.chosen(()) if short_name(each) == name]
@@ -266,14 +271,14 @@ class Watcher:
                     raise CopyFailed(f"rm failed in the container: {errors.decode(errors='replace').strip()}")
 
     async def _rebuild(self, name: str) -> None:
-        click.echo(f'Rebuilding service "{name}" after changes were detected...', err=True)
+        click.echo(f'Rebuilding service(s) ["{name}"] after changes were detected...', err=True)
         running = next((service.spec.mode.replicas for service in self._services(name)), 1)
         up_options = UpOptions(
             build=True, quiet_build=self._quiet, quiet_pull=True, scales=(f"{name}={running}",)
         )
         ids = await bring_up(self._scope, local.select_services(self._specs, [name]), up_options)
         await wait_until_started(self._scope, ids)
-        click.echo(f'service "{name}" successfully built and recreated', err=True)
+        click.echo(f'service(s) ["{name}"] successfully built and recreated', err=True)
 
 
 def archive(copies: Sequence[tuple[str, str]]) -> IO[bytes]:

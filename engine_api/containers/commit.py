@@ -15,6 +15,7 @@ from engine_api.http.request import Call, Route, json_response
 from engine_api.routes.registry import tagged
 from engine_api.structs.fields import Json, as_int, as_labels, as_object, as_texts
 from pyswarm.api.node_commands import Commit
+from pyswarm.client import Client
 from pyswarm.errors import Invalid
 from pyswarm.images.references import familiar
 from pyswarm.remote import node_client
@@ -27,13 +28,6 @@ async def commit(call: Call) -> web.Response:
     """Commit a container. The image is created on the container's node."""
     container = accessible_container(await find(call.client, call.text("container")))
     requested = as_object(await call.body(), "body")
-    image = await image_of(call.client, container)
-    image_config, shown = image.get("Config") or {}, view.inspect(container, {}, image)["Config"]
-    config = {
-        **host_config.config(container.spec.container, image_config, ""),
-        **{name: shown.get(name) for name in _SETS},
-    }
-    changes = [line for text in call.texts("changes") for line in text.splitlines() if line.strip()]
     name = tagged(call.text("repo"), call.text("tag")) if call.text("repo") else ""
     request = Commit(
         **container.reference(),
@@ -41,7 +35,7 @@ async def commit(call: Call) -> web.Response:
         author=call.text("author"),
         comment=call.text("comment"),
         pause=call.flag("pause", True),
-        instructions=(*instructions(_merged(config, requested), image_config), *changes),
+        instructions=await config_instructions(call.client, container, requested, call.texts("changes")),
     )
     image_id = await node_client.ask(call.client, request, node=container.node)
     id = f"sha256:{image_id['id']}"
@@ -49,6 +43,21 @@ async def commit(call: Call) -> web.Response:
     named = {"comment": call.text("comment"), "imageID": id, "imageRef": familiar(name)}
     publish_container_event(call, container, "commit", **named)
     return json_response({"Id": id}, 201)
+
+
+async def config_instructions(
+    client: Client, container: view.Container, requested: Json, changes: Sequence[str]
+) -> tuple[str, ...]:
+    """Return the Dockerfile instructions for a committed image: the container's configuration, overridden by the
+    fields in `requested`, and then the user's `changes`."""
+    image = await image_of(client, container)
+    image_config, shown = image.get("Config") or {}, view.inspect(container, {}, image)["Config"]
+    config = {
+        **host_config.config(container.spec.container, image_config, ""),
+        **{name: shown.get(name) for name in _SETS},
+    }
+    lines = [line for text in changes for line in text.splitlines() if line.strip()]
+    return (*instructions(_merged(config, requested), image_config), *lines)
 
 
 def _merged(config: Json, requested: Json) -> Json:

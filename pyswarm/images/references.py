@@ -158,7 +158,7 @@ def insecure(domain: str, allowed: Sequence[str]) -> bool:
 
 
 def tagged(reference: str) -> str:
-    """Return the reference with the tag `latest` if it has neither a tag nor a digest."""
-    if "@" in reference or ":" in reference.rpartition("/")[2]:
+    """Return the reference with the tag `latest` if it has neither a tag nor a digest, and is not a whole id."""
+    if "@" in reference or ":" in reference.rpartition("/")[2] or is_digest(f"sha256:{reference}"):
         return reference
     return f"{reference}:latest"

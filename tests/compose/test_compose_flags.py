@@ -14,7 +14,7 @@ from cli.main import cli
 
 pytestmark = pytest.mark.differential
 ORACLE = Path(__file__).parent / "get_oracle.sh"
-REFUSED = {"bridge", "commit", "export", "publish"}
+REFUSED = {"bridge", "publish"}
 """Commands that pyswarm refuses by name, with the reason."""
 _FLAG = re.compile(r"^ {2}(?: {4}|(?P<short>-\w), )(?P<long>--[\w-]+)")
 

@@ -62,7 +62,7 @@ def test_a_project_from_up_to_down(shared: Cluster, project: Path) -> None:
     up = shared.run_cli("compose", "up", "-d", cwd=project)
     assert up.returncode == 0, up.stderr
     lines = [line.strip() for line in up.stderr.splitlines()]
-    assert "Image shop-web:latest Built" in lines
+    assert "Image shop-web Built" in lines
     assert "Network shop_default Created" in lines
     assert "Volume shop_data Created" in lines
     assert lines.index("Container shop-db-1 Started") < lines.index("Container shop-web-1 Started")
@@ -262,18 +262,18 @@ def test_watch_syncs_and_rebuilds(shared: Cluster, project: Path) -> None:
         shutil.rmtree(project / "src" / "app")
         until(lambda: inside("/www/src/app/code") == "", "the removed file is gone")
         (project / "conf" / "c").write_text("configured\n")
-        typist.expect('service "web" restarted')
+        typist.expect('service(s) ["web"] restarted')
         assert inside("/conf/c") == "configured\n", "synced files survive the restart"
         assert inside("/conf/first") == "from the start\n"
         (project / "run" / "now").write_text("ran\n")
         until(lambda: inside("/ran") == "ran\n", "the command ran after the sync")
         (project / "marker").write_text("")
         until(
-            lambda: typist.text_after_reading().count('service "web" restarted') == 2,
+            lambda: typist.text_after_reading().count('service(s) ["web"] restarted') == 2,
             "the service is restarted again",
         )
         (project / "page").write_text("changed\n")
-        typist.expect('service "web" successfully built and recreated')
+        typist.expect('service(s) ["web"] successfully built and recreated')
         assert inside("/www/page") == "changed\n"
         typist.type("\x03")
         assert typist.end() == 130

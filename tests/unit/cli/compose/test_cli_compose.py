@@ -595,7 +595,8 @@ def test_projects_are_known_by_name_without_their_files(swarm: CliManager, tmp_p
 @pytest.mark.parametrize(
     ("arguments", "text"),
     [
-        (["commit"], "compose commit is not supported: images are created only by"),
+        (["publish"], "compose publish is not supported"),
+        (["commit", "web"], 'service "web" is not running'),
         (["attach", "web"], 'service "web" is not running'),
         (["--all-resources", "ps"], "--all-resources is not supported"),
         (["--compatibility", "ps"], "--compatibility is not supported"),

@@ -1,0 +1,82 @@
+"""The images that a project's services use, and the rules for when `pyswarm compose` pulls them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pyswarm.images.references import tagged
+from pyswarm.stack_names import member_key
+
+if TYPE_CHECKING:
+    from compose.convert import Build, StackSpecs
+    from compose.model import Service
+    from compose.project import Project
+
+DEFAULT_PLATFORM = "DOCKER_DEFAULT_PLATFORM"
+"""The variable that holds the platform of services without `platform`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServiceImage:
+    """An image that one or more services use."""
+
+    name: str
+    """The name as the Compose file writes it, which progress lines show."""
+    pull_policy: str
+    platform: str
+    build: Build | None = None
+    has_generated_name: bool = False
+    """Whether it is built for a service without `image`. Such an image is in no registry."""
+
+    @property
+    def reference(self) -> str:
+        return tagged(self.name)
+
+
+def declared_service(project: Project, name: str) -> Service:
+    """Return a service whatever its profiles, because a build may be based on a service that is not enabled."""
+    return project.services.get(name) or project.disabled[name]
+
+
+def written_name(project: Project, service: str) -> str:
+    """Return the name of a service's image, with a tag only if the Compose file gives one."""
+    from compose.builds import image_name
+
+    generated = image_name(project.name, service).removesuffix(":latest")
+    return declared_service(project, service).image or generated
+
+
+def service_images(project: Project, specs: StackSpecs) -> list[ServiceImage]:
+    """Return each image of the services in `specs` once. The first service that uses it sets policy and platform."""
+    builds = {tagged(build.image): build for build in specs.builds}
+    images: dict[str, ServiceImage] = {}
+    for spec in specs.services:
+        key = member_key(specs.stack, spec.name)
+        service, name = project.services[key], written_name(project, key)
+        build = builds.get(tagged(name))
+        image = ServiceImage(
+            name=name,
+            pull_policy=service.pull_policy,
+            platform=service.platform or project.environment.get(DEFAULT_PLATFORM, ""),
+            build=build,
+            has_generated_name=build is not None and not project.services[build.service].image,
+        )
+        images.setdefault(image.reference, image)
+    return list(images.values())
+
+
+def reason_to_skip_pull(
+    image: ServiceImage, policy: str, *, is_present: bool, ignore_buildable: bool
+) -> str | None:
+    """Return why `compose pull` leaves an image out, or None if it pulls it."""
+    if image.has_generated_name:
+        return "No image to be pulled"
+    if policy in ("never", "build"):
+        return f"The pull policy is {policy}"
+    # `latest` is expected to move, so the Compose Specification exempts it from `missing`.
+    if policy == "missing" and is_present and not image.reference.endswith(":latest"):
+        return "Image is already present locally"
+    if ignore_buildable and image.build is not None:
+        return "Image can be built"
+    return None
