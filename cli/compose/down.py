@@ -10,8 +10,7 @@ from cli.app import frees_space, warn
 from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.images import build_all_services
-from cli.compose.provider import providers
-from cli.compose.provider import run as provide
+from cli.compose.provider import shut_down_providers
 from cli.compose.services import discard, halt
 from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
 from cli.compose.state import containers, short_name
@@ -64,9 +63,7 @@ async def down(
         warn(f"no containers of project {scope.name} found")
     external = _mounted_as_external(scope)
     await discard(scope, chosen, timeout, volumes=volumes)
-    if scope.project is not None:
-        found = providers(scope.project, names or None)
-        await provide(scope.project, [each for each in reversed(found) if not names or each in names], "down")
+    await shut_down_providers(scope.project, names, "down")
     if not names:
         await _remove_rest(scope)
         if volumes:
@@ -171,6 +168,7 @@ async def stop(scope: Scope, timeout: float | None, names: tuple[str, ...]) -> N
     """Stop services. Their containers are kept for inspection; `start` replaces them with new ones."""
     chosen = scope.targets(names)
     await halt(scope, chosen, timeout)
+    await shut_down_providers(scope.project, names, "stop")
 
 
 @click.command(cls=ComposeCommand)

@@ -6,9 +6,12 @@ The protocol is Docker Compose's (docs/extension.md in docker/compose). The prog
 
     PROGRAM compose --project-name=P up --option=value SERVICE
 
-It prints one JSON object per line: `{"type": "info|debug|error|setenv", "message": ...}`. A variable that it sets with
-`setenv` reaches dependent services prefixed with the provider service's name: `URL` from `db` becomes `DB_URL`.
-`PROGRAM compose metadata` may list the options that each command accepts; otherwise all are passed.
+It prints one JSON object per line: `{"type": "info|debug|error|setenv|rawsetenv", "message": ...}`. A variable that it
+sets with `setenv` reaches dependent services prefixed with the provider service's name: `URL` from `db` becomes
+`DB_URL`. With `rawsetenv`, it keeps its name.
+
+`PROGRAM compose metadata` may list the options that each command accepts; otherwise all are passed. The
+command `stop` is optional, and runs only if it is listed there.
 """
 
 from __future__ import annotations
@@ -22,7 +25,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from cli.compose.files import settings
-from cli.compose.session import report_step
+from cli.compose.session import note, report_step
 from pyswarm.concurrency import within
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.host.subprocesses import spawn
@@ -45,6 +48,8 @@ STOP_TIMEOUT = 10.0
 """Seconds between SIGTERM and SIGKILL for a provider that is interrupted."""
 MAX_LINE = 1 << 20
 """Maximum size of one message, in bytes."""
+_PROGRESS = {"up": ("Creating", "Created"), "stop": ("Stopping", "Stopped"), "down": ("Removing", "Removed")}
+"""The progress steps before and after each command."""
 
 
 class ProviderFailed(PyswarmError):
@@ -53,9 +58,9 @@ class ProviderFailed(PyswarmError):
 
 @dataclass(frozen=True, slots=True)
 class Metadata:
-    """The options that one command (`up` or `down`) of a provider program accepts.
+    """The options that one command of a provider program accepts.
 
-    `parameters` is None if the program does not list its options.
+    `parameters` is None if the program does not list its options. For `stop`, it then lacks the command.
     """
 
     parameters: frozenset[str] | None = None
@@ -64,17 +69,21 @@ class Metadata:
 
 @dataclass(slots=True)
 class Provided:
-    """The environment variables that provider programs have set, keyed by the provider service's name."""
+    """The environment variables for the dependents of provider services, keyed by the provider service's name."""
 
     variables: dict[str, dict[str, str]] = field(default_factory=dict[str, dict[str, str]])
 
-    def environment(self, project: Project, service: str) -> list[str]:
-        """Return the `NAME=value` entries that a service receives from the providers it depends on."""
-        found: list[str] = []
-        for name in project.services[service].depends_on:
-            prefix = name.upper().replace("-", "_") + "_"
-            found += [f"{prefix}{key}={value}" for key, value in self.variables.get(name, {}).items()]
-        return found
+    def environment(self, project: Project, service: str) -> dict[str, str]:
+        """Return the variables that a service receives from its providers. Warns of those that replace another."""
+        declared = project.services[service]
+        received: dict[str, str] = {}
+        for provider in declared.depends_on:
+            earlier = {**declared.environment, **received}
+            for name, value in self.variables.get(provider, {}).items():
+                if name in earlier and earlier[name] != value:
+                    note(f"provider {provider} overrides environment variable {name} of service {service}")
+                received[name] = value
+        return received
 
 
 def providers(project: Project, names: Sequence[str] | None = None) -> list[str]:
@@ -112,25 +121,37 @@ def program(kind: str) -> str:
 
 
 async def run(project: Project, names: Sequence[str], command: str) -> Provided:
-    """Run the `up` or `down` command of the named provider services, one after the other.
+    """Run the `up`, `stop` or `down` command of the named provider services, one after the other.
 
     Raises ProviderFailed, NotFound or Invalid.
     """
     done = Provided()
+    begun, finished = _PROGRESS[command]
     for name in names:
         provider = project.services[name].provider
         assert provider is not None, "only services with a provider are passed here"
-        report_step("Service", name, "Creating" if command == "up" else "Removing")
         if settings().dry_run:
+            report_step("Service", name, begun)
             continue
-        done.variables[name] = await _call(project, name, provider, command)
-        report_step("Service", name, "Created" if command == "up" else "Removed")
+        metadata = parsed_metadata(await _metadata(program(provider.type), project), command)
+        if command == "stop" and metadata.parameters is None:
+            continue
+        report_step("Service", name, begun)
+        done.variables[name] = await _call(project, name, provider, command, metadata)
+        report_step("Service", name, finished)
     return done
 
 
-async def _call(project: Project, name: str, provider: Provider, command: str) -> dict[str, str]:
-    path = program(provider.type)
-    metadata = parsed_metadata(await _metadata(path, project), command)
+async def shut_down_providers(project: Project | None, names: Sequence[str], command: str) -> None:
+    """Run `stop` or `down` for the provider services among `names`, or for all, dependents first."""
+    if project is not None:
+        selected = [name for name in reversed(providers(project)) if not names or name in names]
+        await run(project, selected, command)
+
+
+async def _call(
+    project: Project, name: str, provider: Provider, command: str, metadata: Metadata
+) -> dict[str, str]:
     missing = [each for each in metadata.required if each not in provider.options]
     if missing:
         raise Invalid(f"services.{name}.provider.options: {provider.type} requires {', '.join(missing)}")
@@ -138,7 +159,7 @@ async def _call(project: Project, name: str, provider: Provider, command: str) -
     environment = {**os.environ, **project.environment}
     found: dict[str, str] = {}
     async with spawn(
-        path, *argv, stderr=None, env=environment, cwd=project.directory, limit=MAX_LINE
+        program(provider.type), *argv, stderr=None, env=environment, cwd=project.directory, limit=MAX_LINE
     ) as process:
         assert process.stdout is not None
         try:
@@ -178,13 +199,15 @@ def _handle_message(name: str, kind: str, line: bytes, found: dict[str, str]) ->
         ) from None
     if message_type == "error":
         raise ProviderFailed(f"service {name}: provider {kind}: {text}")
-    if message_type == "setenv":
+    if message_type in ("setenv", "rawsetenv"):
         key, equals, value = text.partition("=")
         if not equals or not key:
             raise ProviderFailed(
-                f"service {name}: provider {kind} sent an invalid setenv message {text!r}: it must be NAME=value"
+                f"service {name}: provider {kind} sent an invalid {message_type} message {text!r}: "
+                "it must be NAME=value"
             )
-        found[key] = value
+        prefix = name.upper().replace("-", "_") + "_" if message_type == "setenv" else ""
+        found[prefix + key] = value
     elif message_type == "info":
         report_step("Service", name, text)
     elif message_type != "debug":
@@ -210,9 +233,11 @@ def parsed_metadata(text: bytes, command: str) -> Metadata:
     if not isinstance(document, dict):
         return Metadata()
     commands = cast(Mapping[str, Any], document)
-    if not any(isinstance(commands.get(each), dict) for each in ("up", "down")):
-        return Metadata()
     part = commands.get(command)
+    if not any(isinstance(commands.get(each), dict) for each in ("up", "down", command)):
+        return Metadata()
+    if command == "stop" and part is None:
+        return Metadata()
     listed: Any = cast(Mapping[str, Any], part).get("parameters") if isinstance(part, dict) else None
     entries = [
         cast(Mapping[str, Any], each) for each in cast(list[Any], listed or []) if isinstance(each, dict)
@@ -229,9 +254,9 @@ def with_provider_variables(specs: StackSpecs, project: Project, provided: Provi
     for spec in specs.services:
         variables = provided.environment(project, member_key(specs.stack, spec.name))
         if variables:
-            names = {each.partition("=")[0] for each in variables}
             container = spec.task.container
-            kept = tuple(each for each in container.env if each.partition("=")[0] not in names)
-            spec = with_container(spec, env=(*kept, *variables))
+            kept = tuple(each for each in container.env if each.partition("=")[0] not in variables)
+            added = (f"{name}={value}" for name, value in variables.items())
+            spec = with_container(spec, env=(*kept, *added))
         services.append(spec)
     return replace(specs, services=tuple(services))

@@ -129,3 +129,26 @@ def test_compose_warns_about_attributes_without_effect_but_not_about_providers(
         specs_of(load_project([file], project_name="shop", environ={}))
     (warning,) = capsys.readouterr().err.splitlines()
     assert "services.develop.external_links" in warning
+
+
+async def test_a_raw_variable_keeps_its_name_and_warns_if_it_replaces_one(project, cloud, capfd) -> None:
+    cloud.write_text(PROGRAM + """echo '{"type":"rawsetenv","message":"KEPT=2"}'""")
+    provided = await up(project, "data-base")
+    with click.Context(click.Command("up")):
+        assert provided.environment(project, "web") == {"DATA_BASE_URL": "http://x?a=b", "KEPT": "2"}
+    assert "overrides environment variable KEPT of service web" in capfd.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("metadata", "stopped"),
+    [("", []), ('{"up": {}}', []), ('{"up": {}, "stop": {}}', ["cache", "data-base"])],
+)
+async def test_only_a_provider_that_lists_stop_is_stopped(
+    project, cloud, tmp_path, metadata, stopped
+) -> None:
+    cloud.write_text(PROGRAM.replace("exit 1", f"echo '{metadata}' && exit"))
+    calls = tmp_path / "calls"
+    calls.touch()
+    with click.Context(click.Command("stop")):
+        await compose_provider.shut_down_providers(project, (), "stop")
+    assert calls.read_text().splitlines() == [f"compose --project-name=p stop {name}" for name in stopped]
