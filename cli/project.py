@@ -247,6 +247,8 @@ async def full_name(client: Client, name: str, meanings: Sequence[Meaning], *, d
         return name
     if "container_name" in meanings and (service := await _find_by_container_name(client, name)):
         return service
+    if "container_name" in meanings and (replica := await _find_by_numbered_name(client, name)):
+        return replica
     if given:
         raise NoSuchObject(meanings[0], name, _contents(project, members, meanings))
     if project:
@@ -271,6 +273,19 @@ async def _find_by_container_name(client: Client, name: str) -> str | None:
     if len(names) > 1:
         raise Conflict(f"container name {name} is ambiguous: use one of {', '.join(names)}")
     return names[0] if names else None
+
+
+async def _find_by_numbered_name(client: Client, name: str) -> str | None:
+    """Return the replica (`shop_web.2`) that a name such as `shop-web-2` stands for."""
+    if not re.fullmatch(r".+-\d+", name):
+        return None
+    from engine_api.containers import replicas
+    from pyswarm.stack_names import stack_of
+
+    task = await replicas.named(client, name)
+    if task is None or (given_project() and given_project() != stack_of(task)):
+        return None
+    return f"{task.service_name}.{task.slot}"
 
 
 async def _is_id(client: Client, name: str) -> bool:

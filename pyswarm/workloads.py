@@ -121,7 +121,7 @@ SECRETS_KEEP_OWNERS = _rule(
     "A secret or config is executable if its file is, and keeps an owner that you gave to the file", STACK
 )
 HAS_COMPOSE_NAMES = _rule(
-    "`container_name` and `PROJECT-SERVICE-N` name it in DNS and on the Docker socket", STACK
+    "`container_name` and `PROJECT-SERVICE-N` name it in DNS and on the Docker socket", STACK, COMPOSE
 )
 
 HAS_DOCKER_ID = _rule("It has a 64-digit container id, and finds it in its mount table", STACK)

@@ -11,6 +11,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
+from pyswarm.docker.labels import CONTAINER_NAME_LABEL
+from pyswarm.docker.labels import ONEOFF_LABEL as ONEOFF_LABEL
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.specs import (
     PROJECT_LABEL,
@@ -32,7 +34,6 @@ if TYPE_CHECKING:
     from compose.project import Project
 
 SERVICE_LABEL = "com.docker.compose.service"
-ONEOFF_LABEL = "com.docker.compose.oneoff"
 FILES_LABEL = "com.docker.compose.project.config_files"
 DIRECTORY_LABEL = "com.docker.compose.project.working_dir"
 IMAGE_ID_LABEL = "com.docker.compose.image"
@@ -120,6 +121,7 @@ def _local(
     container, labels = spec.task.container, _labels(stack, name, False)
     if container.image in images:
         labels[IMAGE_ID_LABEL] = images[container.image]
+    is_named = service.container_name and spec.cron is None
     order = spec.update.order if spec.update is not None else "stop-first"
     ports = tuple(replace(port, publish_mode="host") for port in spec.endpoint.ports)
     return replace(
@@ -127,6 +129,7 @@ def _local(
         labels={
             **spec.labels,
             **_labels(stack, name, False),
+            **({CONTAINER_NAME_LABEL: service.container_name} if is_named else {}),
             FILES_LABEL: ",".join(project.files),
             DIRECTORY_LABEL: project.directory,
         },
@@ -293,7 +296,7 @@ def one_off(spec: ServiceSpec, stack: str, overrides: OneOff) -> ServiceSpec:
         spec,
         name=overrides.name,
         labels={
-            **spec.labels,
+            **{key: value for key, value in spec.labels.items() if key != CONTAINER_NAME_LABEL},
             **labels,
             **stack_labels(stack),
         },

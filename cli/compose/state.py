@@ -9,8 +9,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from cli.compose.local import ONEOFF_LABEL, SERVICE_LABEL
+from cli.compose.local import SERVICE_LABEL
 from pyswarm.docker import container_state, human
+from pyswarm.docker.labels import is_compose_run
+from pyswarm.docker.replica_names import compose_names
 from pyswarm.objects import Service, Task, TaskState, terminal
 from pyswarm.rules.restarts import followed
 from pyswarm.rules.tasks import by_slot, last_made
@@ -69,12 +71,12 @@ def _short(spec: ServiceSpec) -> str:
 
 
 def container_name(spec: ServiceSpec, slot: int) -> str:
-    """Return a container's name, such as `shop-web-1`."""
-    return f"{stack_of(spec)}-{_short(spec)}-{slot}"
+    """Return a container's name: its `container_name`, or one such as `shop-web-1`."""
+    return compose_names(spec.labels, spec.name, slot)[0]
 
 
 def is_one_off(service: Service) -> bool:
-    return service.spec.labels.get(ONEOFF_LABEL) == "True"
+    return is_compose_run(service.spec.labels)
 
 
 def containers(services: Sequence[Service], tasks: Iterable[Task]) -> list[Container]:
@@ -86,7 +88,7 @@ def containers(services: Sequence[Service], tasks: Iterable[Task]) -> list[Conta
 
 
 def container_of(service: Service, task: Task) -> Container:
-    name = service.spec.name if is_one_off(service) else container_name(service.spec, task.slot or 1)
+    name = container_name(service.spec, task.slot or 1)
     return Container(name=name, service=short_name(service), task=task, owner=service)
 
 

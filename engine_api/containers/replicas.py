@@ -1,5 +1,5 @@
-"""Gives the containers of a Compose-style stack the names that Docker Compose would give them, and finds a replica's
-current container."""
+"""Gives the containers of a Compose-style stack or a project the names that Docker Compose would give them, and finds
+a replica's current container."""
 
 from __future__ import annotations
 
@@ -7,8 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
 from pyswarm.client import Client
-from pyswarm.docker.labels import CONTAINER_NAME_LABEL
-from pyswarm.docker.replica_names import FullNames, numbered_name
+from pyswarm.docker.replica_names import FullNames, compose_names
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.rules.tasks import age_order, by_slot, holds_resources, slot_key
@@ -27,7 +26,7 @@ class ComposeNames:
         self._full_names = FullNames((stack_of(service.spec), service.spec.name) for service in services)
         self._chosen: dict[str, set[str]] = {}
         for spec in self._specs.values():
-            self._chosen.setdefault(spec.labels.get(CONTAINER_NAME_LABEL, ""), set()).add(stack_of(spec))
+            self._chosen.setdefault(_names(spec, 1)[0], set()).add(stack_of(spec))
 
     def stacks(self, name: str) -> AbstractSet[str]:
         """Return the stacks with a claim to the name, even without replicas. A full name beats a `container_name`."""
@@ -84,8 +83,7 @@ async def current_run(client: Client, task: Task) -> Task:
 
 
 def _names(spec: ServiceSpec, slot: int) -> tuple[str, ...]:
-    numbered, chosen = numbered_name(spec.labels, spec.name, slot), spec.labels.get(CONTAINER_NAME_LABEL)
-    return (chosen, numbered) if chosen else (numbered,)
+    return compose_names(spec.labels, spec.name, slot)
 
 
 async def named(client: Client, name: str) -> Task | None:

@@ -108,7 +108,7 @@ def _member_names(view: View, task: Task, node: Node, attachment: NetworkAttachm
         names[task.name] = None
         if task.slot:
             names[f"{task.service_name}.{task.slot}"] = None
-        if task.slot > 1 and HAS_COMPOSE_NAMES.holds(task):
+        if task.slot and HAS_COMPOSE_NAMES.holds(task):
             names[numbered_name(task.service_labels, task.service_name, task.slot)] = None
     if hostname := _hostname(task, node):
         names[hostname] = None

@@ -8,6 +8,7 @@ from pyswarm import stack_names
 from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import ANONYMOUS as ANONYMOUS
 from pyswarm.specs import PROJECT_LABEL
+from pyswarm.workloads import COMPOSE, workload_of
 
 LENT_TO = "pyswarm.lent-to"
 """Label that shares a network, volume, secret or config with other stacks. Its value is a comma-separated list of the
@@ -20,6 +21,13 @@ Its value is the name of the original volume.
 """
 CONTAINER_NAME_LABEL = "pyswarm.container-name"
 """Service label that holds Compose's `container_name`. As a container label, setting it would restart tasks."""
+ONEOFF_LABEL = "com.docker.compose.oneoff"
+NUMBER_LABEL = "com.docker.compose.container-number"
+
+
+def is_compose_run(labels: Mapping[str, str]) -> bool:
+    """Return whether a service with these labels was created by `compose run`."""
+    return labels.get(ONEOFF_LABEL) == "True"
 
 
 def project_of(task: Task) -> str:
@@ -40,7 +48,9 @@ def of_container(task: Task) -> dict[str, str]:
     """Return a task's container labels, plus the Swarm labels by which tools and scripts identify its service, node and
     task."""
     stack = stack_names.stack_of(task)
+    is_numbered = workload_of(task) is COMPOSE and not is_compose_run(task.service_labels)
     return {
+        **({NUMBER_LABEL: str(task.slot)} if is_numbered else {}),
         **task.spec.container.labels,
         **(stack_names.stack_labels(stack) if stack else {}),
         "com.docker.swarm.node.id": task.node_id,

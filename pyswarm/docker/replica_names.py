@@ -8,12 +8,22 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 
+from pyswarm.docker.labels import CONTAINER_NAME_LABEL, is_compose_run
 from pyswarm.stack_names import is_member_name, read_stack_label
 
 
 def numbered_name(labels: Mapping[str, str], service: str, slot: int) -> str:
     """Return the name that Docker Compose gives a replica's container, such as `shop-web-1`."""
     return f"{_stem(read_stack_label(labels), service)}-{slot}"
+
+
+def compose_names(labels: Mapping[str, str], service: str, slot: int) -> tuple[str, ...]:
+    """Return the names of a replica's container. The first is the one that Docker Compose shows."""
+    generated = service if is_compose_run(labels) else numbered_name(labels, service, slot)
+    chosen = labels.get(CONTAINER_NAME_LABEL)
+    if not chosen:
+        return (generated,)
+    return (chosen, generated) if slot == 1 else (generated, chosen)  # no two replicas are shown alike
 
 
 def _stem(stack: str, service: str) -> str:
