@@ -43,7 +43,8 @@ def config_path() -> Path:
     return Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker") / "config.json"
 
 
-def _read() -> dict[str, Any]:
+def read_config() -> dict[str, Any]:
+    """Return this user's Docker configuration, which is empty without a file. Raises Invalid."""
     path = config_path()
     try:
         found: Any = json.loads(path.read_text())
@@ -91,7 +92,7 @@ def _call(helper: str, verb: str, stdin: str) -> str:
 
 def find(server: str) -> Login:
     """Return the login for a registry, or an empty Login if there is none."""
-    config, name = _read(), key(server)
+    config, name = read_config(), key(server)
     helper = _helper(config, name)
     if helper:
         try:
@@ -125,7 +126,7 @@ def _decode_login(entry: Mapping[str, str]) -> Login:
 
 def store(server: str, login: Login) -> bool:
     """Store a login. Returns whether a credential helper holds it; otherwise it is in the file, unencrypted."""
-    config, name = _read(), key(server)
+    config, name = read_config(), key(server)
     helper = _helper(config, name)
     auths = dict(cast("Mapping[str, Any]", config.get("auths") or {}))
     if helper:
@@ -144,7 +145,7 @@ def store(server: str, login: Login) -> bool:
 
 def erase(server: str) -> bool:
     """Remove a login. Returns whether there was one."""
-    config, name = _read(), key(server)
+    config, name = read_config(), key(server)
     auths = dict(cast("Mapping[str, Any]", config.get("auths") or {}))
     known = [each for each in auths if key(each) == name]
     if not known:
@@ -162,7 +163,7 @@ def registry_auths(warn: Callable[[str], object]) -> dict[str, str]:
     """Return X-Registry-Auth for every registry that has a login, since a build may need any of them.
 
     A login that cannot be read is skipped with a warning: most builds do not need it."""
-    config = _read()
+    config = read_config()
     servers = dict.fromkeys(key(each) for name in ("auths", "credHelpers") for each in config.get(name) or {})
     found: dict[str, str] = {}
     for server in servers:

@@ -12,7 +12,14 @@ from pyswarm.stack_names import stack_labels, stack_of
 ONE_OFF_LABEL = "pyswarm.one-off-of"
 """Label on a one-off job (`stack run`). Its value is the name of the service from which the job's settings were
 copied."""
+REMOVE_ON_EXIT_LABEL = "pyswarm.remove-on-exit"
+"""Label on the service of `compose run -d --rm`, which has no client that could remove it."""
 _MAX_NAME = 63
+
+
+def suffixed_name(stem: str, suffix: str) -> str:
+    """Return `STEM-SUFFIX`, with the stem cut so that the result fits a service's name."""
+    return f"{stem[: _MAX_NAME - len(suffix) - 1]}-{suffix}"
 
 
 def without_logging(spec: ServiceSpec) -> ServiceSpec:
@@ -43,7 +50,7 @@ def one_off(service: ServiceSpec, suffix: str, command: Sequence[str]) -> Servic
     )
     networks = tuple(replace(each, aliases=(), addresses=(), mac_address="") for each in task.networks)
     return ServiceSpec(
-        name=f"{service.name[: _MAX_NAME - len(suffix) - 1]}-{suffix}",
+        name=suffixed_name(service.name, suffix),
         labels={**stack_labels(stack_of(service)), ONE_OFF_LABEL: service.name},
         task=replace(task, container=container, networks=networks, restart=RestartPolicy(condition="none")),
         mode=ServiceMode(kind="replicated-job"),

@@ -60,7 +60,7 @@ Commands = tuple[Sequence[str], Sequence[str]]
 """An image's entrypoint and command."""
 
 
-def _command_line(spec: ContainerSpec, image: Commands) -> Sequence[str]:
+def command_line(spec: ContainerSpec, image: Commands) -> Sequence[str]:
     """Return a container's full command line."""
     entrypoint, cmd = image
     if spec.command:
@@ -83,7 +83,7 @@ def container_row(
     has each image's default entrypoint and command.
     """
     spec = task.spec.container
-    command = human.command(_command_line(spec, (images or {}).get(spec.image, ((), ()))))
+    command = human.command(command_line(spec, (images or {}).get(spec.image, ((), ()))))
     shown = command if full else human.ellipsis(command, COMMAND_WIDTH)
     identifier = task.layer or task.status.container_id or task.id
     node = nodes.get(task.node_id)

@@ -9,17 +9,17 @@ import click
 from cli.app import frees_space, warn
 from cli.compose import local as local
 from cli.compose.files import settings
-from cli.compose.images import build_all_services
 from cli.compose.provider import shut_down_providers
 from cli.compose.services import discard, halt
-from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
+from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step
 from cli.compose.state import containers, short_name
 from cli.compose.wait import signal_tasks
 from cli.consent import skips_question, yes_option
+from cli.lazy import ignored_option
 from cli.parsing import values
 from pyswarm.api.node_commands import Pause, RemoveImages
 from pyswarm.errors import Conflict, NotFound, PyswarmError
-from pyswarm.objects import Kind, TaskState
+from pyswarm.objects import Kind, Service, TaskState
 from pyswarm.remote import node_client
 from pyswarm.risks.data_loss import kept_by_down
 from pyswarm.stack_names import read_stack_label, stack_of
@@ -58,7 +58,6 @@ async def down(
         found = ", ".join(sorted(orphan.spec.name for orphan in orphans))
         note(f"found orphan services ({found}) for this project: --remove-orphans removes them")
         chosen = [each for each in chosen if each not in orphans]
-    images = {each.task.container.image for each in (service.spec for service in chosen)}
     if not chosen and not names:
         warn(f"no containers of project {scope.name} found")
     external = _mounted_as_external(scope)
@@ -69,7 +68,7 @@ async def down(
         if volumes:
             await _remove_volumes(scope, external)
     if rmi is not None:
-        await _remove_images(scope, images, rmi)
+        await _remove_images(scope, _images_to_remove(scope, chosen, names, rmi))
 
 
 async def _remove_rest(scope: Scope) -> None:
@@ -129,13 +128,27 @@ async def _remove_volumes(scope: Scope, external: set[str]) -> None:
             report_step("Volume", volume.spec.name, "Removed")
 
 
-async def _remove_images(scope: Scope, images: set[str], rmi: str) -> None:
-    """Remove the images of the project's services, for `compose down --rmi`. If `rmi` is "local", remove only the
-    images that Compose named automatically (`<project>-<service>`)."""
-    names = sorted(images)
-    if rmi == "local":
-        names = [each for each in names if _has_generated_name(scope, each)]
-    for name in names:
+def _images_to_remove(scope: Scope, removed: Sequence[Service], names: Sequence[str], rmi: str) -> set[str]:
+    """Return the images of the removed services and of those that `names` selects in the file. If `rmi` is "local",
+    return only the images that were named automatically (`<project>-<service>`)."""
+    from compose.builds import image_name
+
+    used = {service.spec.task.container.image for service in removed}
+    if scope.project is None:
+        return {image for image in used if rmi == "all" or image.startswith(f"{scope.name}-")}
+    generated: set[str] = set()
+    for name, service in scope.project.services.items():
+        if names and name not in names:
+            continue
+        if service.image:
+            used.add(values.tagged(service.image))
+        elif service.build is not None:
+            generated.add(image_name(scope.name, name))
+    return generated if rmi == "local" else generated | used
+
+
+async def _remove_images(scope: Scope, images: set[str]) -> None:
+    for name in sorted(images):
         report_step("Image", name, "Removing")
         if settings().dry_run:
             continue
@@ -147,17 +160,6 @@ async def _remove_images(scope: Scope, images: set[str], rmi: str) -> None:
             note(f"image {name} was not removed: {error}")
             continue
         report_step("Image", name, "Removed")
-
-
-def _has_generated_name(scope: Scope, image: str) -> bool:
-    """Return whether the image was named automatically (`<project>-<service>`) because its service sets no `image`."""
-    if scope.project is None:
-        return image.startswith(f"{scope.name}-")
-    builds = build_all_services(specs_of(scope.project).builds)
-    return any(
-        values.tagged(build.image) == image and not scope.project.services[build.service].image
-        for build in builds
-    )
 
 
 @click.command(cls=ComposeCommand)
@@ -234,6 +236,7 @@ async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, 
 
 
 @click.command("rm", cls=ComposeCommand)
+@ignored_option("-a", "--all")
 @click.option("-f", "--force", is_flag=True, callback=skips_question, help="Don't ask to confirm removal.")
 @click.option(
     "-s", "--stop", "first", is_flag=True, help="Stop the containers, if required, before removing."

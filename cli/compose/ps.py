@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import shlex
-from collections.abc import Sequence
-from contextlib import aclosing
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import aclosing, suppress
+from dataclasses import replace
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -13,16 +16,20 @@ import click
 from cli.app import connected, format_option, no_trunc_option, quiet_option
 from cli.commands import task
 from cli.compose.local import FILES_LABEL, PROJECT_LABEL
-from cli.compose.session import ComposeCommand, Scope, in_project
+from cli.compose.session import ComposeCommand, Scope, in_project, note
 from cli.compose.stack_guard import allow_stack_option
 from cli.compose.state import Container, container_of, containers, exit_code, short_name
 from cli.output.table import Layout, formatted, row
+from cli.parsing import values
+from pyswarm.api.node_commands import InspectImage
 from pyswarm.clock import rfc3339, rfc3339_nanos
 from pyswarm.docker import container_state, human
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.docker.time_parsing import moment
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Service, Task
+from pyswarm.one_off import REMOVE_ON_EXIT_LABEL
+from pyswarm.remote import node_client
 from pyswarm.specs import PortConfig
 from pyswarm.stack_names import read_stack_label, stack_of
 
@@ -37,14 +44,20 @@ CONTAINERS = Layout(
 PROJECTS = Layout(columns=("Name", "Status", "ConfigFiles"), quiet="Name")
 VOLUMES = Layout(columns=("Driver", "Name"), headers={"Name": "VOLUME NAME"}, quiet="Name")
 _STATUSES = ("paused", "restarting", "removing", "running", "dead", "created", "exited")
+_INSPECT_TIMEOUT = 5.0
+
+ImageConfig = Mapping[str, Any]
+"""The `Config` of `image inspect`."""
 
 
-def ports(published: Sequence[PortConfig]) -> str:
-    """Format published ports: `0.0.0.0:53->53/udp, 0.0.0.0:8080->80/tcp`."""
-    return ", ".join(
-        f"{p.host_ip or '0.0.0.0'}:{p.published_port}->{p.target_port}/{p.protocol}"
-        for p in sorted(published, key=lambda p: (p.target_port, p.protocol, p.published_port))
-    )
+def _port_text(port: PortConfig) -> str:
+    """Format a port: `0.0.0.0:8080->80/tcp`, or `80/tcp` if it is only exposed."""
+    inner = f"{port.target_port}/{port.protocol}"
+    return f"{_host_address(port)}:{port.published_port}->{inner}" if port.published_port else inner
+
+
+def _host_address(port: PortConfig) -> str:
+    return (port.host_ip or "0.0.0.0") if port.published_port else ""
 
 
 def published_ports(task: Task, service: Service | None) -> list[PortConfig]:
@@ -54,13 +67,60 @@ def published_ports(task: Task, service: Service | None) -> list[PortConfig]:
     return list(dict.fromkeys((*task.status.ports, *mesh)))
 
 
-def container_row(container: Container, now: float, full: bool) -> Struct:
-    """Build a row of `compose ps`."""
-    spec, status = container.task.spec.container, container.task.status
-    command = shlex.join([*(spec.command or ()), *(spec.args or ())])
-    restarts = container.restarts
+def _all_ports(container: Container, exposed: Iterable[str]) -> list[PortConfig]:
+    """Return a container's published ports and its other `exposed` ones (such as `53/udp` or `80-82`), sorted."""
     published = published_ports(container.task, container.owner)
+    unpublished: dict[tuple[int, str], PortConfig] = {}
+    for entry in exposed:
+        with suppress(Invalid):  # nothing has validated the entry, since it has no effect
+            for port in values.ports(entry):
+                unpublished[port.target_port, port.protocol] = replace(port, published_port=0)
+    for port in published:
+        unpublished.pop((port.target_port, port.protocol), None)
+    return sorted(
+        (*published, *unpublished.values()), key=attrgetter("target_port", "protocol", "published_port")
+    )
+
+
+def _image_of(container: Container) -> str:
+    return container.task.status.image_id or container.task.spec.container.image
+
+
+async def _image_configs(client: Client, members: Sequence[Container]) -> dict[str, ImageConfig]:
+    """Return the configuration of each container's image, except those that no node supplies in time."""
+    nodes = {_image_of(container): container.task.node_id for container in members}
+    configs: dict[str, ImageConfig] = {}
+
+    async def fetch(image: str, node: str) -> None:
+        with suppress(PyswarmError, TimeoutError):
+            async with asyncio.timeout(_INSPECT_TIMEOUT):
+                details = await node_client.ask(client, InspectImage(name=image), node=node)
+            configs[image] = details.get("Config") or {}
+
+    await asyncio.gather(*(fetch(image, node) for image, node in nodes.items()))
+    return configs
+
+
+def _default_table(rows: Sequence[Struct]) -> str:
+    """Format the rows with the `psFormat` of the user's Docker configuration, if it has one that fits them."""
+    from deployer.credentials import read_config
+
+    try:
+        return formatted(rows, CONTAINERS, str(read_config().get("psFormat") or ""))
+    except Invalid as error:  # the format may name columns that only `docker ps` has
+        note(f"psFormat is ignored: {error}")
+        return formatted(rows, CONTAINERS)
+
+
+def _container_row(scope: Scope, container: Container, image: ImageConfig, full: bool) -> Struct:
+    """Build a row of `compose ps`."""
+    spec, status, now = container.task.spec.container, container.task.status, scope.app.now()
+    command = shlex.join(task.command_line(spec, (image.get("Entrypoint") or (), image.get("Cmd") or ())))
+    restarts = container.restarts
     state = container_state.state(container.task, again=restarts)
+    declared = scope.project.services.get(container.service) if scope.project else None
+    exposed = (*(image.get("ExposedPorts") or ()), *(declared.expose if declared else ()))
+    ports = _all_ports(container, exposed if state == "running" else ())
     labels = {**spec.labels, **container.task.service_labels}
     return row(
         labels,
@@ -77,15 +137,15 @@ def container_row(container: Container, now: float, full: bool) -> Struct:
         State=state,
         Health=status.health if state == "running" or status.health == "starting" else "",
         ExitCode=exit_code(container.task) if state == "exited" else 0,
-        Ports=ports(published) if state == "running" else "",
+        Ports=", ".join(map(_port_text, ports)) if state == "running" else "",
         Publishers=[
             {
-                "URL": p.host_ip or "0.0.0.0",
+                "URL": _host_address(p),
                 "TargetPort": p.target_port,
                 "PublishedPort": p.published_port,
                 "Protocol": p.protocol,
             }
-            for p in published
+            for p in ports
         ],
     )
 
@@ -127,9 +187,15 @@ async def ps(
     if not orphans:
         gone = {orphan.id for orphan in scope.orphans(one_offs=True)}
         services = [service for service in services if service.id not in gone]
-    shown = [
-        container_row(container, scope.app.now(), no_trunc or quiet)
+    members = [
+        container
         for container in containers(services, scope.tasks)
+        if not (container.has_finished and REMOVE_ON_EXIT_LABEL in container.task.service_labels)
+    ]
+    images = {} if quiet or only_services else await _image_configs(scope.client, members)
+    shown = [
+        _container_row(scope, container, images.get(_image_of(container), {}), no_trunc or quiet)
+        for container in members
     ]
     if wanted:
         shown = [each for each in shown if each["State"] in wanted]
@@ -139,7 +205,9 @@ async def ps(
         found = dict.fromkeys(str(each["Service"]) for each in shown)
         click.echo("".join(f"{name}\n" for name in found), nl=False)
         return
-    click.echo(formatted(shown, CONTAINERS, format, quiet), nl=False)
+    click.echo(
+        formatted(shown, CONTAINERS, format, quiet) if format or quiet else _default_table(shown), nl=False
+    )
 
 
 def summary(states: Sequence[str]) -> str:
@@ -204,7 +272,7 @@ async def top(scope: Scope, names: tuple[str, ...]) -> None:
 @in_project(guarded=False)
 async def port(scope: Scope, index: int, protocol: str, name: str, private: int) -> None:
     """Print the public port for a port binding."""
-    found = scope.running(name, index)
+    found = scope.running(name, index).task
     service = next(each for each in scope.services if each.id == found.service_id)
     for each in published_ports(found, service):
         if each.target_port == private and each.protocol == protocol:

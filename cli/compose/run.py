@@ -27,11 +27,11 @@ from cli.compose.placement import PlacementWatch, Unschedulable
 from cli.compose.provider import providers, with_provider_variables
 from cli.compose.provider import run as provide
 from cli.compose.secret_versions import deploy_resources
-from cli.compose.services import UpOptions, bring_up, handle_orphans
+from cli.compose.services import UpOptions, bring_up, handle_orphans, with_dependencies
 from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
 from cli.compose.stack_guard import allow_stack_option, stack_services
 from cli.compose.state import containers, exit_code, stage
-from cli.compose.wait import NotStarted, blocked
+from cli.compose.wait import NotStarted, blocked, startup_status, unhealthy, unhealthy_task_ids
 from cli.exec_streams import ConnectionLost, attach
 from cli.parsing import values
 from cli.signals import INTERRUPTS, handling
@@ -41,7 +41,7 @@ from pyswarm.concurrency import Background, run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.generated_values import refuse_placeholders
 from pyswarm.objects import Service, Task, TaskState, alive
-from pyswarm.one_off import without_logging
+from pyswarm.one_off import REMOVE_ON_EXIT_LABEL, suffixed_name, without_logging
 from pyswarm.remote import node_client
 from pyswarm.rules.stopping import LINGER
 from pyswarm.rules.tasks import SELF_ENDED, wanted
@@ -99,10 +99,11 @@ async def exec_command(
     tty = not no_tty and not detach and terminals()
     if want_tty and not tty and not no_tty and not detach:
         raise Invalid("the input device is not a TTY: omit -t")
+    container = scope.running(name, index)
     start = ExecStart(
-        task=scope.running(name, index).id,
+        task=container.task.id,
         argv=argv,
-        env=values.environment(env, (), os.environ),
+        env=values.environment(env, (), scope.project.environment if scope.project else os.environ),
         user=user,
         working_dir=workdir,
         tty=tty,
@@ -110,7 +111,7 @@ async def exec_command(
         privileged=privileged,
     )
     if settings().dry_run:
-        report_step("Container", f"{scope.name}-{name}", "Executing")
+        report_step("Container", container.name, "Executing")
         return 0
     return await attach(scope.client, start, detach=detach)
 
@@ -127,7 +128,7 @@ async def exec_command(
 @click.option("-e", "--env", multiple=True, help="Set environment variables.")
 @click.option("--env-from-file", multiple=True, help="Set environment variables from file.")
 @click.option("-i", "--interactive/--no-interactive", default=True, help="Keep STDIN open.")
-@click.option("-l", "--label", multiple=True, help="Add or override a label.")
+@click.option("-l", "--label", "--labels", "label", multiple=True, help="Add or override a label.")
 @click.option("--name", default="", help="Assign a name to the container.")
 @click.option("-T", "--no-TTY", "--no-tty", "no_tty", is_flag=True, help="Disable pseudo-TTY allocation.")
 @click.option("-t", "--tty", "want_tty", is_flag=True, hidden=True)
@@ -149,7 +150,7 @@ async def exec_command(
 @click.option("-P", "--service-ports", is_flag=True, help="Map all service's ports to the host.")
 @click.option("--use-aliases", is_flag=True, help="Use the service's network aliases.")
 @click.option("-u", "--user", default="", help="Run as specified username or uid.")
-@click.option("-v", "--volume", "mounts", multiple=True, help="Bind mount a volume.")
+@click.option("-v", "--volume", "--volumes", "mounts", multiple=True, help="Bind mount a volume.")
 @click.option("-w", "--workdir", default="", help="Working directory inside the container.")
 @click.argument("service", metavar="SERVICE")
 @click.argument("argv", nargs=-1, type=click.UNPROCESSED, metavar="[COMMAND] [ARGS]...")
@@ -178,6 +179,8 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     base = with_shared(project, base, {owner.spec.name: owner.spec for owner in scope.services})
     base = await deploy_resources(scope, specs, base)
     tty = not options["no_tty"] and not options["detach"] and terminals()
+    if options["want_tty"] and not options["detach"] and not terminals():
+        note("-t is ignored, because standard input or output is not a terminal")
     stdin = not options["detach"] and bool(options["interactive"]) and (tty or has_input())
     spec = local.one_off(base, project.name, _overrides(scope, project, service, argv, options, tty, stdin))
     if not options["no_deps"]:
@@ -185,7 +188,10 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     report_step("Container", spec.name, "Creating")
     if settings().dry_run:
         return 0
-    spec = spec if options["detach"] else without_logging(spec)
+    if not options["detach"]:
+        spec = without_logging(spec)
+    elif options["remove"]:
+        spec = replace(spec, labels={**spec.labels, REMOVE_ON_EXIT_LABEL: "true"})
     try:
         created = await _create(scope, spec)
     except PermissionDenied:
@@ -194,9 +200,10 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
         # Docker Compose's name lacks the prefix that a stack's operator must use.
         name = member_name(scope.name, spec.name.removeprefix(f"{scope.name}-"))
         created = await _create(scope, replace(spec, name=name))
+    report_step("Container", created.spec.name, "Created")
     watcher = _ProjectWatcher(scope, created)
     if options["detach"]:
-        await watcher.wait_until_scheduled()
+        await watcher.wait_until_started()
         click.echo(created.spec.name)
         return 0
     foreground = Foreground(scope.client, created, watcher, tty, stdin)
@@ -251,10 +258,10 @@ def _overrides(
     except ValueError as error:
         raise Invalid(f"--entrypoint {entrypoint_text!r}: {error}") from None
     return local.OneOff(
-        name=options["name"] or f"{scope.name}-{service}-run-{RandomIds().new_id()[:12]}",
+        name=options["name"] or suffixed_name(f"{scope.name}-{service}", f"run-{RandomIds().new_id()[:12]}"),
         args=argv or None,
         entrypoint=entrypoint,
-        env=values.environment(options["env"], options["env_from_file"], os.environ),
+        env=values.environment(options["env"], options["env_from_file"], project.environment),
         mounts=tuple(mount(text, project) for text in options["mounts"]),
         ports=tuple(
             replace(each, publish_mode="host") for text in options["publish"] for each in values.ports(text)
@@ -321,29 +328,36 @@ class _ProjectWatcher:
         needed = {dependency.service for dependency in created.spec.depends_on if dependency.required}
         dependencies = [service.id for service in scope.services if service.spec.name in needed]
         self._placement = PlacementWatch(scope, [created.id, *dependencies])
+        self._already_unhealthy = unhealthy_task_ids(scope.tasks)
 
-    async def wait_until_scheduled(self) -> None:
-        """Wait until the container has a node or is waiting for its dependencies. Removes it if it is unschedulable."""
-        scope, id = self._scope, self._service.id
-        while True:
-            await scope.refresh()
-            try:
-                self._placement.check()
-            except Unschedulable:
-                with contextlib.suppress(NotFound):
-                    await scope.client.remove("service", id)
-                raise
-            if all(service.id != id for service in scope.services) or any(
-                task.service_id == id and (task.node_id or task.waiting_for) for task in scope.tasks
-            ):
-                return
-            await scope.wait_for_change()
+    async def wait_until_started(self) -> None:
+        """Wait until the container's process has started. Removes the container if it cannot start."""
+        try:
+            while not await self._has_started():
+                await self.wait_for_change()
+        except (NotStarted, Unschedulable):
+            with contextlib.suppress(NotFound):
+                await self._scope.client.remove("service", self._service.id)
+            raise
+
+    async def _has_started(self) -> bool:
+        task = await self.task()
+        if all(service.id != self._service.id for service in self._scope.services):
+            raise NotStarted(f"container {self._service.spec.name} was removed before it had started")
+        if task is None:
+            return False
+        status = startup_status([self._service], [task], healthy=False, now=self._scope.app.now())
+        if status.failed:
+            raise NotStarted("\n".join(status.failed))
+        return bool(status.done)
 
     async def task(self) -> Task | None:
         scope = self._scope
         await scope.refresh()
         self._placement.check()
-        if self._service.spec.depends_on and (problems := blocked(scope.services, scope.tasks)):
+        involved = with_dependencies(scope, [self._service]) if self._service.spec.depends_on else []
+        problems = blocked(involved, scope.tasks) or unhealthy(involved, scope.tasks, self._already_unhealthy)
+        if problems:
             raise NotStarted("\n".join(problems))
         return next((container.task for container in containers([self._service], scope.tasks)), None)
 
@@ -533,7 +547,7 @@ async def attach_command(
     """Attach local standard input, output, and error streams to a service's running container."""
     from pyswarm.remote.detach_keys import Keys
 
-    task = scope.running(name, index)
+    task = scope.running(name, index).task
     container = task.spec.container
     tty = container.tty and terminals()
     start = ExecStart(

@@ -20,6 +20,7 @@ from cli.lazy import GoCommand
 from pyswarm.errors import Invalid, NoSuchObject, NotFound
 
 if TYPE_CHECKING:
+    from cli.compose.state import Container
     from compose.convert import StackSpecs
     from compose.project import Project
     from pyswarm.api import DeployRequest
@@ -151,17 +152,17 @@ class Scope:
         chosen = self.chosen(names, one_offs=one_offs)
         return [service for service in chosen if short_name(service) not in spared]
 
-    def running(self, name: str, index: int) -> Task:
-        """Return the running task of a service's replica number `index`, or of its first running replica if
-        `index` is 0. Raises NotFound.
+    def running(self, name: str, index: int) -> Container:
+        """Return the running container of a service's replica number `index`. If `index` is 0, return its first running
+        replica, or else a running one-off container. Raises NotFound.
         """
-        from cli.compose.state import containers
+        from cli.compose.state import containers, is_one_off
         from pyswarm.docker import container_state
 
-        found = [container.task for container in containers(self.chosen([name]), self.tasks)]
-        for container in found:
-            if container_state.state(container) == "running" and index in (0, container.slot):
-                return container
+        for service in sorted(self.chosen([name], one_offs=not index), key=is_one_off):
+            for container in containers([service], self.tasks):
+                if container_state.state(container.task) == "running" and index in (0, container.task.slot):
+                    return container
         message = f'service "{name}" is not running'
         raise NotFound(message + (f" container #{index}" if index else ""))
 

@@ -31,6 +31,7 @@ from pyswarm.objects import (
     terminal,
 )
 from pyswarm.objects.anonymous_volumes import mounts_of
+from pyswarm.one_off import REMOVE_ON_EXIT_LABEL
 from pyswarm.remote import node_client
 from pyswarm.rules.restarts import followed
 from pyswarm.rules.tasks import last_made
@@ -99,7 +100,9 @@ class Container:
 
     @property
     def auto_remove(self) -> bool:
-        return self.service is not None and self.service.spec.standalone == "remove"
+        if isinstance(record := self._record, Task):
+            return REMOVE_ON_EXIT_LABEL in record.service_labels
+        return record.spec.standalone == "remove"
 
     @property
     def asked(self) -> str:

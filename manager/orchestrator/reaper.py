@@ -20,6 +20,7 @@ from manager.orchestrator import stop_order
 from manager.orchestrator.tasks import node_lost
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
+from pyswarm.one_off import REMOVE_ON_EXIT_LABEL
 from pyswarm.rules.stopping import LINGER
 from pyswarm.rules.tasks import age_order, ended_at, lost, slot_key, wanted
 from pyswarm.workloads import KEEPS_WRITABLE_LAYER, ONE_OFF, workload_of
@@ -132,10 +133,12 @@ def _remove_service(view: View, service_id: str, plan: Plan, gone: dict[str, Non
 
 
 def _removed_on_exit(service: Service) -> bool:
-    """Return whether the service is removed automatically when its task exits: a `docker run --rm` container, or the
+    """Return whether the service is removed automatically when its task exits: a container run with `--rm`, or the
     job of a `stack run`, whose client may have disconnected by then."""
     spec = service.spec
-    return spec.standalone == "remove" or (workload_of(spec) is ONE_OFF and spec.task.container.attach_first)
+    if spec.standalone == "remove" or REMOVE_ON_EXIT_LABEL in spec.labels:
+        return True
+    return workload_of(spec) is ONE_OFF and spec.task.container.attach_first
 
 
 def _expire(view: View, service_id: str, plan: Plan, now: float) -> None:
