@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import importlib
-import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from itertools import dropwhile
+from itertools import islice
 from typing import Any, TypeVar, cast
 
 import click
@@ -33,7 +32,7 @@ ALIASES: Mapping[str, str] = {"list": "ls", "remove": "rm"}
 
 _GLOBAL_PROJECT = "pyswarm.project.global"
 """Key in click's `Context.meta`: the value of `pyswarm -p`, until a command has taken it."""
-_BOOLEAN = re.compile(r"(--[a-z][a-z0-9-]*)=(true|false|t|f|1|0)", re.IGNORECASE)
+_BOOLEANS = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}
 
 
 class OmissibleArgument(click.Argument):
@@ -45,11 +44,10 @@ class OmissibleArgument(click.Argument):
 
 
 class GoCommand(click.Command):
-    """A command that accepts Go-style boolean flags: `--detach=false`, `--init=true`."""
+    """A command that accepts Go-style flags: `--detach=false`, `--init=true`, `-t=0`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        options_end = len(args) if ctx.allow_interspersed_args else self._first_argument(args)
-        args = [*self._rewritten(args[:options_end]), *args[options_end:]]
+        args = self._rewritten(args, ctx.allow_interspersed_args)
         return super().parse_args(ctx, [*self._omitted(ctx, args), *args])
 
     def _omitted(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -63,39 +61,47 @@ class GoCommand(click.Command):
         value = first.omitted_value(ctx, parsed)
         return [] if value is None else [value]
 
-    def _first_argument(self, args: list[str]) -> int:
-        """Return the index of the first positional argument. Flags after it belong to the container's command."""
-        options = (each for each in self.params if isinstance(each, click.Option))
-        valued = {name for option in options if not option.is_flag for name in option.opts}
-        at = 0
-        while at < len(args) and (word := args[at]).startswith("-"):
-            if not word.startswith("--"):  # reduce `-itu` to `-u`, and `-itume` to `-ume`
-                word = "-" + "".join(dropwhile(lambda letter: f"-{letter}" not in valued, word[1:]))
-            at += 2 if word in valued else 1
-        return at
-
-    def _rewritten(self, args: list[str]) -> list[str]:
-        flags = {
-            name: (option.secondary_opts or [""])[0]
-            for option in self.params
-            if isinstance(option, click.Option) and option.is_flag
-            for name in option.opts
+    def _rewritten(self, args: list[str], interspersed: bool) -> list[str]:
+        """Return the arguments in click's syntax. Unless options may be `interspersed`, the words from the first
+        positional argument on stay as they are: they belong to a subcommand, or to the container's command."""
+        options = {
+            name: option for option in self.params if isinstance(option, click.Option) for name in option.opts
         }
-        out: list[str] = []
-        for index, arg in enumerate(args):
-            if arg == "--":
-                return out + args[index:]
-            match = _BOOLEAN.fullmatch(arg)
-            if match is None or match.group(1) not in flags:
-                out.append(arg)
-            elif match.group(2).lower() in ("true", "t", "1"):
-                out.append(match.group(1))
-            elif flags[match.group(1)]:
-                out.append(flags[match.group(1)])
-        return out
+        rewritten: list[str] = []
+        words = iter(args)
+        for word in words:
+            if word == "--" or not (interspersed or word.startswith("-")):
+                return [*rewritten, word, *words]
+            flags, last = _split_short_flags(word, options)
+            rewritten += [*flags, *_without_equals_sign(last, options)]
+            if last in options and not options[last].is_flag:
+                rewritten += islice(words, options[last].nargs)  # a value may look like an option
+        return rewritten
 
 
-class LazyGroup(click.Group):
+def _split_short_flags(word: str, options: Mapping[str, click.Option]) -> tuple[list[str], str]:
+    """Split combined short options into the leading flags and the rest: `-itu=me` into `-i`, `-t` and `-u=me`."""
+    flags: list[str] = []
+    while word[:2] in options and options[word[:2]].is_flag and word[2:3].isalnum():
+        flags.append(word[:2])
+        word = f"-{word[2:]}"
+    return flags, word
+
+
+def _without_equals_sign(word: str, options: Mapping[str, click.Option]) -> list[str]:
+    """Translate `-t=0` or `--detach=false` into the words that click expects."""
+    name, _, value = word.partition("=")
+    option = options.get(name)
+    if option is None or not value:
+        return [word]
+    if not option.is_flag:
+        return [word] if name.startswith("--") else [name, value]
+    if value.lower() not in _BOOLEANS:
+        return [word]
+    return [name] if _BOOLEANS[value.lower()] else option.secondary_opts[:1]
+
+
+class LazyGroup(GoCommand, click.Group):
     """A command group defined by a table of entries. Listing the commands or printing help imports none of them."""
 
     command_class = GoCommand
