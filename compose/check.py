@@ -18,6 +18,19 @@ def check(root: Node, report: Report, disabled: Mapping[str, Node]) -> None:
     _Checker(root, report, disabled).run()
 
 
+def check_container_names(services: Mapping[str, Node], report: Report) -> None:
+    """Add an error to `report` for each service whose `container_name` an earlier one has."""
+    owners: dict[str, str] = {}
+    for name, service in services.items():
+        container = service.get("container_name")
+        if container is not None and (owner := owners.setdefault(container.text(), name)) != name:
+            report.error(
+                f'container name "{container.text()}" is already in use by service {owner}',
+                f"{child_path('services', name)}.container_name",
+                container.pos,
+            )
+
+
 class _Checker:
     def __init__(self, root: Node, report: Report, disabled: Mapping[str, Node]) -> None:
         self._root = root
@@ -38,7 +51,6 @@ class _Checker:
         self._sources("configs", self._configs)
         for kind in ("networks", "volumes", "secrets", "configs"):
             self._external(kind, mapping(self._root.get(kind)))
-        self._container_names()
         self._cycles()
 
     # ------------------------------------------------------------------------------------- services
@@ -315,20 +327,6 @@ class _Checker:
                     self._report.error(message, path, position)
                 else:
                     self._report.warn(message, path, position, note_code=NoteCode.SETTING_IGNORED)
-
-    def _container_names(self) -> None:
-        seen: dict[str, str] = {}
-        for name, node in self._services.items():
-            container = node.get("container_name")
-            if container is None:
-                continue
-            if container.text() in seen:
-                self._report.error(
-                    f'container_name "{container.text()}" is already used by service {seen[container.text()]}',
-                    f"{child_path('services', name)}.container_name",
-                    container.pos,
-                )
-            seen.setdefault(container.text(), name)
 
     def _cycles(self) -> None:
         """Report one dependency cycle for each group of services that depend on each other."""

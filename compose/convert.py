@@ -122,6 +122,7 @@ class _Converter:
         self._services = {
             name: service for name, service in project.services.items() if service.provider is None
         }
+        self._selected = sorted(self._services.keys() - project.unselected)
         self._published: dict[tuple[int, str, str], tuple[str, Position]] = {}
         self._awaited = self._awaited_services()
         self._link_aliases = self._aliases_from_links()
@@ -136,26 +137,26 @@ class _Converter:
                 self._report.warn(
                     f'"{key}" has no effect: {support.text}', *where, note_code=NoteCode.SETTING_IGNORED
                 )
-        services = [self._service(name, service) for name, service in sorted(self._services.items())]
+        services = {name: self._service(name, service) for name, service in sorted(self._services.items())}
         invalid = self._report.mistaken(2)
-        services_by_name = dict(zip(sorted(self._services), services, strict=True))
-        for name, spec in services_by_name.items():
+        selected = {name: services[name] for name in self._selected}
+        for name, spec in selected.items():
             if child_path("services", name) not in invalid:
                 spec_validation.check_service(
                     name, self._with_project_label(spec), self._project, self._report
                 )
         networks, external_networks = self._networks()
-        volumes, external_volumes = self._volumes(services)
+        volumes, external_volumes = self._volumes(list(services.values()))
         secrets = self._file_objects("secret", self._project.secrets)
         configs = self._file_objects("config", self._project.configs)
         builder = Builds(self._project, self._stack, self._report)
-        builds = [build for name in sorted(self._services) if (build := builder.of(name)) is not None]
+        builds = [build for name in self._selected if (build := builder.of(name)) is not None]
         if (previews := read_settings(self._project.tree, self._report)) and previews.basic_auth:
             previews = replace(previews, basic_auth=self._secret_name(previews.basic_auth))
         self._report.check()
         return StackSpecs(
             stack=self._stack,
-            services=tuple(services),
+            services=tuple(selected.values()),
             networks=networks,
             volumes=volumes,
             secrets=tuple(self._secret(name, entry, data) for name, entry, data in secrets),
@@ -167,7 +168,7 @@ class _Converter:
             builds=tuple(builds),
             previews=previews,
             warnings=(*self._project.warnings, *self._report.warnings),
-            advice=tuple(advise_on_values(self._project, services_by_name, previews)),
+            advice=tuple(advise_on_values(self._project, selected, previews)),
         )
 
     # ------------------------------------------------------------------------------------ names
@@ -760,7 +761,7 @@ class _Converter:
         return tuple(sorted(specs.values(), key=lambda spec: spec.name)), tuple(sorted(outside))
 
     def _used(self, kind: Literal["secret", "config"]) -> frozenset[str]:
-        services = self._services.values()
+        services = [self._services[name] for name in self._selected]
         if kind == "config":
             return frozenset(mount.source for each in services for mount in each.configs)
         routed = {key for each in services for _, _, key in convert_domains.secrets_of(each)}
@@ -788,7 +789,7 @@ class _Converter:
             if content.missing:
                 if key in used:
                     self._report.error(content.missing, path, at, variables=content.variables)
-                else:
+                elif not self._project.unselected:  # otherwise one of those may use it
                     self._report.warn(
                         f"skipped because no service uses it: {content.missing}",
                         path,

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from compose import dotenv, model
 from compose.budget import Budget, OverBudget, byte_size
-from compose.check import check
+from compose.check import check, check_container_names
 from compose.errors import NOWHERE, ComposeErrors, MissingVariable, Position, Report, Source, refusal
 from compose.generate import Recipe, hidden_in_errors, read_recipes, without_values
 from compose.interpolate import Variable, interpolate, variables
@@ -28,6 +28,7 @@ from compose.paths import Resolver, absolute, is_remote
 from compose.project import Content, Project, canonical_form
 from compose.read import decode, documents
 from compose.schema import canonical
+from compose.selection import is_enabled, select
 from compose.short_syntax import count_ports
 from compose.start import DISK, Files, begin, decrypt_secret, shown_path
 from compose.start import find_files as find_files
@@ -67,6 +68,8 @@ class Passes:
     """Fill in Compose's implicit defaults."""
     consistency: bool = True
     """Check that everything referenced is defined and that no settings contradict each other."""
+    container_names: bool = True
+    """As part of `consistency`, check that no two selected services have the same `container_name`."""
 
 
 ALL_PASSES = Passes()
@@ -87,12 +90,16 @@ def load_project(
     disk: Files = DISK,
     use: Callable[[Project], object] | None = None,
     dotenv_overrides: Mapping[str, str] | None = None,
+    services: Sequence[str] = (),
 ) -> Project:
     """Load the project that `files` describe. Later files override earlier ones, and "-" is standard input.
 
     `environ` is the process's environment, and `disk` is where all files are read from. `profiles` defaults to
     `COMPOSE_PROFILES`. With `strict`, warnings are errors. A service whose `env_file` is the project's `.env` also gets
     `dotenv_overrides`, and then that file may be missing.
+
+    `services` selects these services and their dependencies, whatever their profiles. The env files of the others are
+    not read (see `Project.unselected`).
 
     Raises `compose.errors.ComposeErrors` with every problem found.
 
@@ -102,7 +109,7 @@ def load_project(
     with _gc_disabled():
         loader = _Loader(files, project_directory, env_files, environ, stdin, passes, disk, dotenv_overrides)
         with hidden_in_errors(loader.recipe_values):
-            return loader.load(project_name, profiles, strict, use)
+            return loader.load(project_name, profiles, services, strict, use)
 
 
 def load_template(
@@ -251,20 +258,28 @@ class _Loader:
         self._home = environ.get("HOME") or "/"
         self._has_own_name = True
         self._relative_binds: dict[str, str] = {}
+        self._unselected = frozenset[str]()
+        self._source_environments: dict[Position, Mapping[str, str]] = {}
+        """For the `environment` attribute of each included secret or config, the variables of its file."""
 
     # ------------------------------------------------------------------------------------- the passes
 
     def load(
-        self, name: str | None, profiles: Sequence[str], strict: bool, use: Callable[[Project], object] | None
+        self,
+        name: str | None,
+        profiles: Sequence[str],
+        names: Sequence[str],
+        strict: bool,
+        use: Callable[[Project], object] | None,
     ) -> Project:
         try:
             root, name = self._merged(name)
         finally:  # ciphertext also explains an invalid value
             self._refuse_ciphertext([*self._variables, "COMPOSE_PROJECT_NAME"])
-        root, disabled = self._profiles(root, profiles)
+        root, disabled = self._profiles(root, profiles, names)
         if self._passes.env_files:
             root = self._environment_files(root)
-        passed = _passed_through(mapping(root.get("services")).values())
+        passed = _passed_through(self._selected(root).values())
         self._refuse_ciphertext(variable for variable, _ in passed)
         self._report.blank_variables |= {variable for variable, _ in passed} - self._environment.keys()
         for service in (*mapping(root.get("services")).values(), *disabled.values()):
@@ -277,6 +292,8 @@ class _Loader:
             self._report.warn('there are no services: "services" is missing or empty', "", root.pos)
         if self._passes.consistency:
             check(root, self._report, disabled)
+            if self._passes.container_names:
+                check_container_names(self._selected(root), self._report)
         if below(root, "x-pyswarm", "previews") is not None:
             from compose.previews import read_settings  # imported lazily: it needs the cluster's object types
 
@@ -617,8 +634,16 @@ class _Loader:
             for document in self._read_referenced(file, node, path) or []:
                 self._add_placeholders([document], environment)
                 tree = self._file(document, inner, [*trail, file])
+                self._note_source_environments(tree, environment)
                 root = tree if root is None else merge_files(root, tree, self._report)
         return root if root is None else default_contexts(root, self._resolver(inner).place("."))
+
+    def _note_source_environments(self, included: Node, environment: Mapping[str, str]) -> None:
+        for kind in ("secrets", "configs"):
+            for source in mapping(included.get(kind)).values():
+                if (variable := source.get("environment")) is not None:
+                    # A nested include was noted first, and has more variables.
+                    self._source_environments.setdefault(variable.pos, environment)
 
     def _absolute(self, written: Node, layer: _Layer) -> str:
         path = absolute(written.text(), layer.directory, self._home)
@@ -692,14 +717,14 @@ class _Loader:
         if services is None:
             return root
         done: dict[str, Node] = {}
-        for name, service in mapping(services).items():
+        for name, service in self._selected(root).items():
             path = child_path("services", name)
             if "env_file" in mapping(service):
                 service = _with_fallbacks(service, "environment", self._env_files(service, path))
             if "label_file" in mapping(service):
                 service = _with_fallbacks(service, "labels", self._label_files(service, path))
             done[name] = service
-        return root.having({"services": services.replaced(done)})
+        return root.having({"services": services.having(done)})
 
     def _env_files(self, service: Node, path: str) -> dict[str, Node]:
         def lookup(name: str) -> str | None:
@@ -771,22 +796,30 @@ class _Loader:
                     problem.message, path, problem.position if problem.position.line else file.pos
                 )
 
-    def _profiles(self, root: Node, chosen: Sequence[str]) -> tuple[Node, dict[str, Node]]:
+    def _profiles(
+        self, root: Node, chosen: Sequence[str], names: Sequence[str] = ()
+    ) -> tuple[Node, dict[str, Node]]:
         """Apply the profiles: return the project's tree with only the enabled services, and separately the
-        disabled services.
+        disabled services. The services that `names` select are always enabled.
         """
         if not chosen:
             chosen = [part.strip() for part in self._environment.get("COMPOSE_PROFILES", "").split(",")]
         services = root.get("services")
+        selected = select(mapping(services), names, chosen)
         enabled: dict[str, Node] = {}
         disabled: dict[str, Node] = {}
         for name, service in mapping(services).items():
-            wanted = [item.text() for item in sequence(service.get("profiles"))]
-            on = not wanted or "*" in chosen or any(profile in chosen for profile in wanted)
+            on = name in selected or is_enabled(service, chosen)
             (enabled if on else disabled)[name] = service
+        if names:
+            self._unselected = frozenset(enabled) - selected
         if services is None or not disabled:
             return root, {}
         return root.having({"services": services.replaced(enabled)}), disabled
+
+    def _selected(self, root: Node) -> dict[str, Node]:
+        services = mapping(root.get("services"))
+        return {name: service for name, service in services.items() if name not in self._unselected}
 
     # ----------------------------------------------------------------------------------- the result
 
@@ -819,6 +852,7 @@ class _Loader:
                 for key, node in mapping(root.get(f"{kind}s")).items()
             },
             tree=root,
+            unselected=self._unselected,
         )
 
     def _content(self, kind: str, node: Node) -> Content:
@@ -830,7 +864,7 @@ class _Loader:
             return Content(content.text().encode())
         if variable is not None:
             self._refuse_ciphertext([variable.text()])
-            value = self._environment.get(variable.text())
+            value = self._source_environments.get(variable.pos, self._environment).get(variable.text())
             if value is None:
                 unset = MissingVariable(variable.text(), required=True)
                 return Content(missing=f"variable {unset.name} is not set", variables=(unset,))

@@ -74,6 +74,9 @@ class Project:
     """Maps ("secret" or "config", key) to the data."""
     tree: Node = field(default_factory=lambda: Node({}), repr=False, compare=False)
     """The canonical tree with source positions, for error messages in later steps."""
+    unselected: frozenset[str] = frozenset()
+    """The enabled services that the command neither names nor depends on. Their env files were not read, and they get
+    no specs. They stay in `services` because they affect the others, as with an alias in `links`."""
 
     @property
     def ungenerated(self) -> list[str]:

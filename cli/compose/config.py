@@ -81,7 +81,11 @@ def config(
         model = sources.template(_passes(options))
         _print("" if quiet else rendered(model, format), output)
         return
-    project = sources.project(_passes(options))
+    passes = _passes(options)
+    if chosen:  # no list shows a service's variables
+        passes = replace(passes, env_files=False)
+    hashed = () if hash_of in ("", "*") else hash_of.split(",")
+    project = replace(sources, services=(*names, *hashed)).project(passes)
     show_warnings((*project.warnings, *project.advice))
     if names:
         project = _select_services(project, names)

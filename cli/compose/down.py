@@ -11,7 +11,15 @@ from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.provider import shut_down_providers
 from cli.compose.services import discard, halt
-from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step
+from cli.compose.session import (
+    ComposeCommand,
+    Scope,
+    in_project,
+    note,
+    remove_orphans_option,
+    removes_orphans,
+    report_step,
+)
 from cli.compose.state import containers, short_name
 from cli.compose.wait import signal_tasks
 from cli.consent import skips_question, yes_option
@@ -26,9 +34,7 @@ from pyswarm.stack_names import read_stack_label, stack_of
 
 
 @click.command(cls=ComposeCommand)
-@click.option(
-    "--remove-orphans", is_flag=True, help="Remove containers for services not in the Compose file."
-)
+@remove_orphans_option
 @click.option(
     "--rmi", type=click.Choice(("local", "all")), default=None, help="Remove images used by services."
 )
@@ -45,16 +51,16 @@ from pyswarm.stack_names import read_stack_label, stack_of
 @in_project()
 async def down(
     scope: Scope,
-    remove_orphans: bool,
+    remove_orphans: bool | None,
     rmi: str | None,
     timeout: float | None,
     volumes: bool,
     names: tuple[str, ...],
 ) -> None:
     """Stop and remove containers, networks."""
-    chosen = scope.targets(names, one_offs=True)
+    chosen = scope.targets(names, one_offs=True, orphans=True)
     orphans = scope.orphans()
-    if orphans and not remove_orphans and not names:
+    if orphans and not removes_orphans(remove_orphans) and not names:
         found = ", ".join(sorted(orphan.spec.name for orphan in orphans))
         note(f"found orphan services ({found}) for this project: --remove-orphans removes them")
         chosen = [each for each in chosen if each not in orphans]
@@ -205,15 +211,14 @@ async def _set_paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
 
 
 @click.command(cls=ComposeCommand)
-@click.option(
-    "--remove-orphans", is_flag=True, help="Remove containers for services not in the Compose file."
-)
+@remove_orphans_option
 @click.option("-s", "--signal", "name", default="SIGKILL", help="SIGNAL to send to the container.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project()
-async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, ...]) -> None:
+async def kill(scope: Scope, remove_orphans: bool | None, name: str, names: tuple[str, ...]) -> None:
     """Force stop service containers. A container killed with SIGKILL is not restarted."""
-    chosen = scope.targets(names, one_offs=not names)
+    remove_orphans = removes_orphans(remove_orphans)
+    chosen = scope.targets(names, one_offs=not names, orphans=remove_orphans)
     running = [container for container in containers(chosen, scope.tasks) if container.is_running]
     if not running:
         warn("no container to kill")

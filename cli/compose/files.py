@@ -41,6 +41,8 @@ class Sources:
     profiles: tuple[str, ...] = ()
     project_directory: str = ""
     strict: bool = False
+    services: tuple[str, ...] = ()
+    """The services that the command names. If there are none, it selects all enabled services."""
 
     @classmethod
     def of(cls, options: Mapping[str, Any]) -> Sources:
@@ -78,6 +80,7 @@ class Sources:
                 profiles=self.profiles,
                 strict=self.strict,
                 use=use,
+                services=self.services,
                 disk=Disk(Keyring(os.environ)),
                 passes=passes or ALL_PASSES,
                 **self._load_arguments(),
@@ -144,6 +147,12 @@ class Settings:
     allow_stack: bool = False
     reserves_stdout: bool = False
     """Whether standard output carries a container's output, so that build logs go to standard error."""
+    variables: Mapping[str, str] = field(default_factory=lambda: os.environ)
+    """The source of the `COMPOSE_*` settings. Once the project is loaded, it includes the project's env files."""
+
+    def is_on(self, variable: str) -> bool:
+        """Return whether a variable has a value that Docker Compose reads as true."""
+        return self.variables.get(variable, "").strip().lower() in ("1", "t", "true", "y")
 
 
 def store_settings(ctx: click.Context, settings: Settings) -> None:

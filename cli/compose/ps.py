@@ -426,7 +426,7 @@ def _remaining(before: Sequence[Service], now: Sequence[Service]) -> list[Servic
 async def _remove_project(scope: Scope) -> None:
     from cli.compose.services import discard
 
-    await discard(scope, scope.targets((), one_offs=True))
+    await discard(scope, scope.targets((), one_offs=True, orphans=True))
 
 
 @click.command(cls=ComposeCommand)

@@ -155,7 +155,7 @@ async def exec_command(
 @click.argument("service", metavar="SERVICE")
 @click.argument("argv", nargs=-1, type=click.UNPROCESSED, metavar="[COMMAND] [ARGS]...")
 @allow_stack_option
-@in_project(needed=True, guarded=False)
+@in_project(needed=True, creates=True, guarded=False)
 async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any) -> int:
     """Run a one-off command on a service."""
     settings().reserves_stdout = True

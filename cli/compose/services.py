@@ -22,6 +22,7 @@ from cli.compose.state import (
     containers,
     desired_count,
     has_exited_container,
+    is_one_off,
     service_containers,
     short_name,
 )
@@ -112,7 +113,7 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         specs = _without_changes(scope, specs)
     for spec in specs.services:
         await refuse_leaving_data(scope, spec)
-    removed = scope.orphans() if options.remove_orphans else []
+    removed = _leftovers(scope) if options.remove_orphans else []
     await scope.client.expect([*map(_removal_of, removed), request(specs)])
     await handle_orphans(scope, options)
     previous = {task.id for task in scope.tasks}
@@ -200,12 +201,24 @@ def _with_restarts(scope: Scope, specs: StackSpecs, options: UpOptions) -> Stack
     return replace(specs, services=tuple(wanted.values()))
 
 
+def _leftovers(scope: Scope) -> list[Service]:
+    """Return the services that are not in the Compose file, and the one-offs that have exited."""
+    finished = {
+        container.task.service_id
+        for container in containers(scope.services, scope.tasks)
+        if container.has_finished
+    }
+    one_offs = [service for service in scope.services if is_one_off(service) and service.id in finished]
+    return [*scope.orphans(), *one_offs]
+
+
 async def handle_orphans(scope: Scope, options: UpOptions) -> None:
     """Warn of orphans, or remove them and wait: a renamed service must not share its volumes with its old self."""
-    orphans = scope.orphans()
+    orphans = _leftovers(scope)
     if options.remove_orphans:
         await discard(scope, orphans, options.timeout)
-    elif names := ", ".join(sorted(orphan.spec.name for orphan in orphans)):
+    elif orphans and not settings().is_on("COMPOSE_IGNORE_ORPHANS"):
+        names = ", ".join(sorted(orphan.spec.name for orphan in orphans))
         note(f"found orphan services ({names}) for this project: use --remove-orphans to remove them")
 
 

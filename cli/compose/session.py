@@ -6,7 +6,7 @@ import functools
 import json
 import os
 import sys
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 
@@ -66,11 +66,12 @@ def report_step(kind: str, name: str, subject: str) -> None:
     form = settings().progress
     if form == "quiet":
         return
+    to_stderr = not settings().is_on("COMPOSE_STATUS_STDOUT")
     if form == "json":
-        click.echo(json.dumps({"id": f"{kind} {name}", "status": subject}), err=True)
+        click.echo(json.dumps({"id": f"{kind} {name}", "status": subject}), err=to_stderr)
         return
     prefix = "DRY-RUN MODE - " if settings().dry_run else ""
-    click.echo(f"{prefix} {kind} {name} {subject}", err=True)
+    click.echo(f"{prefix} {kind} {name} {subject}", err=to_stderr)
 
 
 @dataclass(slots=True)
@@ -134,7 +135,9 @@ class Scope:
         from cli.compose.state import is_one_off, short_name
 
         known = {short_name(each) for each in self.services}
-        declared = set(self.project.services) if self.project is not None else set[str]()
+        declared = (
+            {*self.project.services, *self.project.disabled} if self.project is not None else set[str]()
+        )
         for name in names:
             if name not in known | declared:
                 raise NoSuchObject("service", name)
@@ -144,12 +147,22 @@ class Scope:
             if (not names or short_name(each) in names) and (one_offs or not is_one_off(each))
         ]
 
-    def targets(self, names: Sequence[str], *, one_offs: bool = False) -> list[Service]:
-        """Like `chosen`, for a command that changes containers: a service of an inactive profile must be named."""
+    def targets(
+        self, names: Sequence[str], *, one_offs: bool = False, orphans: bool = False
+    ) -> list[Service]:
+        """Like `chosen`, for a command that changes containers. A service of an inactive profile must be named, and so
+        must one that is not in the file, unless `orphans` is set."""
         from cli.compose.state import short_name
 
-        spared = () if names or self.project is None else self.project.disabled
         chosen = self.chosen(names, one_offs=one_offs)
+        if names or self.project is None:
+            return chosen
+        sources = settings().sources
+        # With -p and no -f, the file in this directory may be another project's.
+        by_name_only = sources.project_name and not sources.files
+        spared = set(self.project.disabled)
+        if not orphans and not by_name_only:
+            spared.update(map(short_name, self.orphans()))
         return [service for service in chosen if short_name(service) not in spared]
 
     def running(self, name: str, index: int) -> Container:
@@ -176,16 +189,20 @@ class Scope:
         return [s for s in self.services if (one_offs if is_one_off(s) else short_name(s) not in declared)]
 
 
-def load_project(*, needed: bool = True) -> tuple[str, Project | None]:
+def load_project(names: Sequence[str], *, needed: bool, creates: bool) -> tuple[str, Project | None]:
     """Load the Compose project that the global options of `pyswarm compose` select. Returns its name and the project.
 
-    If `needed` is false, a project name without a Compose file is enough, and the returned project is then None.
+    If `needed` is false, a project name without a Compose file is enough, and the returned project is then None. Only
+    for a command that `creates` containers are env files read: those of the services that `names` select.
     """
+    from compose.load import Passes
 
-    sources = settings().sources
+    sources = replace(settings().sources, services=tuple(names))
     if not needed and not sources.files and (name := _name_without_file(sources)):
         return name, None
-    project = sources.project(use=_convert if needed else None)
+    passes = Passes(env_files=creates, container_names=creates)
+    project = sources.project(passes, use=_convert if needed else None)
+    settings().variables = project.environment
     return project.name, project
 
 
@@ -231,20 +248,32 @@ def request(specs: StackSpecs) -> DeployRequest:
     return replace(request_of(specs, resolve_image="never"), dry_run=settings().dry_run)
 
 
+def _named_services(arguments: Mapping[str, Any]) -> Sequence[str]:
+    """Return the services in a subcommand's `[SERVICE...]`, `SERVICE` or `SERVICE=REPLICAS...` argument."""
+    from cli.compose.local import parse_scales
+
+    if "names" in arguments:
+        return arguments["names"]
+    if "service" in arguments:
+        return [arguments["service"]]
+    return list(parse_scales(arguments.get("scales", ())))
+
+
 def in_project(
-    *, needed: bool = False, guarded: bool = True
+    *, needed: bool = False, creates: bool = False, guarded: bool = True
 ) -> Callable[[Callable[Concatenate[Scope, P], Awaitable[int | None]]], Callable[P, None]]:
     """Return a decorator that turns an async `compose` subcommand into a click callback.
 
     The subcommand's first argument is a `Scope`, which holds the project's current services and tasks. Its return value
     becomes the exit code. With `needed`, a missing Compose file is an error. The subcommand is refused for a deployed
     stack, unless `guarded` is false: it then changes no service, or calls `Scope.refuse_stack` before it does.
+    A subcommand that makes containers from the file must set `creates`, which reads the services' env files.
     """
 
     def wrap(command: Callable[Concatenate[Scope, P], Awaitable[int | None]]) -> Callable[P, None]:
         @functools.wraps(command)
         def callback(*args: P.args, **kwargs: P.kwargs) -> None:
-            name, project = load_project(needed=needed)
+            name, project = load_project(_named_services(kwargs), needed=needed, creates=creates)
             app = current_app()
             if settings().dry_run:
                 accept_all_risks()
@@ -266,6 +295,18 @@ def in_project(
         return stack_guard.allow_stack_option(callback) if guarded else callback
 
     return wrap
+
+
+remove_orphans_option = click.option(
+    "--remove-orphans/--no-remove-orphans",
+    default=None,
+    help="Remove containers for services not in the Compose file.",
+)
+
+
+def removes_orphans(flag: bool | None) -> bool:
+    """Return the value of `--remove-orphans`, or else that of COMPOSE_REMOVE_ORPHANS."""
+    return settings().is_on("COMPOSE_REMOVE_ORPHANS") if flag is None else flag
 
 
 def refuse(flag: str, reason: str) -> None:

@@ -14,7 +14,16 @@ from cli.compose.placement import removing_unscheduled
 from cli.compose.provider import providers
 from cli.compose.secret_versions import reread_files
 from cli.compose.services import UpOptions, bring_up, restarted, start_services, with_dependencies
-from cli.compose.session import ComposeCommand, Scope, in_project, refuse, report_step, specs_of
+from cli.compose.session import (
+    ComposeCommand,
+    Scope,
+    in_project,
+    refuse,
+    remove_orphans_option,
+    removes_orphans,
+    report_step,
+    specs_of,
+)
 from cli.compose.state import container_name, short_name
 from cli.compose.wait import task_ids_by_name, wait_until_started
 from cli.compose.watch import watching
@@ -44,11 +53,7 @@ _create_options = option_set(
         help="Pull image before running.",
     ),
     click.option("--quiet-pull", is_flag=True, help="Pull without printing progress information."),
-    click.option(
-        "--remove-orphans",
-        is_flag=True,
-        help="Remove containers for services not defined in the Compose file.",
-    ),
+    remove_orphans_option,
     click.option("--scale", "scales", multiple=True, metavar="SERVICE=NUM", help="Scale SERVICE to NUM."),
     yes_option,
 )
@@ -89,10 +94,11 @@ _create_options = option_set(
 @click.option("-w", "--watch", "then_watch", is_flag=True, help="Watch source code and refresh containers.")
 @_create_options
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@in_project(needed=True)
+@in_project(needed=True, creates=True)
 async def up(scope: Scope, names: tuple[str, ...], **options: Any) -> int | None:
     """Create and start containers."""
     _check(options)
+    options["remove_orphans"] = removes_orphans(options["remove_orphans"])
     async with removing_unscheduled(scope):
         return await _up(scope, names, options)
 
@@ -197,7 +203,7 @@ def _logged_services(scope: Scope, names: Sequence[str], options: Mapping[str, A
 @click.command(cls=ComposeCommand)
 @_create_options
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@in_project(needed=True)
+@in_project(needed=True, creates=True)
 async def create(scope: Scope, names: tuple[str, ...], **options: Any) -> None:
     """Create images, networks, volumes and services without starting the services."""
     if options["build"] and options["no_build"]:
@@ -251,7 +257,7 @@ async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tup
 @click.option("--no-deps", is_flag=True, help="Don't start linked services.")
 @click.argument("scales", nargs=-1, required=True, metavar="SERVICE=REPLICAS...")
 @yes_option
-@in_project()
+@in_project(creates=True)
 async def scale(scope: Scope, no_deps: bool, scales: tuple[str, ...]) -> None:
     """Scale services."""
     counts = local.parse_scales(scales)

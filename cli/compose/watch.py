@@ -315,7 +315,7 @@ async def watching(
 )
 @click.option("--quiet", is_flag=True, help="Hide build output.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
-@in_project(needed=True)
+@in_project(needed=True, creates=True)
 async def watch(scope: Scope, no_up: bool, prune: bool, quiet: bool, names: tuple[str, ...]) -> None:
     """Watch build context for service and rebuild/refresh containers when files are updated."""
     if prune:

@@ -604,7 +604,6 @@ def test_projects_are_known_by_name_without_their_files(swarm: CliManager, tmp_p
         (["up", "-d", "--exit-code-from", "web"], "--detach and --wait cannot be combined"),
         (["up", "--scale", "web=x"], "invalid scale 'web=x'"),
         (["up", "nope"], "No such service: nope"),
-        (["up", "tool"], "service tool is disabled: enable one of its profiles (tools)"),
         (["build", "--sbom", "true"], "--sbom is not supported: images are built by buildah"),
         (["config", "--no-interpolate", "--lock-image-digests"], "--no-interpolate prints the whole model"),
         (["ps", "--status", "odd"], "invalid status 'odd'"),
