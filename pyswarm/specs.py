@@ -497,6 +497,15 @@ class PortConfig(Message):
     host_ip: str = ""
     """The node's IP address to listen on; "" means all addresses."""
     app_protocol: str = ""
+    slot: int = 0
+    """In host mode, the number of the only replica that opens the port; 0 means every replica."""
+
+
+def ports_of_slot(ports: tuple[PortConfig, ...], slot: int) -> tuple[PortConfig, ...]:
+    """Return the ports of a service that its replica number `slot` opens."""
+    if not any(port.slot for port in ports):
+        return ports  # all tasks share the tuple, which can be long
+    return tuple(replace(port, slot=0) for port in ports if port.slot in (0, slot))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

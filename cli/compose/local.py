@@ -27,6 +27,7 @@ from pyswarm.specs import (
     docker_restart,
 )
 from pyswarm.stack_names import member_key, member_name, stack_labels
+from pyswarm.workloads import is_project_service
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -188,7 +189,8 @@ def _mode(spec: ServiceSpec) -> ServiceMode:
 
 
 def scaled(specs: StackSpecs, counts: Mapping[str, int]) -> StackSpecs:
-    """Return the specs with the replica counts from `--scale`. Raises NotFound if `counts` names an unknown service."""
+    """Return the specs with the replica counts from `--scale`. Raises NotFound if `counts` names an unknown service,
+    and Invalid if a service has too few host ports."""
     names = {spec.name for spec in specs.services}
     for name in counts:
         if member_name(specs.stack, name) not in names:
@@ -196,23 +198,43 @@ def scaled(specs: StackSpecs, counts: Mapping[str, int]) -> StackSpecs:
     services = tuple(
         with_replicas(spec, counts[short])
         if (short := member_key(specs.stack, spec.name)) in counts
-        else spec
+        else _divide_host_ports(spec)
         for spec in specs.services
     )
     return replace(specs, services=services)
 
 
-def check_ports(specs: StackSpecs) -> None:
-    """Raise Invalid if several containers of a service would need the same host port."""
-    for spec in specs.services:
-        count = spec.mode.replicas if spec.mode.kind == "replicated" else 1
-        fixed = next((port for port in spec.endpoint.ports if port.published_port), None)
-        if count > 1 and fixed is not None:
+def _divide_host_ports(spec: ServiceSpec) -> ServiceSpec:
+    """Give each of several replicas its own port of each range. Raises Invalid if two would need the same host port."""
+    count = spec.mode.replicas if spec.mode.kind == "replicated" else 1
+    if count <= 1 or not is_project_service(spec):  # a stack's replicas can run on different nodes
+        return spec
+    ports: list[PortConfig] = []
+    for port_range in _port_ranges(spec.endpoint.ports):
+        first = port_range[0]
+        if not first.published_port:
+            ports += port_range
+        elif len(port_range) >= count:
+            ports += (replace(port, slot=slot) for slot, port in enumerate(port_range, start=1))
+        else:
             raise Invalid(
-                f"services.{spec.name.removeprefix(f'{specs.stack}_')}: {count} containers cannot all bind "
-                f"host port {fixed.published_port}/{fixed.protocol}: publish only the container port, so "
-                "that each gets its own host port"
+                f"services.{spec.labels[SERVICE_LABEL]}: {count} containers cannot all bind "
+                f"host port {first.published_port}/{first.protocol}: publish a range of {count} host ports, or "
+                "only the container port, so that each gets its own host port"
             )
+    return replace(spec, endpoint=replace(spec.endpoint, ports=tuple(ports)))
+
+
+def _port_ranges(ports: Iterable[PortConfig]) -> list[list[PortConfig]]:
+    """Group consecutive host ports that lead to the same container port, as those of `8000-8009:80` do."""
+    ranges: list[list[PortConfig]] = []
+    successor = None
+    for port in ports:
+        if replace(port, slot=0) != successor:
+            ranges.append([])
+        ranges[-1].append(port)
+        successor = replace(port, slot=0, published_port=port.published_port + 1)
+    return ranges
 
 
 def parse_scales(entries: Sequence[str]) -> dict[str, int]:
@@ -227,10 +249,10 @@ def parse_scales(entries: Sequence[str]) -> dict[str, int]:
 
 
 def with_replicas(spec: ServiceSpec, count: int) -> ServiceSpec:
-    """Return the spec with `count` replicas. Raises Invalid for a scheduled job."""
+    """Return the spec with `count` replicas. Raises Invalid for a scheduled job, or too few host ports."""
     if spec.mode.kind != "replicated":
         raise Invalid(f"{spec.name}: a scheduled job cannot be scaled")
-    return replace(spec, mode=replace(spec.mode, replicas=count))
+    return _divide_host_ports(replace(spec, mode=replace(spec.mode, replicas=count)))
 
 
 def stopped(spec: ServiceSpec) -> ServiceSpec:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from cli.compose import anonymous_volumes
+from cli.compose import anonymous_volumes, networks
 from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.images import prepare
@@ -106,7 +106,6 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         return []
     counts = local.parse_scales(options.scales)
     specs = local.scaled(specs, counts)
-    local.check_ports(specs)
     if options.no_start:
         specs = replace(specs, services=tuple(_spec_for_create(scope, each) for each in specs.services))
     if options.no_recreate:
@@ -114,8 +113,15 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
     for spec in specs.services:
         await refuse_leaving_data(scope, spec)
     removed = _leftovers(scope) if options.remove_orphans else []
-    await scope.client.expect([*map(_removal_of, removed), request(specs)])
+    outdated = [] if options.no_recreate else await networks.find_outdated(scope, specs, removed)
+    checkable = networks.with_old_settings(specs, outdated)
+    await scope.client.expect([*map(_removal_of, removed), request(checkable)])
     await handle_orphans(scope, options)
+    for network in outdated:
+        await halt(scope, network.services, options.timeout)
+        await networks.remove(scope, network)
+    if settings().dry_run:
+        specs = checkable
     previous = {task.id for task in scope.tasks}
     wanted = {spec.name: spec for spec in specs.services}
     async with temporary_stop_timeout(scope, wanted, None if settings().dry_run else options.timeout):

@@ -172,7 +172,7 @@ def _read_port(base: Sequence[PortConfig], value: object, where: str) -> PortCon
     body = as_object(value, where)
     port = PortConfig(**read(PortConfig, body, _PORT, where))
     for old in base:
-        if replace(old, host_ip="", app_protocol="") == port:
+        if replace(old, host_ip="", app_protocol="", slot=0) == port:
             port = old
     return replace(port, **read_extras(PortConfig, body, _PORT_EXTRA, where))
 

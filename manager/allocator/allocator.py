@@ -47,7 +47,7 @@ from pyswarm.objects import (
     VirtualIP,
 )
 from pyswarm.rules.tasks import live, lost
-from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, TaskSpec
+from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, TaskSpec, ports_of_slot
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
 from pyswarm.workloads import CHANGES_IN_PLACE
@@ -457,7 +457,8 @@ class Allocator:
     def _allocate_task(self, work: _Round, task: Task, service: Service | None) -> Task:
         endpoint = task.endpoint
         if service is not None and service.endpoint is not None:
-            endpoint = EndpointSpec(mode=service.endpoint.spec.mode, ports=service.endpoint.ports)
+            ports = ports_of_slot(service.endpoint.ports, task.slot)
+            endpoint = EndpointSpec(mode=service.endpoint.spec.mode, ports=ports)
         requests = [] if _no_networks(task.spec) else list(task.spec.networks)
         ingress = work.ingress() if task.proxied or publishes(endpoint.ports) else None
         if ingress is not None and not _no_networks(task.spec):

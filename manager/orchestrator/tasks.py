@@ -12,7 +12,7 @@ from pyswarm.container_ids import hexadecimal
 from pyswarm.objects import Meta, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.rules import route_ports
 from pyswarm.rules.tasks import PAUSED_UPDATE, lost
-from pyswarm.specs import TaskSpec
+from pyswarm.specs import TaskSpec, ports_of_slot
 from pyswarm.workloads import HAS_DOCKER_ID, KEEPS_HOSTNAME, OUTLIVES_SLOW_CHECKS, RUN, workload_of
 
 
@@ -87,7 +87,7 @@ def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task
         spec_version=service.spec_version,
         service_name=service.spec.name,
         service_labels=service.spec.labels,
-        endpoint=replace(service.spec.endpoint, ports=ports),
+        endpoint=replace(service.spec.endpoint, ports=ports_of_slot(ports, slot)),
         desired_state=TaskState.READY,
         slot_volumes=service.spec.volumes_per_slot,
         inherited_volumes=replica_volumes.of_replica(view, service, slot, node_id),

@@ -19,7 +19,7 @@ from typing import Protocol
 from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.rules import route_ports
 from pyswarm.rules.tasks import running_since
-from pyswarm.specs import EndpointSpec, PortConfig, ServiceSpec
+from pyswarm.specs import EndpointSpec, PortConfig, ServiceSpec, ports_of_slot
 from pyswarm.validation.constraints import meets_placement
 from pyswarm.workloads import CHANGES_IN_PLACE
 
@@ -57,8 +57,10 @@ class Matcher:
     stale_before: float = field(init=False)
     """Tasks running since before this time must restart, because a dependency with `restart: true` was updated."""
     _equal: dict[int, tuple[bool, bool]] = field(init=False, default_factory=dict[int, tuple[bool, bool]])
+    _has_ports_per_slot: bool = field(init=False)
 
     def __post_init__(self) -> None:
+        self._has_ports_per_slot = any(port.slot for port in self.service.spec.endpoint.ports)
         self.stale_before = _stale_before(self.cluster, self.service)
 
     def clean(self, task: Task) -> bool:
@@ -76,7 +78,7 @@ class Matcher:
 
     def _compared(self, task: Task) -> tuple[bool, bool]:
         known = self._equal.get(task.spec_version)
-        if known is None:
+        if known is None or self._has_ports_per_slot:
             known = self._equal[task.spec_version] = (
                 same_work(task, self.service.spec),
                 task.spec.placement == self.service.spec.task.placement,
@@ -144,7 +146,7 @@ def same_work(task: Task, spec: ServiceSpec) -> bool:
     return (
         adjusted == template
         and task.slot_volumes == spec.volumes_per_slot
-        and _same_host_ports(task.endpoint.ports, spec.endpoint.ports)
+        and _same_host_ports(task.endpoint.ports, ports_of_slot(spec.endpoint.ports, task.slot))
         and (task.proxied or _publishes(task.endpoint) or not (spec.domains or _publishes(spec.endpoint)))
     )
 

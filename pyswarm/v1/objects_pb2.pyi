@@ -572,7 +572,7 @@ class UpdateConfig(_message.Message):
     def __init__(self, parallelism: _Optional[int] = ..., delay: _Optional[float] = ..., failure_action: _Optional[str] = ..., monitor: _Optional[float] = ..., max_failure_ratio: _Optional[float] = ..., order: _Optional[str] = ..., progress_deadline: _Optional[float] = ...) -> None: ...
 
 class PortConfig(_message.Message):
-    __slots__ = ("target_port", "published_port", "protocol", "publish_mode", "name", "host_ip", "app_protocol")
+    __slots__ = ("target_port", "published_port", "protocol", "publish_mode", "name", "host_ip", "app_protocol", "slot")
     TARGET_PORT_FIELD_NUMBER: _ClassVar[int]
     PUBLISHED_PORT_FIELD_NUMBER: _ClassVar[int]
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
@@ -580,6 +580,7 @@ class PortConfig(_message.Message):
     NAME_FIELD_NUMBER: _ClassVar[int]
     HOST_IP_FIELD_NUMBER: _ClassVar[int]
     APP_PROTOCOL_FIELD_NUMBER: _ClassVar[int]
+    SLOT_FIELD_NUMBER: _ClassVar[int]
     target_port: int
     published_port: int
     protocol: str
@@ -587,7 +588,8 @@ class PortConfig(_message.Message):
     name: str
     host_ip: str
     app_protocol: str
-    def __init__(self, target_port: _Optional[int] = ..., published_port: _Optional[int] = ..., protocol: _Optional[str] = ..., publish_mode: _Optional[str] = ..., name: _Optional[str] = ..., host_ip: _Optional[str] = ..., app_protocol: _Optional[str] = ...) -> None: ...
+    slot: int
+    def __init__(self, target_port: _Optional[int] = ..., published_port: _Optional[int] = ..., protocol: _Optional[str] = ..., publish_mode: _Optional[str] = ..., name: _Optional[str] = ..., host_ip: _Optional[str] = ..., app_protocol: _Optional[str] = ..., slot: _Optional[int] = ...) -> None: ...
 
 class EndpointSpec(_message.Message):
     __slots__ = ("mode", "ports")

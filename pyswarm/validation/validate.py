@@ -675,6 +675,8 @@ def _port(where: FieldPath, port: PortConfig) -> Problems:
         yield FieldProblem((*where, "target"), f"must be from 1 to 65535, is {port.target_port}")
     if not 0 <= port.published_port <= 65535:
         yield FieldProblem((*where, "published"), f"must be from 0 to 65535, is {port.published_port}")
+    if port.slot and port.publish_mode != "host":
+        yield FieldProblem((*where, "slot"), "only a port in host mode can belong to one replica")
     if port.host_ip and not is_ip(port.host_ip):
         yield FieldProblem((*where, "host_ip"), f"{port.host_ip!r} is not an IP address")
 

@@ -157,11 +157,11 @@ def test_scale_stop_and_start(project: Project, specs: StackSpecs) -> None:
 
 def test_two_containers_cannot_publish_the_same_port(project: Project, specs: StackSpecs) -> None:
     local = compose_local.localized(specs, project, "n")
-    compose_local.check_ports(local)
+    assert compose_local.scaled(local, {}) == local
     assert local.services[0].update is not None
     assert local.services[0].update.order == "stop-first"
     with pytest.raises(Invalid, match=r"services\.db: 2 containers cannot all bind host port 5432/tcp"):
-        compose_local.check_ports(compose_local.scaled(local, {"db": 2}))
+        compose_local.scaled(local, {"db": 2})
 
 
 def test_the_spec_of_a_one_off_container(project: Project, specs: StackSpecs) -> None:
