@@ -14,7 +14,7 @@ from compose.builds import Build, Builds, image_name
 from compose.errors import Position, Problem, Report
 from compose.generate import hidden_in_errors, without_values
 from compose.previews import read_settings
-from compose.project import Project
+from compose.project import Project, declared_keys
 from compose.short_syntax import MAX_PORTS
 from compose.support import without_effect
 from compose.tree import child_path
@@ -667,10 +667,12 @@ class _Converter:
 
     def _networks(self) -> tuple[tuple[NetworkSpec, ...], tuple[str, ...]]:
         """Return the specs of the networks that services use, and the names of external networks."""
-        used = sorted({key for name in self._services for key in self._networks_of(name)})
+        used = {key for name in self._services for key in self._networks_of(name)}
+        if self._project.all_resources:
+            used |= declared_keys(self._project.tree, "networks")
         specs: list[NetworkSpec] = []
         outside: set[str] = set()
-        for key in used:
+        for key in sorted(used):
             network = self._project.networks.get(key, model.Network())
             if network.external:
                 if network.name not in OWN_NETWORKS:
@@ -739,6 +741,8 @@ class _Converter:
             for mount in service.volumes
             if mount.type in ("volume", "cluster") and mount.source in self._project.volumes
         }
+        if self._project.all_resources:
+            used |= declared_keys(self._project.tree, "volumes")
         specs: dict[str, VolumeSpec] = {}
         outside: set[str] = set()
         for key in sorted(used):

@@ -77,6 +77,8 @@ class Project:
     unselected: frozenset[str] = frozenset()
     """The enabled services that the command neither names nor depends on. Their env files were not read, and they get
     no specs. They stay in `services` because they affect the others, as with an alias in `links`."""
+    all_resources: bool = False
+    """Whether networks, volumes and other resources count even if no service uses them."""
 
     @property
     def ungenerated(self) -> list[str]:
@@ -99,7 +101,9 @@ class Project:
         too, because their variables appear in `environment`. `escape` writes each `$` as `$$`, so that loading the
         output gives the same project again.
         """
-        return canonical_form(self.tree, escape=escape, keep_env_files=keep_env_files)
+        return canonical_form(
+            self.tree, escape=escape, keep_env_files=keep_env_files, keep_unused=self.all_resources
+        )
 
     def hash(self, service: str) -> str:
         """Return the SHA-256 of a service's configuration, ignoring its scale and the attributes that only
@@ -119,13 +123,14 @@ class Project:
         return hashlib.sha256(text.encode()).hexdigest()
 
 
-def render(value: object, form: Literal["json", "yaml"]) -> str:
+def render(value: object, form: Literal["json", "yaml"], indent: int = 2) -> str:
     """Render a canonical dictionary as text, as `compose config` prints it."""
     if form == "json":
-        return json.dumps(value, indent=2, ensure_ascii=False) + "\n"
+        return json.dumps(value, indent=indent, ensure_ascii=False) + "\n"
     return yaml.dump(
         _for_yaml(value),
         Dumper=_Dumper,
+        indent=indent,
         sort_keys=False,
         allow_unicode=True,
         default_flow_style=False,
@@ -166,18 +171,22 @@ def _entry_for_yaml(entry: object, kind: str) -> object:
     }
 
 
-class _Dumper(yaml.CSafeDumper):
+class _Dumper(yaml.SafeDumper):
     """A YAML dumper that quotes every string that another parser might misread, and writes no aliases."""
 
     def ignore_aliases(self, data: object) -> bool:
         return True
 
+    def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:
+        """Indent a list below its key, as Docker Compose does. libyaml's faster dumper cannot."""
+        super().increase_indent(flow, indentless=False)
 
-_PLAIN = re.compile(r"[A-Za-z_./][A-Za-z0-9_./@ -]*\Z")
+
+_PLAIN = re.compile(r"[A-Za-z_./$](?:[A-Za-z0-9_./@${}= -]|:(?=\S))*\Z")
 _WORDS = frozenset(["y", "yes", "n", "no", "on", "off", "true", "false", "null"])
 
 
-def _represent_text(dumper: yaml.CSafeDumper, text: str) -> yaml.ScalarNode:
+def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
     plain_text = _PLAIN.match(text) and text.lower() not in _WORDS and not text.endswith(" ")
     style = (
         None if plain_text else "|" if "\n" in text and all(map(str.isprintable, text.split("\n"))) else '"'
@@ -188,12 +197,14 @@ def _represent_text(dumper: yaml.CSafeDumper, text: str) -> yaml.ScalarNode:
 _Dumper.add_representer(str, _represent_text)
 
 
-def canonical_form(tree: Node, *, escape: bool, keep_env_files: bool) -> dict[str, object]:
+def canonical_form(
+    tree: Node, *, escape: bool, keep_env_files: bool, keep_unused: bool = False
+) -> dict[str, object]:
     """Convert a loaded project's tree to the plain values that `compose config` prints.
 
     See `Project.canonical`.
     """
-    return _Printer(tree, escape, keep_env_files).print()
+    return _Printer(tree, escape, keep_env_files).print(keep_unused)
 
 
 class _Printer:
@@ -202,7 +213,7 @@ class _Printer:
         self._escape = escape
         self._keep_env_files = keep_env_files
 
-    def print(self) -> dict[str, object]:
+    def print(self, keep_unused: bool) -> dict[str, object]:
         services = mapping(self._tree.get("services"))
         name = self._tree.get("name")
         done: dict[str, object] = {
@@ -212,6 +223,8 @@ class _Printer:
         for kind in ("networks", "volumes", "secrets", "configs", "models"):
             entries = mapping(self._tree.get(kind))
             used = _used(kind, services)
+            if keep_unused:
+                used |= declared_keys(self._tree, kind)
             kept = {key: self._plain(entries[key]) for key in sorted(entries) if key in used}
             if kept:
                 done[kind] = {key: _without_empty(entry) for key, entry in kept.items()}
@@ -347,6 +360,12 @@ def _without_empty(entry: object) -> object:
         for key, value in fields.items()
         if key in kept or key.startswith("x-") or not _is_empty(value)
     }
+
+
+def declared_keys(tree: Node, kind: str) -> set[str]:
+    """Return the keys of a top-level section, without the network `default`, which every loaded project has."""
+    keys = set(mapping(tree.get(kind)))
+    return keys - {"default"} if kind == "networks" else keys
 
 
 def _used(kind: str, services: Mapping[str, Node]) -> set[str]:

@@ -60,19 +60,19 @@ def parse_port(text: str) -> list[dict[str, str | int]]:
         raise ShortSyntaxError("container port 0 cannot be published")
     if last - first >= MAX_PORTS:
         raise ShortSyntaxError(f"a service cannot have more than {MAX_PORTS} ports")
-    common: dict[str, str | int] = {"mode": "ingress", "protocol": protocol}
+    common: dict[str, str | int] = {"mode": "ingress"}
     if host_ip:
         common["host_ip"] = _host_ip(host_ip)
     if not published:
-        return [{**common, "target": port} for port in range(first, last + 1)]
+        return [{**common, "target": port, "protocol": protocol} for port in range(first, last + 1)]
     low, high = port_range(published)
     if high - low == last - first:
         return [
-            {**common, "target": first + step, "published": str(low + step)}
+            {**common, "target": first + step, "published": str(low + step), "protocol": protocol}
             for step in range(last - first + 1)
         ]
     if first == last:
-        return [{**common, "target": first, "published": published}]
+        return [{**common, "target": first, "published": published, "protocol": protocol}]
     raise ShortSyntaxError(
         f"the published ports {published} and the container ports {target} differ in length: use ranges of equal size"
     )

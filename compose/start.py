@@ -245,7 +245,7 @@ def read_env_file(
 
     Raises ComposeErrors that point to where the file was referenced.
     """
-    data = read_bytes(path, asked_at, MAX_ENV_BYTES, disk, budget)
+    data = read_bytes(path, asked_at, MAX_ENV_BYTES, disk, budget, kind="env file")
     source = decode(data, shown_path(path), str(Path(path).parent), errors="surrogateescape")
     name, keyring = source.name, keyring_of(disk)
     try:
@@ -294,12 +294,17 @@ def read_bytes(
     limit: int = MAX_BYTES,
     disk: Files = DISK,
     budget: Budget | None = None,
+    kind: str | None = None,
 ) -> bytes:
-    """Read a whole file. Raises ComposeErrors if it cannot be read, or is larger than `limit` bytes or `budget`."""
+    """Read a whole file. Raises ComposeErrors if it cannot be read, or is larger than `limit` bytes or `budget`.
+
+    `kind` says what the file is for, in the error for a missing one."""
     try:
         data = disk.read(path, limit + 1)
     except OSError as error:
-        message = f"cannot read {path}: {(error.strerror or str(error)).lower()}"
+        is_missing = isinstance(error, FileNotFoundError)
+        problem = f"{kind} {path} not found" if kind and is_missing else f"cannot read {path}"
+        message = f"{problem}: {(error.strerror or str(error)).lower()}"
         raise refusal(message, asked_at or NOWHERE) from None
     except ValueError:
         raise refusal(f"{path!r} is not a valid file path", asked_at or Position(Source("-"))) from None

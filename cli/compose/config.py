@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -10,10 +9,11 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from cli.compose.errors import UnknownService
 from cli.compose.files import Sources, rendered, show_warnings
 from cli.compose.group import source_options
-from cli.compose.session import ComposeCommand
-from pyswarm.errors import Invalid, NoSuchObject
+from cli.compose.session import ComposeCommand, note
+from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
     from compose.interpolate import Variable
@@ -67,18 +67,21 @@ def config(
 ) -> None:
     """Parse, resolve and render compose file in canonical format."""
     chosen = next((kind for kind in _LISTS if options[f"list_{kind}"]), "")
-    if no_interpolate and (chosen not in ("", "variables") or hash_of or names or _digests(options)):
+    if no_interpolate and (chosen not in ("", "variables") or hash_of or _digests(options)):
         raise Invalid(
             "--no-interpolate prints the whole model, and can only be combined with --format, --output, "
             "--quiet, --no-normalize, --no-path-resolution and --variables"
         )
+    if names and (no_interpolate or chosen == "variables"):
+        flag = "--no-interpolate" if no_interpolate else "--variables"
+        note(f"service filtering is not applied when {flag} is set")
     sources = Sources.of(options)
     if chosen == "variables":
         found = sources.variables()
         _print("" if quiet else _variables(found, format or ""), output)
         return
     if no_interpolate:
-        model = sources.template(_passes(options))
+        model = dict(sorted(sources.template(_passes(options)).items()))
         _print("" if quiet else rendered(model, format), output)
         return
     passes = _passes(options)
@@ -215,11 +218,14 @@ def _list_output(project: Project, kind: str) -> str:
     else:
         value = project.canonical().get(kind)
         found = sorted(str(key) for key in value) if isinstance(value, dict) else []
+        if kind == "models":
+            found = [project.models[key].model for key in found]
     return "".join(f"{name}\n" for name in found)
 
 
 def _variables(found: Sequence[Variable], format: str) -> str:
     from cli.output.table import aligned
+    from compose.project import render
 
     if format in ("json", "yaml"):
         shown = {
@@ -232,8 +238,11 @@ def _variables(found: Sequence[Variable], format: str) -> str:
             for each in found
         }
         if format == "json":
-            return json.dumps(shown, indent=4, ensure_ascii=False) + "\n"
-        return rendered(shown, format)
+            return render(shown, "json", indent=4)
+        lowercase = {
+            name: {key.lower(): value for key, value in fields.items()} for name, fields in shown.items()
+        }
+        return render(lowercase, "yaml", indent=4)
     lines = ["NAME\tREQUIRED\tDEFAULT VALUE\tALTERNATE VALUE"]
     for variable in found:
         lines.append(
@@ -247,5 +256,5 @@ def _hashes(project: Project, hash_of: str) -> str:
     wanted = names if hash_of == "*" else hash_of.split(",")
     missing = [name for name in wanted if name not in names]
     if missing:
-        raise NoSuchObject("service", missing[0])
+        raise UnknownService(missing[0])
     return "".join(f"{name} {project.hash(name)}\n" for name in wanted)

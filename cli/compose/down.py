@@ -117,7 +117,9 @@ async def _remove_volumes(scope: Scope, external: set[str]) -> None:
     declared: set[str] | None = None
     if (project := scope.project) is not None:
         used = {mount.source for service in project.services.values() for mount in service.volumes}
-        declared = {volume.name for key, volume in project.volumes.items() if key in used}
+        declared = {
+            volume.name for key, volume in project.volumes.items() if key in used or project.all_resources
+        }
         external = {volume.name for volume in project.volumes.values() if volume.external}
     spared = [service for service in scope.services if project and short_name(service) in project.disabled]
     in_use = {mount.source for service in spared for mount in service.spec.task.container.mounts}

@@ -6,7 +6,7 @@ import os
 import sys
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypedDict
 
@@ -43,6 +43,7 @@ class Sources:
     strict: bool = False
     services: tuple[str, ...] = ()
     """The services that the command names. If there are none, it selects all enabled services."""
+    all_resources: bool = False
 
     @classmethod
     def of(cls, options: Mapping[str, Any]) -> Sources:
@@ -55,6 +56,7 @@ class Sources:
             profiles=(*before.profiles, *options["profiles"]),
             project_directory=options.get("project_directory") or before.project_directory,
             strict=options.get("strict") or before.strict,
+            all_resources=before.all_resources,
         )
 
     @property
@@ -75,7 +77,7 @@ class Sources:
         from pyswarm.sops.keyring import Keyring
 
         with explained():
-            return load_project(
+            project = load_project(
                 self.files,
                 profiles=self.profiles,
                 strict=self.strict,
@@ -85,6 +87,7 @@ class Sources:
                 passes=passes or ALL_PASSES,
                 **self._load_arguments(),
             )
+        return replace(project, all_resources=self.all_resources)
 
     def template(self, passes: Passes | None = None) -> dict[str, object]:
         """Load the Compose files as a plain dictionary, without interpolating variables."""
@@ -141,9 +144,10 @@ class Settings:
     """The global options of `pyswarm compose`, which are given before the subcommand."""
 
     sources: Sources = field(default_factory=Sources)
-    ansi: str = "auto"
+    ansi: str | None = None
     progress: str = "auto"
     dry_run: bool = False
+    compatibility: bool = False
     allow_stack: bool = False
     reserves_stdout: bool = False
     """Whether standard output carries a container's output, so that build logs go to standard error."""

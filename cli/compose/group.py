@@ -21,7 +21,8 @@ from cli.compose.files import (
     warnings_of,
 )
 from cli.compose.session import ComposeCommand, refuse
-from cli.lazy import Entry, LazyGroup, option_set
+from cli.lazy import Entry, LazyGroup, ignored_option, option_set
+from pyswarm import __version__
 
 _UP, _PS, _RUN = "cli.compose.up", "cli.compose.ps", "cli.compose.run"
 _IMAGES = "cli.compose.images"
@@ -100,8 +101,14 @@ class _Group(LazyGroup):
 @click.option(
     "--ansi",
     type=click.Choice(("never", "always", "auto")),
-    default="auto",
-    help="Control when to print ANSI control characters.",
+    help="Control when to print ANSI control characters. Default: COMPOSE_ANSI, or auto.",
+)
+@click.option("--no-ansi", is_flag=True, hidden=True)
+@ignored_option("--verbose")
+# It applies only to Compose files in a registry, which are refused.
+@click.option("--insecure-registry", multiple=True, hidden=True, expose_value=False)
+@click.version_option(
+    __version__, "-v", "--version", message="pyswarm compose version %(version)s", hidden=True
 )
 @click.option(
     "--progress",
@@ -112,36 +119,35 @@ class _Group(LazyGroup):
 )
 @click.option("--parallel", type=int, default=-1, help="Ignored: the managers decide what runs in parallel.")
 @click.option("--dry-run", is_flag=True, help="Show what would be done without doing it.")
-@click.option(
-    "--all-resources", is_flag=True, help="Not supported: resources that no service uses are never created."
-)
-@click.option(
-    "--compatibility", is_flag=True, help="Not supported: containers are always named `project-service-1`."
-)
+@click.option("--all-resources", is_flag=True, help="Include networks and volumes that no service uses.")
+@click.option("--compatibility", is_flag=True, help="Name a service's only container `project_service_1`.")
 @click.pass_context
 def compose(
     ctx: click.Context,
     project_directory: str,
     workdir: str,
-    ansi: str,
+    ansi: str | None,
+    no_ansi: bool,
     progress: str,
     parallel: int,
     dry_run: bool,
-    all_resources: bool,
     compatibility: bool,
     **options: Any,
 ) -> None:
     """Run a Compose project on one node, with the commands of `docker compose`."""
-    if all_resources:
-        refuse("--all-resources", "resources that no service uses are never created")
-    if compatibility:
-        refuse(
-            "--compatibility", "containers are always named `project-service-1`, as in current Docker Compose"
-        )
     if parallel != -1:
         warn("warning: --parallel has no effect: the managers decide what runs in parallel")
     sources = Sources(project_directory=project_directory or workdir, **options)
-    store_settings(ctx, Settings(sources=sources, ansi=ansi, progress=progress, dry_run=dry_run))
+    store_settings(
+        ctx,
+        Settings(
+            sources=sources,
+            ansi="never" if no_ansi else ansi,
+            progress=progress,
+            dry_run=dry_run,
+            compatibility=compatibility,
+        ),
+    )
 
 
 source_options = option_set(

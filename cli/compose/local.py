@@ -11,9 +11,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
+from cli.compose.errors import UnknownService
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL
 from pyswarm.docker.labels import ONEOFF_LABEL as ONEOFF_LABEL
-from pyswarm.errors import Invalid, NoSuchObject
+from pyswarm.errors import Invalid
 from pyswarm.specs import (
     PROJECT_LABEL,
     Healthcheck,
@@ -69,7 +70,7 @@ def checked(project: Project, name: str) -> ComposeService:
     if name in project.disabled:
         profiles = ", ".join(project.disabled[name].profiles)
         raise Invalid(f"service {name} is disabled: enable one of its profiles ({profiles}) with --profile")
-    raise NoSuchObject("service", name)
+    raise UnknownService(name)
 
 
 def dependents(project: Project, names: Iterable[str]) -> frozenset[str]:
@@ -172,7 +173,10 @@ def _restart(service: ComposeService, spec: ServiceSpec) -> RestartPolicy:
         never = RestartPolicy(condition="none")
         return spec.task.restart if service.deploy.restart_policy.condition else never
     name, _, attempts = service.restart.partition(":")
-    return docker_restart(name, int(attempts or "0")) or RestartPolicy(condition="none")
+    policy = docker_restart(name, int(attempts or "0")) or RestartPolicy(condition="none")
+    if service.pyswarm is not None and service.pyswarm.restart_max_delay is not None:
+        return replace(policy, max_delay=service.pyswarm.restart_max_delay)
+    return policy
 
 
 def _mode(spec: ServiceSpec) -> ServiceMode:
@@ -194,7 +198,7 @@ def scaled(specs: StackSpecs, counts: Mapping[str, int]) -> StackSpecs:
     names = {spec.name for spec in specs.services}
     for name in counts:
         if member_name(specs.stack, name) not in names:
-            raise NoSuchObject("service", name)
+            raise UnknownService(name)
     services = tuple(
         with_replicas(spec, counts[short])
         if (short := member_key(specs.stack, spec.name)) in counts
@@ -235,6 +239,13 @@ def _port_ranges(ports: Iterable[PortConfig]) -> list[list[PortConfig]]:
         ranges[-1].append(port)
         successor = replace(port, slot=0, published_port=port.published_port + 1)
     return ranges
+
+
+def with_compose_v1_name(spec: ServiceSpec) -> ServiceSpec:
+    """Give a service with one container the default `container_name` `project_service_1`, for `--compatibility`."""
+    if spec.mode.kind != "replicated" or spec.mode.replicas != 1:
+        return spec
+    return replace(spec, labels={CONTAINER_NAME_LABEL: f"{spec.name}_1", **spec.labels})
 
 
 def parse_scales(entries: Sequence[str]) -> dict[str, int]:

@@ -174,8 +174,8 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
         settings().progress = "quiet"
     if needed and not options["no_deps"]:
         await bring_up(scope, local.select_services(specs, needed), UpOptions.from_flags(**options))
-    elif options["remove_orphans"] and not stack_services(scope.services):
-        await handle_orphans(scope, UpOptions(remove_orphans=True))
+    elif not stack_services(scope.services):
+        await handle_orphans(scope, UpOptions(remove_orphans=options["remove_orphans"]))
     base = with_shared(project, base, {owner.spec.name: owner.spec for owner in scope.services})
     base = await deploy_resources(scope, specs, base)
     tty = not options["no_tty"] and not options["detach"] and terminals()

@@ -31,6 +31,7 @@ from cli.removal import wait_until_gone
 from pyswarm.api import DeployAction, RemoveRequest
 from pyswarm.api.node_commands import Restart
 from pyswarm.compatibility import Feature
+from pyswarm.errors import NotFound
 from pyswarm.objects import Service, alive
 from pyswarm.remote import node_client
 from pyswarm.rules.up_to_date import up_to_date
@@ -85,6 +86,7 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
     This builds and pulls images, runs the plugins of services that have a `provider` attribute, deploys the specs, and
     restarts exited containers.
     """
+    await _check_external_networks(scope, specs)
     images = await prepare(
         scope,
         specs,
@@ -102,10 +104,12 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
     found = [] if options.no_start else providers(project, options.providers)
     if found:
         specs = with_provider_variables(specs, project, await provide(project, found, "up"))
-    if not specs.services:
+    if not specs.services and not project.all_resources:
         return []
     counts = local.parse_scales(options.scales)
     specs = local.scaled(specs, counts)
+    if settings().compatibility or settings().is_on("COMPOSE_COMPATIBILITY"):
+        specs = replace(specs, services=tuple(map(local.with_compose_v1_name, specs.services)))
     if options.no_start:
         specs = replace(specs, services=tuple(_spec_for_create(scope, each) for each in specs.services))
     if options.no_recreate:
@@ -146,6 +150,20 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
     if not options.no_start:
         await _recreate(scope, selected, previous, options)
     return [each.id for each in selected]
+
+
+async def _check_external_networks(scope: Scope, specs: StackSpecs) -> None:
+    """Raise NotFound, before anything is built, if one of the services joins an external network that is missing."""
+    joined = {attachment.target for spec in specs.services for attachment in spec.task.networks}
+    external = joined.intersection(specs.external_networks)
+    if not external:
+        return
+    existing = {ref for network in await scope.client.networks() for ref in (network.id, network.spec.name)}
+    if missing := sorted(external - existing):
+        raise NotFound(
+            f"network {missing[0]} declared as external, but could not be found: "
+            f"create it with `pyswarm network create {missing[0]}`"
+        )
 
 
 _PROGRESS_VERBS = {"create": "Created", "update": "Recreated", "remove": "Removed"}

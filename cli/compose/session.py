@@ -14,10 +14,11 @@ import click
 
 from cli.app import App, current_app, warn
 from cli.compose import stack_guard
+from cli.compose.errors import UnknownService
 from cli.compose.files import Sources, explained, settings, show_warnings, warnings_of
 from cli.consent import accept_all_risks
 from cli.lazy import GoCommand
-from pyswarm.errors import Invalid, NoSuchObject, NotFound
+from pyswarm.errors import Invalid, NotFound
 
 if TYPE_CHECKING:
     from cli.compose.state import Container
@@ -54,9 +55,9 @@ class ComposeCommand(GoCommand):
 
 
 def coloured() -> bool:
-    """Return whether to use colors: as --ansi specifies, or else on a terminal without NO_COLOR."""
-    ansi = settings().ansi
-    if ansi != "auto":
+    """Return whether to use colors: as --ansi or COMPOSE_ANSI says, or else on a terminal without NO_COLOR."""
+    ansi = settings().ansi or settings().variables.get("COMPOSE_ANSI")
+    if ansi in ("always", "never"):
         return ansi == "always"
     return sys.stdout.isatty() and os.environ.get("TERM", "dumb") != "dumb" and "NO_COLOR" not in os.environ
 
@@ -66,7 +67,7 @@ def report_step(kind: str, name: str, subject: str) -> None:
     form = settings().progress
     if form == "quiet":
         return
-    to_stderr = not settings().is_on("COMPOSE_STATUS_STDOUT")
+    to_stderr = settings().reserves_stdout or not settings().is_on("COMPOSE_STATUS_STDOUT")
     if form == "json":
         click.echo(json.dumps({"id": f"{kind} {name}", "status": subject}), err=to_stderr)
         return
@@ -140,7 +141,7 @@ class Scope:
         )
         for name in names:
             if name not in known | declared:
-                raise NoSuchObject("service", name)
+                raise UnknownService(name)
         return [
             each
             for each in self.services

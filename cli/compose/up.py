@@ -174,7 +174,7 @@ def _selected(scope: Scope, names: Sequence[str], no_deps: bool) -> StackSpecs:
             local.checked(project, name)
         specs = local.select_services(specs, names if no_deps else local.closure(project, names))
     refuse_placeholders(specs)
-    if not specs.services and not providers(project, names or None):
+    if not (specs.services or providers(project, names or None) or project.all_resources):
         raise Invalid("no service selected")
     return specs
 

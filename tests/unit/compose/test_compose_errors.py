@@ -206,7 +206,7 @@ def test_a_missing_file_is_reported_where_it_is_referenced(tmp_path: Path) -> No
     }
     assert _problems(tmp_path, files) == [
         "compose.yml:1:11: include[0]: cannot read no.yml: no such file or directory",
-        "compose.yml:3:27: services.a.env_file[0]: cannot read no.env: no such file or directory",
+        "compose.yml:3:27: services.a.env_file[0]: env file no.env not found: no such file or directory",
         "compose.yml:4:23: services.b.extends: cannot read no2.yml: no such file or directory",
     ]
 

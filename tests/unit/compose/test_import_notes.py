@@ -42,7 +42,7 @@ def notes(text, files=None):
         (service("secrets: [a]") + "secrets: {a: {external: true}}", "secret create a FILE"),
         (service("command: '${A:?} $B ${C:-c}'"), "note: A, B: no value"),
         (service("command: '${A:?}',\n  networks: [gone]"), "does not load"),
-        (service("env_file: gone.env"), "does not load: cannot read gone.env"),
+        (service("env_file: gone.env"), "does not load: env file gone.env not found"),
         (
             service("deploy: {labels: {caddy_1: a.test, caddy_1.basic_auth.a: b}}"),
             "a.test, caddy_1.basic_auth.a)",

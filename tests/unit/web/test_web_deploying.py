@@ -55,7 +55,7 @@ async def test_referenced_files_come_from_the_upload_or_are_reported_missing(tmp
     async with web_client_over(tmp_path) as ui:
         found = await ui("POST", "/api/compose/check", sent(SHOP))
         assert found["missing"] == ["app.env"]
-        assert found["problems"][0]["text"].startswith("cannot read app.env: the file is not among")
+        assert found["problems"][0]["text"].startswith("env file app.env not found: the file is not among")
         files = {"compose.yml": SHOP, "app.env": {"base64": "QT0x"}}
         found = await ui("POST", "/api/compose/check", {"stack": "shop", "files": files})
         assert (found["problems"], found["missing"], found["services"]) == ([], [], ["store", "web"])

@@ -84,3 +84,31 @@ def test_a_short_option_takes_its_value_after_an_equals_sign(shop):
     assert set(specs(shop)) == {"tool"}
     shop("compose", "config", "-o", "-o=name")
     assert Path("-o=name").exists()
+
+
+def test_unused_resources_are_created_on_request(shop):
+    Path("compose.yml").write_text("name: spare\nvolumes: {cache: }\nnetworks: {edge: }")
+    assert shop("compose", "config", "--networks").stdout == ""
+    assert shop("compose", "--all-resources", "config", "--networks").stdout == "edge\n"
+    progress = shop("compose", "--all-resources", "up").stderr
+    assert "Volume spare_cache Created" in progress and "Network spare_edge Created" in progress
+    assert "spare_default" not in progress
+
+
+def test_a_missing_external_network_blocks_only_its_services(shop):
+    services = "services: {app: {image: a}, proxy: {image: a, networks: [edge]}}"
+    Path("compose.yml").write_text(f"name: site\n{services}\nnetworks: {{edge: {{external: true}}}}")
+    assert "pyswarm network create edge" in shop("compose", "up", "-d", code=1).stderr
+    shop("compose", "up", "-d", "app")
+
+
+def test_restart_max_delay_applies_to_the_restart_attribute(shop):
+    add_services("worker: {image: a, restart: always, x-pyswarm: {restart_max_delay: 7s}}")
+    shop("compose", "up", "-d", "worker")
+    assert specs(shop)["worker"].task.restart.max_delay == 7
+
+
+def test_compatibility_names_a_single_container_with_underscores(shop):
+    shop("compose", "--compatibility", "up", "-d")
+    names = shop("compose", "ps", "--format", "{{.Name}}", "db", "web").stdout.split()
+    assert set(names) == {"shop_db_1", "shop-web-1", "shop-web-2"}

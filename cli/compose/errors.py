@@ -1,0 +1,12 @@
+"""The errors that `pyswarm compose` words as Docker Compose does, because scripts look for them."""
+
+from __future__ import annotations
+
+from pyswarm.errors import NotFound
+
+
+class UnknownService(NotFound):
+    """The project has no service with this name."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(f"no such service: {name}")
