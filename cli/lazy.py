@@ -47,7 +47,8 @@ class GoCommand(click.Command):
     """A command that accepts Go-style flags: `--detach=false`, `--init=true`, `-t=0`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        args = self._rewritten(args, ctx.allow_interspersed_args)
+        options, rest = self._split_options(args, interspersed=ctx.allow_interspersed_args)
+        args = [*options, *rest]
         return super().parse_args(ctx, [*self._omitted(ctx, args), *args])
 
     def _omitted(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -61,9 +62,9 @@ class GoCommand(click.Command):
         value = first.omitted_value(ctx, parsed)
         return [] if value is None else [value]
 
-    def _rewritten(self, args: list[str], interspersed: bool) -> list[str]:
-        """Return the arguments in click's syntax. Unless options may be `interspersed`, the words from the first
-        positional argument on stay as they are: they belong to a subcommand, or to the container's command."""
+    def _split_options(self, args: list[str], *, interspersed: bool) -> tuple[list[str], list[str]]:
+        """Return the words up to the end of the options, in click's syntax, and the rest unchanged. Unless options may
+        be `interspersed`, they end at the first positional argument, such as a subcommand or a container's image."""
         options = {
             name: option for option in self.params if isinstance(option, click.Option) for name in option.opts
         }
@@ -71,12 +72,12 @@ class GoCommand(click.Command):
         words = iter(args)
         for word in words:
             if word == "--" or not (interspersed or word.startswith("-")):
-                return [*rewritten, word, *words]
+                return rewritten, [word, *words]
             flags, last = _split_short_flags(word, options)
             rewritten += [*flags, *_without_equals_sign(last, options)]
             if last in options and not options[last].is_flag:
                 rewritten += islice(words, options[last].nargs)  # a value may look like an option
-        return rewritten
+        return rewritten, []
 
 
 def _split_short_flags(word: str, options: Mapping[str, click.Option]) -> tuple[list[str], str]:

@@ -49,7 +49,8 @@ class _RunCommand(GoCommand):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         own = args[: args.index("--")] if "--" in args else args
-        if "-h" in own[self._first_argument(own) + 2 :]:  # help would exit with 0 without running anything
+        _, arguments = self._split_options(own, interspersed=False)
+        if "-h" in arguments[2:]:  # help would exit with 0 without running anything
             raise click.UsageError(f"-h is ambiguous here: {_SEPARATE}", ctx)
         words = tuple(args)
         rest = super().parse_args(ctx, args)
