@@ -394,6 +394,7 @@ class _Converter:
             oom_score_adj=service.oom_score_adj,
             storage_opt={key: str(value) for key, value in service.storage_opt.items()},
             annotations=service.annotations,
+            pre_start=tuple(convert_fields.pre_start_hook(hook) for hook in service.pre_start),
             post_start=tuple(convert_fields.hook(hook) for hook in service.post_start),
             pre_stop=tuple(convert_fields.hook(hook) for hook in service.pre_stop),
             mac_address=service.mac_address,

@@ -22,6 +22,7 @@ from pyswarm.specs import (
     Placement,
     Platform,
     PortConfig,
+    PreStartHook,
     ResourceRequirements,
     Resources,
     RestartPolicy,
@@ -300,6 +301,18 @@ def _backup(backup: model.VolumeBackup | bool | None) -> BackupSpec | None:
         return None
     keep = {span: str(count) for span, count in backup.keep.items()}
     return BackupSpec(to=backup.to, secret=backup.secret, every=backup.every or 0.0, keep=keep)
+
+
+def pre_start_hook(hook: model.PreStart) -> PreStartHook:
+    return PreStartHook(
+        command=tuple(hook.command or ()),
+        user=hook.user,
+        privileged=hook.privileged,
+        working_dir=hook.working_dir,
+        env=environment(hook.environment),
+        image=hook.image,
+        per_replica=hook.per_replica,
+    )
 
 
 def hook(hook: model.Hook) -> Hook:

@@ -88,7 +88,7 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
 
 
 def _with_deployed_digests(spec: ServiceSpec, deployed: ServiceSpec) -> ServiceSpec:
-    """Give the spec's image and mounted images the digests that the deployed service has for the same names.
+    """Give the spec's images the digests that the deployed service has for the same names.
 
     The check comes before the builds, so it resolves no images. Without its digests, an unchanged service would count
     as changed, and a privileged one would need the admin role. The deploy is authorized with the real digests."""
@@ -102,7 +102,14 @@ def _with_deployed_digests(spec: ServiceSpec, deployed: ServiceSpec) -> ServiceS
         replace(m, source=pinned(m.source, sources.get(m.target, ""))) if m.type == "image" else m
         for m in new.mounts
     )
-    return with_container(spec, image=pinned(new.image, old.image), mounts=tuple(mounts))
+    hook_images = {number: hook.image for number, hook in enumerate(old.pre_start)}
+    hooks = (
+        replace(hook, image=pinned(hook.image, hook_images.get(number, ""))) if hook.image else hook
+        for number, hook in enumerate(new.pre_start)
+    )
+    return with_container(
+        spec, image=pinned(new.image, old.image), mounts=tuple(mounts), pre_start=tuple(hooks)
+    )
 
 
 def _needs_revisions(request: DeployRequest) -> bool:

@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Literal
 
+from compose.model import PreStart
 from compose.tree import Node, Rules
 
 Kind = Literal["differs", "warned", "refused"]
@@ -70,9 +71,7 @@ SUPPORT: Mapping[str, Support] = {
     "services.*.isolation": _refused("it is for Windows containers only"),
     "services.*.links": _differs("the alias is a DNS name of the linked service, for its whole network"),
     "services.*.models": _warned("language models are not served: set the endpoint in environment"),
-    "services.*.pre_start": _refused(
-        "make it a separate service, and wait for it with depends_on and service_completed_successfully"
-    ),
+    "services.*.pre_start": _differs("one replica's node runs the [hooks](compose-commands.md#hooks)"),
     "services.*.provider": _warned("only `compose up` runs providers: a stack skips the service"),
     "services.*.pull_refresh_after": _warned('write "pull_policy: every_<time>"'),
     "services.*.restart": _differs(
@@ -123,6 +122,14 @@ SUPPORT: Mapping[str, Support] = {
 
 
 _ROOT = Rules(SUPPORT)
+_HOOK_ATTRIBUTES = Rules(
+    {
+        "services.*.pre_start.*.*": _refused(
+            "make this hook a separate service, and wait for it with depends_on"
+        )
+    }
+)
+"""For the container attributes that the Compose Specification allows in a hook, beyond those of `PreStart`."""
 
 
 def warned(root: Node) -> Iterator[tuple[str, Node, Node, str]]:
@@ -137,6 +144,10 @@ def without_effect(root: Node) -> Iterator[tuple[str, Node, Node, Support]]:
     """Yield each Compose attribute in the project that pyswarm warns about or refuses. Each item is (attribute path,
     parent mapping, value, the attribute's entry in the table `SUPPORT`)."""
     yield from _walk(root, _ROOT, "")
+    for path, hook, value, support in _walk(root, _HOOK_ATTRIBUTES, ""):
+        key = path.rpartition("].")[2]
+        if key not in PreStart.attributes() and not key.startswith("x-"):
+            yield path, hook, value, support
 
 
 def _walk(node: Node, rules: Rules[Support], path: str) -> Iterator[tuple[str, Node, Node, Support]]:

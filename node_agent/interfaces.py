@@ -393,6 +393,14 @@ class StoragePort(Protocol):
         """Apply a prepared task's bundles to its project volumes, and mount both kinds of project files."""
         ...
 
+    async def mount_hook_root(self, task_id: str, lower: Path) -> Path:
+        """Mount a writable layer on `lower` for the task's current `pre_start` hook, and return its path."""
+        ...
+
+    async def remove_hook_root(self, task_id: str) -> None:
+        """Delete the layer of the task's `pre_start` hook. `release` does so too."""
+        ...
+
     async def resolve_user(
         self, task: Task, image: ImageConfig, root: Path
     ) -> tuple[tuple[int, int, tuple[int, ...]], str]:

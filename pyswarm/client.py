@@ -558,6 +558,12 @@ class Client:
             refuse_placeholders(
                 request.services, request.secrets, request.configs, request.volumes, request.networks
             )
+        has_pre_start = any(spec.task.container.pre_start for spec in request.services)
+        if has_pre_start and (outdated := manager_without(await self.nodes(), Feature.PRE_START)):
+            raise Conflict(
+                f"manager {outdated.hostname_or_id} would ignore pre_start, because it is older than "
+                f"{Feature.PRE_START.release}: run `pyswarm upgrade`"
+            )
         return await self._send_write(methods.DEPLOY, request, timeout=300)
 
     async def remove_stack(self, stack: str, *, only_preview: bool = False) -> api.DeployResponse:

@@ -192,6 +192,9 @@ class Feature:
         "0.8.0", "a requested backup prunes nothing, but later counts as scheduled"
     )
     DURABLE_VOLUME_REMOVAL = _by_version("0.8.0", "a node that misses a `volume rm` keeps the data")
+    PRE_START = _by_version(
+        "0.8.0", "a node gets no task with `pre_start`; with such a manager, it is refused"
+    )
     VOLUME_READERS = _by_version("0.8.0", "a node on which a task reads a volume gets no replica of it")
     DRAIN_CHECKS = Refused("0.8.0", "a drain waits neither for routes nor for images", UnknownRequest)
     REBOOTS = _by_version("0.8.0", "`node reboot` is refused for the node, and with such a manager for all")

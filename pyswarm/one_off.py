@@ -45,6 +45,7 @@ def one_off(service: ServiceSpec, suffix: str, command: Sequence[str]) -> Servic
         healthcheck=Healthcheck(test=("NONE",)),
         hostname="",
         mac_address="",
+        pre_start=(),
         post_start=(),
         pre_stop=(),
     )

@@ -185,6 +185,22 @@ class Hook(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class PreStartHook(Message):
+    """A container that must succeed before the service's own starts (`pre_start`)."""
+
+    command: tuple[str, ...] = ()
+    """The image's command, if empty."""
+    user: str = ""
+    privileged: bool = False
+    working_dir: str = ""
+    env: tuple[str, ...] = ()
+    image: str = ""
+    """The service's image, if empty."""
+    per_replica: bool = False
+    """Whether every task runs it, instead of one for the whole service."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeSource(Message):
     """A service of the same stack whose anonymous volumes a container mounts, through Compose's `volumes_from`."""
 
@@ -279,6 +295,13 @@ class ContainerSpec(Message):
     """Includes the sources' own sources. If several have a volume at one path, the last one wins."""
     shared_with: tuple[str, ...] = ()
     """The names of the services that may list this one in `volume_sources`."""
+    pre_start: tuple[PreStartHook, ...] = ()
+
+    @property
+    def images(self) -> tuple[str, ...]:
+        """All images that the container needs: its own, those that it mounts, and those of its hooks."""
+        mounted = (mount.source for mount in self.mounts if mount.type == "image")
+        return (self.image, *mounted, *(hook.image for hook in self.pre_start if hook.image))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -760,6 +783,14 @@ def overlapping_updates(spec: ServiceSpec, *, update: bool, rollback: bool) -> S
 
 def with_replicas(spec: ServiceSpec, count: int) -> ServiceSpec:
     return replace(spec, mode=replace(spec.mode, replicas=count))
+
+
+def with_images(spec: ServiceSpec, convert: Callable[[str], str]) -> ServiceSpec:
+    """Return the spec with each of its container's `images` converted."""
+    container = spec.task.container
+    mounts = (replace(m, source=convert(m.source)) if m.type == "image" else m for m in container.mounts)
+    hooks = (replace(hook, image=convert(hook.image)) if hook.image else hook for hook in container.pre_start)
+    return with_container(spec, image=convert(container.image), mounts=tuple(mounts), pre_start=tuple(hooks))
 
 
 def with_container(spec: ServiceSpec, **changes: object) -> ServiceSpec:

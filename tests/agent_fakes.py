@@ -285,6 +285,12 @@ class FakeStorage:
     async def mount_project_files(self, launch: Launch, bundles: Mapping[str, UnpackedBundle]) -> None:
         self._machine.journal.append(f"mount project files {launch.task.id}")
 
+    async def mount_hook_root(self, task_id: str, lower: Path) -> Path:
+        return self._paths.task_state(task_id) / "hook"
+
+    async def remove_hook_root(self, task_id: str) -> None:
+        self._machine.journal.append(f"remove hook root {task_id}")
+
     async def resolve_user(
         self, task: Task, image: ImageConfig, root: Path
     ) -> tuple[tuple[int, int, tuple[int, ...]], str]:

@@ -13,11 +13,11 @@ import click
 from cli.compose.logs import LogFollower, Printer
 from cli.compose.placement import PlacementWatch
 from cli.compose.services import halt
-from cli.compose.session import Scope, coloured
+from cli.compose.session import Scope, coloured, note, report_step
 from cli.compose.state import Container, container_of, containers, exit_code, short_name, slots, stage
 from cli.compose.wait import NotStarted, obstacles, signal_tasks, startup_status, unhealthy_task_ids
 from cli.signals import INTERRUPTS, handling
-from pyswarm.api import LogsRequest
+from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.concurrency import first_result, run_concurrently, until_first
 from pyswarm.objects import Service, alive
 from pyswarm.rules.restarts import followed
@@ -53,11 +53,16 @@ class Foreground:
         self._abort = abort
         self._exit_code_from = code_from
         self._grace = grace
-        self._options = {
-            "prefix": prefix,
-            "colours": coloured() and not monochrome,
-            "timestamps": timestamps,
-        }
+        self._logged = [service for service in self._services() if short_name(service) in self._shown]
+        self._printer = Printer(
+            self._logged,
+            prefix=prefix,
+            colours=coloured() and not monochrome,
+            timestamps=timestamps,
+            split_streams=True,
+        )
+        earlier = (task for task in scope.tasks if task.status.timestamp < self._since)
+        self._printed_hooks = {(task.id, result) for task in earlier for result in task.status.hooks}
         self._interrupts = 0
         self._interrupted = asyncio.Event()
         self._codes: dict[str, int] = {}
@@ -72,10 +77,9 @@ class Foreground:
         `work` are coroutines, such as the file watcher, that run concurrently and keep the command running
         even if no container is left. If one of them fails, its error is raised.
         """
-        shown = [each for each in self._services() if short_name(each) in self._shown]
-        printer = Printer(shown, split_streams=True, **self._options)
+        shown = self._logged
         request = LogsRequest(services=tuple(each.id for each in shown), follow=True, since=self._since)
-        log = LogFollower(self._scope.client, request, printer.write)
+        log = LogFollower(self._scope.client, request, self._printer.write)
         with handling(INTERRUPTS, lambda _: self._interrupt()):
             if shown:
                 names = (f"{short_name(each)}-{slot}" for each in shown for slot in range(1, slots(each) + 1))
@@ -109,6 +113,7 @@ class Foreground:
                 await self._stop()
                 return
             placement.check()
+            self._print_hook_output()
             all_exited = self._report_exits()
             if self._first_exited is not None:
                 click.echo("Aborting on container exit...", err=True)
@@ -124,6 +129,24 @@ class Foreground:
     async def _tick(self) -> None:
         await first_result(self._interrupted.wait(), self._scope.wait_for_change())
         self._interrupted.clear()
+
+    def _print_hook_output(self) -> None:
+        """Print the output of the `post_start` and `pre_stop` hooks that have ended. It is not part of the logs."""
+        for container in containers(self._logged, self._scope.tasks):
+            task = container.task
+            for result in task.status.hooks:
+                if result.output and (task.id, result) not in self._printed_hooks:
+                    self._printed_hooks.add((task.id, result))
+                    nanos = int(self._scope.app.now() * 1e9)
+                    self._printer.write(
+                        LogMessage(
+                            task_id=task.id,
+                            service_id=task.service_id,
+                            slot=task.slot,
+                            nanos=nanos,
+                            data=result.output.encode(),
+                        )
+                    )
 
     def _report_exits(self) -> bool:
         """Report the containers that exited since the last check, and return whether all have exited. Raises
@@ -161,6 +184,9 @@ class Foreground:
     async def _stop(self) -> None:
         """Stop all services, and kill them if Ctrl-C is pressed again."""
         services = self._services()
+        exited = [
+            container for container in containers(services, self._scope.tasks) if container.has_finished
+        ]
         before = self._interrupts
         async with run_concurrently(halt(self._scope, services, self._grace)) as (stopping,):
             while not stopping.done():
@@ -171,7 +197,12 @@ class Foreground:
                     before = self._interrupts
                     click.echo("Killing...", err=True)
                     await self._kill()
-            stopping.result()
+            failures = stopping.result()
+        for container in exited:
+            report_step("Container", container.name, "Stopped")
+        self._print_hook_output()
+        for failure in failures:
+            note(failure)
 
     async def _kill(self) -> None:
         tasks = await self._scope.client.tasks(self._scope.label)

@@ -9,6 +9,7 @@ import click
 from cli.app import frees_space, warn
 from cli.compose import local as local
 from cli.compose.files import settings
+from cli.compose.hooks import raise_hook_failures
 from cli.compose.provider import shut_down_providers
 from cli.compose.services import discard, halt
 from cli.compose.session import (
@@ -67,7 +68,7 @@ async def down(
     if not chosen and not names:
         warn(f"no containers of project {scope.name} found")
     external = _mounted_as_external(scope)
-    await discard(scope, chosen, timeout, volumes=volumes)
+    failures = await discard(scope, chosen, timeout, volumes=volumes)
     await shut_down_providers(scope.project, names, "down")
     if not names:
         await _remove_rest(scope)
@@ -75,6 +76,7 @@ async def down(
             await _remove_volumes(scope, external)
     if rmi is not None:
         await _remove_images(scope, _images_to_remove(scope, chosen, names, rmi))
+    raise_hook_failures(failures)
 
 
 async def _remove_rest(scope: Scope) -> None:
@@ -177,8 +179,9 @@ async def _remove_images(scope: Scope, images: set[str]) -> None:
 async def stop(scope: Scope, timeout: float | None, names: tuple[str, ...]) -> None:
     """Stop services. Their containers are kept for inspection; `start` replaces them with new ones."""
     chosen = scope.targets(names)
-    await halt(scope, chosen, timeout)
+    failures = await halt(scope, chosen, timeout)
     await shut_down_providers(scope.project, names, "stop")
+    raise_hook_failures(failures)
 
 
 @click.command(cls=ComposeCommand)

@@ -347,6 +347,7 @@ def one_off(spec: ServiceSpec, stack: str, overrides: OneOff) -> ServiceSpec:
                 cap_add=(*container.cap_add, *overrides.cap_add),
                 cap_drop=(*container.cap_drop, *overrides.cap_drop),
                 healthcheck=Healthcheck(test=("NONE",)),  # failing the server's check would stop the command
+                pre_start=(),
                 tty=overrides.tty,
                 open_stdin=overrides.stdin,
                 attach_first=overrides.attached,

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from cli.compose import anonymous_volumes, networks
 from cli.compose import local as local
 from cli.compose.files import settings
+from cli.compose.hooks import hook_failures
 from cli.compose.images import prepare
 from cli.compose.placement import refuse_leaving_data
 from cli.compose.provider import providers, with_provider_variables
@@ -357,10 +358,12 @@ async def _stop_in_order(
         await wait_until_stopped(scope, ids, grace=grace, verb="Removed" if remove else "Stopped")
 
 
-async def halt(scope: Scope, services: Sequence[Service], grace: float | None) -> None:
-    """Stop services in reverse dependency order. They keep their replica counts."""
+async def halt(scope: Scope, services: Sequence[Service], grace: float | None) -> list[str]:
+    """Stop services in reverse dependency order, and return their hooks' errors. They keep their replica counts."""
+    running = {task.id for task in scope.tasks if alive(task.status.state)}
     replicated = [service for service in services if service.spec.mode.kind == "replicated"]
     await _stop_in_order(scope, replicated, grace, remove=False)
+    return hook_failures(services, (task for task in scope.tasks if task.id in running))
 
 
 def _removal_of(service: Service) -> RemoveRequest:
@@ -369,15 +372,18 @@ def _removal_of(service: Service) -> RemoveRequest:
 
 async def discard(
     scope: Scope, services: Sequence[Service], timeout: float | None = None, *, volumes: bool = False
-) -> None:
+) -> list[str]:
     """Remove services, dependents first, and wait until their containers are gone. Their anonymous volumes are deleted
-    only with `volumes`."""
+    only with `volumes`. Returns the errors of their `pre_stop` hooks."""
+    await scope.client.expect(map(_removal_of, services))
+    # The results of hooks are deleted with their tasks, so they must be read between the stop and the removal.
+    has_hooks = any(service.spec.task.container.pre_stop for service in services)
+    failures = await halt(scope, services, timeout) if has_hooks else []
     ids = {service.id for service in services}
     tasks = [task for task in scope.tasks if task.service_id in ids]
     exited = [
         container.name for container in containers(services, tasks) if not alive(container.task.status.state)
     ]
-    await scope.client.expect(map(_removal_of, services))
     await _stop_in_order(scope, services, timeout, remove=True)
     if services and not settings().dry_run:
         await wait_until_gone(scope.client, scope.name, services=ids)
@@ -386,3 +392,4 @@ async def discard(
             await anonymous_volumes.remove(scope, services, tasks)
         for name in exited:
             report_step("Container", name, "Removed")
+    return failures

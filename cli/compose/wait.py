@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 from cli.app import warn
 from cli.compose import placement
+from cli.compose.hooks import describe_failed_start
 from cli.compose.session import Scope, report_step
 from cli.compose.state import (
     Container,
@@ -22,6 +23,7 @@ from cli.compose.state import (
 from cli.removal import on_live_nodes
 from pyswarm.api.node_commands import Kill, StopLike
 from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
+from pyswarm.docker.container_state import failed_in_hook
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.grouping import group_by
 from pyswarm.objects import Service, Task, TaskState, alive
@@ -81,7 +83,7 @@ def startup_status(
             problem = "" if completed else _problem(container, healthy)
             if problem:
                 failed.append(problem)
-            elif completed or (not must_complete and stage(task) in ready):
+            elif completed or (not must_complete and stage(task) in ready and not _awaits_hooks(task)):
                 done.append(container)
             else:
                 waiting.append(_pending_line(container, now))
@@ -96,8 +98,14 @@ def startup_status(
     return StartupStatus(tuple(done), tuple(waiting), tuple(failed), keys)
 
 
+def _awaits_hooks(task: Task) -> bool:
+    return task.status.awaits_post_start and alive(task.status.state)
+
+
 def _problem(container: Container, healthy: bool) -> str:
     """Return why this container can never become ready, or "" if it still can."""
+    if failed_in_hook(container.task.status):
+        return describe_failed_start(container)
     if container.restarts:
         return ""
     err = container.task.status.err
@@ -188,8 +196,19 @@ def unhealthy(
 
 
 def unhealthy_task_ids(tasks: Iterable[Task]) -> set[str]:
-    """Return the ids of the tasks that are unhealthy, or were when they stopped."""
-    return {task.id for task in tasks if task.status.health == "unhealthy"}
+    """Return the ids of the tasks that are unhealthy, were so when they stopped, or were failed by a hook."""
+    return {task.id for task in tasks if task.status.health == "unhealthy" or failed_in_hook(task.status)}
+
+
+def _failed_starts(services: Sequence[Service], tasks: Sequence[Task], before: Collection[str]) -> list[str]:
+    """Return an error for each task that a hook has failed, even if its restart policy has already replaced it."""
+    failed = [task for task in tasks if failed_in_hook(task.status) and task.id not in before]
+    return [
+        describe_failed_start(container_of(service, task))
+        for service in services
+        for task in failed
+        if task.service_id == service.id and up_to_date(service, task)
+    ]
 
 
 def obstacles(
@@ -207,6 +226,7 @@ def obstacles(
     """
     problems = list(found.failed)
     if found.waiting:
+        problems += _failed_starts(services, tasks, before)
         problems += [*blocked(services, tasks), *unhealthy(services, tasks, before, ids)]
     return list(dict.fromkeys(problems))
 
@@ -354,7 +374,9 @@ async def wait_until_stopped(scope: Scope, ids: Collection[str], *, grace: float
             break
         if kill_at is not None and loop.time() >= kill_at:
             kill_at = None
-            await signal_tasks(scope, [each.task for each in live], "SIGKILL")
+            # The grace period begins after the `pre_stop` hooks, so only the node knows when it ends.
+            overdue = [each.task for each in live if not each.task.spec.container.pre_stop]
+            await signal_tasks(scope, overdue, "SIGKILL")
         with suppress(TimeoutError):
             async with asyncio.timeout_at(kill_at):
                 await scope.wait_for_change()

@@ -21,7 +21,7 @@ from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background
 from pyswarm.errors import Outage, PyswarmError, reworded
 from pyswarm.images.references import tagged
-from pyswarm.specs import ServiceSpec, with_container
+from pyswarm.specs import ServiceSpec, with_images
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.transport.meter import TransferMeter
 
@@ -120,12 +120,10 @@ def with_built_images(specs: StackSpecs, digests: Mapping[str, str]) -> StackSpe
         return f"{name}@{digests[name]}" if name in digests else image
 
     def with_pins(spec: ServiceSpec) -> ServiceSpec:
-        container = spec.task.container
-        mounts = (replace(m, source=pinned(m.source)) if m.type == "image" else m for m in container.mounts)
         placement = replace(
             spec.task.placement, image_platforms=()
         )  # a prediction that the image now replaces
         spec = replace(spec, task=replace(spec.task, placement=placement))
-        return with_container(spec, image=pinned(container.image), mounts=tuple(mounts))
+        return with_images(spec, pinned)
 
     return replace(specs, services=tuple(map(with_pins, specs.services)))

@@ -27,6 +27,7 @@ from pyswarm.specs import (
     ServiceSpec,
     overlapping_updates,
     with_container,
+    with_images,
 )
 from pyswarm.stack_names import member_key, member_name, preview_stack_name, stack_labels
 from pyswarm.status.note_codes import NoteCode
@@ -194,13 +195,9 @@ def _with_own_images(specs: StackSpecs, preview: Preview) -> StackSpecs:
     }
 
     def renamed(spec: ServiceSpec) -> ServiceSpec:
-        container = spec.task.container
-        mounts = (
-            replace(m, source=_renamed(m.source, names)) if m.type == "image" else m for m in container.mounts
-        )
-        if image := names.get(_shorten_image(container.image)):
+        if image := names.get(_shorten_image(spec.task.container.image)):
             spec = replace(spec, labels={**spec.labels, IMAGE_LABEL: image})
-        return with_container(spec, image=_renamed(container.image, names), mounts=tuple(mounts))
+        return with_images(spec, lambda image: _renamed(image, names))
 
     builds = tuple(_renamed_build(build, names) for build in specs.builds)
     return replace(specs, services=tuple(map(renamed, specs.services)), builds=builds)

@@ -116,6 +116,7 @@ _CONTAINER_EXTRA = (
     ("domainname", "Domainname"),
     ("devices", "Devices"),
     ("device_requests", "DeviceRequests"),
+    ("pre_start", "PreStart"),
     ("post_start", "PostStart"),
     ("pre_stop", "PreStop"),
     ("mac_address", "MacAddress"),

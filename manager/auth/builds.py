@@ -67,8 +67,7 @@ def _authorize_tag(access: Access, view: View, tag: str) -> None:
         )
     for service in view.services():
         task = service.spec.task
-        images = (task.container.image, *(m.source for m in task.container.mounts if m.type == "image"))
-        if name in map(_local_name, images) and (
+        if name in map(_local_name, task.container.images) and (
             stack_of(service) not in stacks
             or is_privileged(view, task)
             or reserved_hosts.served_by(view, service)

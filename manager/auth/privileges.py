@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from pyswarm.message import default_of
-from pyswarm.specs import ContainerSpec, Driver, Hook, Mount, TaskSpec, VolumeSpec
+from pyswarm.specs import ContainerSpec, Driver, Hook, Mount, PreStartHook, TaskSpec, VolumeSpec
 
 HARMLESS = frozenset(
     (
@@ -151,7 +151,7 @@ def _capabilities(names: Iterable[str]) -> Iterable[str]:
             yield f"cap_add: {name}"
 
 
-def _hooks(hooks: Iterable[Hook]) -> Iterable[str]:
+def _hooks(hooks: Iterable[Hook | PreStartHook]) -> Iterable[str]:
     return ["a privileged hook"] if any(hook.privileged for hook in hooks) else ()
 
 
@@ -162,6 +162,7 @@ def _namespace(name: str) -> Callable[[str], Iterable[str]]:
 _FIELD_RULES: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "mounts": _mounts,
     "cap_add": _capabilities,
+    "pre_start": _hooks,
     "post_start": _hooks,
     "pre_stop": _hooks,
     "network_mode": _namespace("network_mode"),

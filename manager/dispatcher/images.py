@@ -248,6 +248,5 @@ def _incoming_tasks(view: View, node_id: str) -> list[Task]:
 
 
 def images_of(task: Task) -> list[str]:
-    """Return the images that a task needs: its own, and those that it mounts."""
-    container = task.spec.container
-    return [container.image, *(mount.source for mount in container.mounts if mount.type == "image")]
+    """Return the images that a task runs or mounts."""
+    return list(task.spec.container.images)

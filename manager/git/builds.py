@@ -98,8 +98,7 @@ def _refuse_privileged_image(view: View, stack: str, tag: str) -> None:
             is_privileged(view, task) or reserved_hosts.served_by(view, service)
         ):
             continue
-        images = (task.container.image, *(m.source for m in task.container.mounts if m.type == "image"))
-        if name in map(_full_name, images):
+        if name in map(_full_name, task.container.images):
             raise PermissionDenied(
                 f"the repository may not build {tag}, because service {service.spec.name} runs that image with access "
                 "to its node: give the image another name, or connect the repository with --privileged"

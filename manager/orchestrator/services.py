@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from manager import replica_volumes
-from manager.orchestrator import global_, jobs, replicated
+from manager.orchestrator import global_, jobs, pre_start, replicated
 from manager.orchestrator.slots import ServiceContext, Slot, group, settle
 from manager.orchestrator.tasks import node_lost
 from manager.scheduler.filters import same_for_placement
@@ -69,11 +69,13 @@ class ServiceOrchestrator:
 
 def _whole_service_id(view: View, kind: str, key: str) -> str:
     """Return the id of the service if this work key requires reconciling the whole service, or "" if it concerns only
-    one slot (replica). A job's slots depend on each other, so a job is always reconciled as a whole."""
+    one slot (replica). The slots of a job depend on each other, and so do those that share `pre_start` hooks."""
     if kind == "service":
         return key
     service = view.get(Service, key.partition("/")[0])
-    return service.id if service is not None and is_job(service) else ""
+    if service is None:
+        return ""
+    return service.id if is_job(service) or pre_start.has_shared_hooks(service.spec.task) else ""
 
 
 def _needs_tasks(view: View, service: Service) -> bool:

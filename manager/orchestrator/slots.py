@@ -12,7 +12,7 @@ from functools import cached_property
 from typing import Literal
 
 from manager import replica_volumes, shared_volumes
-from manager.orchestrator import first_start
+from manager.orchestrator import first_start, pre_start
 from manager.orchestrator.depends import dependency_ids, unmet
 from manager.orchestrator.tasks import new_task, node_lost, paused
 from manager.scheduler.usage import Usage, volumes_of
@@ -37,7 +37,8 @@ from pyswarm.rules.tasks import (
 )
 from pyswarm.rules.up_to_date import Matcher
 from pyswarm.specs import Canary, UpdateConfig, update_config
-from pyswarm.status.reasons import same, task_waiting, with_waiting
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, same, task_waiting, with_waiting
 
 STOP_TIMEOUT = 60.0
 """Seconds that a replacement task waits for the old task to stop, unless the old task's stop grace period is longer."""
@@ -164,6 +165,11 @@ class ServiceContext:
     def unproven(self) -> bool:
         """`Task.unproven` for the service's new tasks."""
         return restarts.is_unproven(self.service, self.view.tasks_of_service(self.service.id), self.now)
+
+    def planned_tasks(self) -> list[Task]:
+        """Return the service's tasks, with the pending decisions applied."""
+        stored = {task.id: task for task in self.view.tasks_of_service(self.service.id)}
+        return list((stored | self.puts).values())
 
     def change_service(self, service: Service) -> None:
         """Record the service's new state."""
@@ -439,7 +445,6 @@ def _blank(context: ServiceContext, slot: Slot) -> Task:
 def release(context: ServiceContext, slot: Slot) -> None:
     """Start the slot's tasks whose desired state is still READY (prepared but not started), or record what they are
     waiting for."""
-    target = TaskState.COMPLETE if is_job(context.service) else TaskState.RUNNING
     _pass_on_volumes(context, slot)
     for task in slot.live:
         if task.desired_state != TaskState.READY or _may_have_to_wait(slot, task):
@@ -454,9 +459,29 @@ def release(context: ServiceContext, slot: Slot) -> None:
         else:
             waiting = context.waiting_for
         if start <= context.now and not waiting:
-            context.put(slot, replace(task, desired_state=target, waiting_for="", waiting_reason=None))
-        elif not same(task_waiting(task), waiting):
-            context.put(slot, with_waiting(task, waiting, context.now))
+            _start_in_turn(context, slot, task)
+        else:
+            _show_waiting(context, slot, task, waiting)
+
+
+def _start_in_turn(context: ServiceContext, slot: Slot, task: Task) -> None:
+    """Let a task start, unless it has to wait for the `pre_start` hooks that another task is running."""
+    if pre_start.has_shared_hooks(task.spec) and pre_start.is_due(task, tasks := context.planned_tasks()):
+        if task.status.state < TaskState.ASSIGNED:  # it may fit on no node, and would hold up all the others
+            _show_waiting(context, slot, task, None)
+            return
+        if pre_start.is_running(context.view, tasks):
+            _show_waiting(context, slot, task, reason(Code.WAITING_FOR_PRE_START))
+            return
+        task = replace(task, runs_pre_start=True)
+    context.set_desired_state(
+        slot, task, TaskState.COMPLETE if is_job(context.service) else TaskState.RUNNING
+    )
+
+
+def _show_waiting(context: ServiceContext, slot: Slot, task: Task, waiting: Reason | None) -> None:
+    if not same(task_waiting(task), waiting):
+        context.put(slot, with_waiting(task, waiting, context.now))
 
 
 def _pass_on_volumes(context: ServiceContext, slot: Slot) -> None:

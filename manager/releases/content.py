@@ -187,6 +187,4 @@ def file_ids(content: RevisionContent) -> tuple[str, ...]:
 
 def images(content: RevisionContent) -> tuple[str, ...]:
     """Return the images that the services run or mount."""
-    containers = [spec.task.container for spec in content.services]
-    mounted = {mount.source for each in containers for mount in each.mounts if mount.type == "image"}
-    return tuple(sorted(mounted | {each.image for each in containers}))
+    return tuple(sorted({image for spec in content.services for image in spec.task.container.images}))

@@ -86,6 +86,8 @@ class Static:
     """Whether the task has anonymous volumes that its replica keeps."""
     avoids_reboots: bool = False
     """Whether the task stays off a node that is about to reboot. One that is tied to its node runs until the end."""
+    pre_start: bool = False
+    """Whether the task has `pre_start` hooks."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,6 +166,7 @@ def _static(task: Task, view: View, *, has_data: bool) -> Static:
         view.encryption.send if shared else None,
         inherited_volumes=bool(task.inherited_volumes or task.status.written_volumes),
         avoids_reboots=bool(task.slot) and FOLLOWS_AVAILABILITY.holds(task) and not has_data,
+        pre_start=bool(container.pre_start),
     )
 
 
@@ -323,6 +326,13 @@ def project_files(static: Static, node: Node) -> Reason | None:
     return None
 
 
+def pre_start(static: Static, node: Node) -> Reason | None:
+    """Keep a task off nodes that would start it without its `pre_start` hooks."""
+    if static.pre_start and not supports(node, Feature.PRE_START):
+        return _refusal(Code.PRE_START_UNSUPPORTED)
+    return None
+
+
 def _has_device(node: Node, wanted: DeviceRequirement) -> bool:
     available = node.description.devices
     if wanted.driver == "cdi":
@@ -343,6 +353,7 @@ STATIC: tuple[Callable[[Static, Node], Reason | None], ...] = (
     devices,
     socket,
     project_files,
+    pre_start,
     inherited_volumes,
 )
 

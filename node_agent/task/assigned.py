@@ -13,6 +13,7 @@ from node_agent.task.records import Records
 from pyswarm.clock import Clock
 from pyswarm.concurrency import until_first
 from pyswarm.objects import PreflightResult, Reason, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
+from pyswarm.objects.tasks import HookResult
 from pyswarm.transport.meter import TransferMeter
 
 
@@ -52,6 +53,7 @@ class AssignedTask:
         """
         continues = state == self.status.state and changes.keys() in (
             {"paused"},
+            {"hooks"},
             {"preflight"},
             {"image_transfer"},
             {"written_volumes"},
@@ -89,6 +91,11 @@ class AssignedTask:
                 await until_first(pull, timeout=1.0)
         finally:
             report("")
+
+    def record_hook(self, result: HookResult) -> None:
+        """Add a hook's result to the status, in place of the one from before a restart."""
+        others = (earlier for earlier in self.status.hooks if earlier.name != result.name)
+        self.set_status(self.status.state, hooks=(*others, result))
 
     def fail(self, error: Reason) -> None:
         """Fail the task: REJECTED before the start, FAILED after it."""

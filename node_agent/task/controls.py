@@ -10,7 +10,7 @@ from node_agent.task.lifecycle import STOP_PER_SPEC, StopOverrides
 from node_agent.task.supervisor import Supervisor
 from pyswarm.concurrency import first_result
 from pyswarm.container_ids import task_reference
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.objects import (
     Task,
 )
@@ -116,9 +116,14 @@ class TaskControls:
     async def freeze(self, task_id: str, frozen: bool) -> None:
         """Pause a task's container for a volume snapshot, or end that pause; see `Pauser.freeze`.
 
-        Raises NotFound if the task is not running on this node.
+        Raises NotFound if the task is not running on this node, and Unavailable while its `pre_start` hooks may write.
         """
         if frozen:
+            supervisor = self._supervisors.get(task_id)
+            if supervisor is not None and supervisor.container.is_in_pre_start:
+                raise Unavailable(
+                    f"{supervisor.task.service_name} is running its pre_start hooks: try again later"
+                )
             await self.started(task_id).pauser.freeze()
         elif task_id in self._supervisors:  # its container may have been killed during the freeze
             await self._supervisors[task_id].pauser.unfreeze()

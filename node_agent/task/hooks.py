@@ -11,9 +11,11 @@ from node_agent.task import lifecycle
 from node_agent.task.assigned import AssignedTask
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Reason
+from pyswarm.objects.tasks import HookResult
 from pyswarm.specs import Hook
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.workloads import COMPOSE, workload_of
 
 _log = logging.getLogger(__name__)
 
@@ -27,18 +29,31 @@ class Hooks:
     async def post_start(self) -> Reason | None:
         """Run the post_start hooks until one fails, and return that failure."""
         for number, hook in enumerate(self._assigned.task.spec.container.post_start):
-            if error := await self.run(hook, f"post_start[{number}]"):
+            if error := await self._run_and_report(hook, f"post_start[{number}]"):
                 return reason(Code.HOOK_FAILED, detail=error)
+        if self._assigned.status.awaits_post_start:
+            self._assigned.set_status(self._assigned.status.state, awaits_post_start=False)
         return None
 
     async def pre_stop(self, waiter: asyncio.Future[Exit]) -> None:
         """Run the pre_stop hooks while the container is alive. A failing hook does not prevent the stop."""
         for number, hook in enumerate(self._assigned.task.spec.container.pre_stop):
-            if not waiter.done() and (error := await self.run(hook, f"pre_stop[{number}]")):
+            if not waiter.done() and (error := await self._run_and_report(hook, f"pre_stop[{number}]")):
                 _log.warning("task %s: stopping it despite a failed hook: %s", self._assigned.id, error)
 
     async def run(self, hook: Hook, where: str) -> str:
         """Run a hook in the container. Returns an error message, or "" on success."""
+        return (await self._execute(hook, where)).error
+
+    async def _run_and_report(self, hook: Hook, where: str) -> str:
+        result = await self._execute(hook, where)
+        if (
+            workload_of(self._assigned.task) is COMPOSE
+        ):  # no other client shows it, and the managers would store it
+            self._assigned.record_hook(result)
+        return result.error
+
+    async def _execute(self, hook: Hook, where: str) -> HookResult:
         request = ExecRequest(
             argv=hook.command,
             env=hook.env,
@@ -56,13 +71,15 @@ class Hooks:
                     else:
                         output = (output + data)[-lifecycle.OUTPUT_LIMIT :]
         except TimeoutError:
-            return f"{where} took longer than {self._timeout:g} s"
+            return HookResult(name=where, error=f"{where} took longer than {self._timeout:g} s")
         except (PyswarmError, OSError) as error:
-            return f"{where}: {error}"
-        excerpt = " ".join(output.decode(errors="replace").split())[:200]
+            return HookResult(name=where, error=f"{where}: {error}")
+        text = output.decode(errors="replace")
+        excerpt = " ".join(text.split())[:200]
         if code and not excerpt and lifecycle.stopping(self._assigned.task.desired_state):
             excerpt = "its container was being stopped"
-        return f"{where} exited with code {code}: {excerpt}".removesuffix(": ") if code else ""
+        failure = f"{where} exited with code {code}: {excerpt}".removesuffix(": ") if code else ""
+        return HookResult(name=where, exit_code=code, error=failure, output=text)
 
 
 async def _no_input() -> AsyncIterator[ExecInput]:

@@ -13,6 +13,7 @@ from node_agent.task import lifecycle, project_files
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext
 from node_agent.task.lifecycle import pull_error
+from node_agent.task.pre_start import pull_hook_images
 from node_agent.task.preparation import Preparation
 from node_agent.threads import in_thread
 from pyswarm.concurrency import run_concurrently
@@ -30,6 +31,8 @@ async def run(context: NodeContext, successor: Task, old: AssignedTask) -> None:
         async with run_concurrently(_check(context, successor)) as (check,):
             await old.report_transfer(check, context.images)
             error = await check
+    except lifecycle.StepFailed as failure:
+        error = failure.reason
     except PyswarmError as refusal:
         error = lifecycle.start_error(refusal)
     except Exception as crash:  # any error fails only this successor
@@ -48,6 +51,7 @@ async def _check(context: NodeContext, successor: Task) -> Reason | None:
         return pull_error(error, spec.image)
     lifecycle.health_policy(spec.healthcheck, image.healthcheck, image.shell)
     task = await preparation.with_image_mounts(task, lambda _: None)
+    await pull_hook_images(context, task)
     lower = await context.images.mount(image)
     await in_thread(context.storage.check_binds, task, image, lower)
     await context.storage.resolve_user(task, image, lower)

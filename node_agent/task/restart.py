@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Generator
-from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -46,7 +44,7 @@ class Restarter:
         hooks: Hooks,
         pauser: Pauser,
     ) -> None:
-        self._paths, self._clock, self._managers = context.paths, context.clock, context.managers
+        self._clock, self._managers = context.clock, context.managers
         self._assigned, self._container, self._hooks, self._pauser = assigned, container, hooks, pauser
         self.requested = asyncio.Event()
         """Set while a request waits for the supervisor."""
@@ -91,7 +89,7 @@ class Restarter:
             self.requested.clear()
 
     async def _serve_remounts(self, waiter: asyncio.Future[Exit]) -> None:
-        with self._marked_restarting():
+        with self._container.continuing_log():
             exit_ = await self._stop_process(waiter, STOP_PER_SPEC)
             if not self._container.prepared:  # it was started by a previous agent
                 await self._container.prepare()
@@ -113,7 +111,7 @@ class Restarter:
         assert self._container.prepared and self._request is not None
         request, self._request = self._request, None
         try:
-            with self._marked_restarting():
+            with self._container.continuing_log():
                 exit_ = await self._stop_process(waiter, self._overrides)
                 await self._run_again(TaskState.RUNNING, exit_, message="restarted")
             request.set_result(None)
@@ -152,7 +150,7 @@ class Restarter:
             await self._container.prepare()
         message = f"restarted by its node after exit code {exit_.code}, while no manager was reachable"
         count = assigned.status.offline_restarts + 1
-        with self._marked_restarting():
+        with self._container.continuing_log():
             await unbroken(
                 self._run_again(assigned.status.state, exit_, message=message, offline_restarts=count)
             )
@@ -168,17 +166,3 @@ class Restarter:
         self._assigned.set_status(
             state, pid=pid, started_at=started_at, health=health, previous_exit_code=exit_.code, **changes
         )
-
-    @contextmanager
-    def _marked_restarting(self) -> Generator[None]:
-        """Create a marker file that exists for the duration of the block, while the container restarts.
-
-        It tells clients that follow the log (`docker logs -f`) that the container's exit does not end the task.
-        """
-        mark = self._paths.restarting(self._assigned.id)
-        with suppress(OSError):
-            mark.touch(0o600)
-        try:
-            yield
-        finally:
-            mark.unlink(missing_ok=True)

@@ -215,8 +215,7 @@ class Supervisor:
         If the start is expected soon, the container is created during the wait, because creating it takes most of the
         startup time.
         """
-        can_create = self.container.state == "absent" and not self.container.has_project_files
-        if can_create and lifecycle.starts_soon(self.task, self._context.clock.now()):
+        if self.container.can_create_ahead and lifecycle.starts_soon(self.task, self._context.clock.now()):
             await self._run_cancellable(self.container.create_ahead())
         self._changed.clear()
         if self._next_step() is Step.HOLD:
@@ -235,6 +234,7 @@ class Supervisor:
             started_at=started.started_at,
             running_since=started.started_at if ready else 0.0,
             health="" if self.container.health_policy() is None else "starting",
+            awaits_post_start=bool(self.task.spec.container.post_start),
         )
 
     async def _watch(self) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Generator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -12,6 +14,7 @@ from node_agent.task import cleanup, lifecycle
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext, RunningTask
 from node_agent.task.lifecycle import STOP_PER_SPEC, HealthPolicy, StepFailed, StopOverrides, pull_error
+from node_agent.task.pre_start import PreStart
 from node_agent.task.preparation import SHARED_MODES, Preparation
 from pyswarm.bundles import is_project_mount
 from pyswarm.concurrency import run_concurrently, until_first, within
@@ -53,11 +56,12 @@ class TaskContainer:
         self._context, self._runtime, self._assigned = context, context.runtime, assigned
         self._id = assigned.id
         self._preparation = Preparation(context)
+        self._pre_start = PreStart(context, assigned, self.announce_run)
         self.state: lifecycle.Container = state
         self.image = image
         """The task's image; None until it is known."""
         self.image_ids = image_ids
-        """Ids of the images that the task has mounted: its own, then those mounted as volumes."""
+        """Ids of the images that the task has mounted: its own, then those of its volumes and hooks."""
         self.connected = frozenset(attachment.network_id for attachment in assigned.task.networks)
         """The ids of the networks that the container is currently connected to."""
         self._launch: Launch | None = None
@@ -72,6 +76,21 @@ class TaskContainer:
     @property
     def has_project_files(self) -> bool:
         return any(map(is_project_mount, self._assigned.task.spec.container.mounts))
+
+    @property
+    def can_create_ahead(self) -> bool:
+        """Whether the container is missing, and its start has no step that must precede its creation."""
+        has_hooks = bool(self._assigned.task.spec.container.pre_start)
+        return self.state == "absent" and not self.has_project_files and not has_hooks
+
+    @property
+    def is_in_pre_start(self) -> bool:
+        """Whether the task's container may be that of a `pre_start` hook."""
+        return (
+            self.state == "present"
+            and not self._torn_down
+            and bool(self._assigned.task.spec.container.pre_start)
+        )
 
     def health_policy(self) -> HealthPolicy | None:
         """Return the health check that the spec and the image define together, if any."""
@@ -101,6 +120,7 @@ class TaskContainer:
         self.image_ids = (image.id,)
         self.health_policy()  # An invalid health check rejects the task before it starts.
         task = await self._preparation.with_image_mounts(task, self._use_image)
+        self.image_ids = (*self.image_ids, *await self._pre_start.prepare())
         self._context.records.save_images(self._id, self.image_ids)
         await self._preparation.fetch_project_files(task)
         async with self._context.slots:
@@ -142,7 +162,7 @@ class TaskContainer:
             )
 
     async def start(self) -> Started:
-        """Publish the ports, create the container and start its process."""
+        """Run the `pre_start` hooks, publish the ports, create the container and start its process."""
         assert self._launch is not None
         if self.has_project_files:
             self.announce_run()  # A volume snapshot that overlaps these writes must be repeated.
@@ -150,6 +170,15 @@ class TaskContainer:
                 await self._preparation.mount_project_files(self._launch)
             finally:
                 self.announce_run()
+        if not self._assigned.task.spec.container.pre_start:
+            return await self._publish_and_start()
+        with self.continuing_log():
+            self.state = "present"
+            await self._pre_start.run(self._launch)
+            return await self._publish_and_start()
+
+    async def _publish_and_start(self) -> Started:
+        assert self._launch is not None
         async with self._context.slots:
             self.state = "present"
             try:
@@ -175,6 +204,17 @@ class TaskContainer:
         await self._runtime.delete(self._id)
         pid = await self._create()
         return pid, await self._start_process()
+
+    @contextmanager
+    def continuing_log(self) -> Generator[None]:
+        """Tell clients that follow the log (`docker logs -f`) that an exit during the block does not end the task."""
+        marker = self._context.paths.restarting(self._id)
+        with suppress(OSError):
+            marker.touch(0o600)
+        try:
+            yield
+        finally:
+            marker.unlink(missing_ok=True)
 
     async def rebind_volumes(self) -> None:
         """Make the next start mount the volumes' present data."""

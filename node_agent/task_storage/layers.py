@@ -31,6 +31,8 @@ MTAB = "/etc/mtab"
 """A symlink to the mount table, which images leave to the engine. It is not listed as a change."""
 _IMAGE = "image"
 """File next to a standalone container's layer that holds its image's id, because the image's tag may move."""
+_HOOK = "hook"
+"""Directory in a task's directory with the layer of its current `pre_start` hook."""
 _UNUSED = "unused"
 """The name of a marker file in the writable layer of a standalone container (as from `docker create`) that has never
 been started.
@@ -74,9 +76,15 @@ class Layers:
 
     def _mount(self, task: Task, image_id: str, lower: Path) -> Path:
         base = self._paths.task_state(task.layer or task.id)
-        merged = base / "merged"
         if KEEPS_WRITABLE_LAYER.holds(task):
             self._users.setdefault(task.layer, set()).add(task.id)
+        merged = self._mount_overlay(base, lower)
+        if KEEPS_WRITABLE_LAYER.holds(task):
+            self._write_metadata(task, base, image_id)
+        return merged
+
+    def _mount_overlay(self, base: Path, lower: Path) -> Path:
+        merged = base / "merged"
         if not mounts.is_mount(merged):
             self._make(str(base), lower.stat())
             try:
@@ -84,9 +92,21 @@ class Layers:
             except OSError as error:
                 raise Invalid(f"cannot mount the writable layer: {error.strerror} ({merged})") from error
             _link_mount_table(merged)
-        if KEEPS_WRITABLE_LAYER.holds(task):
-            self._write_metadata(task, base, image_id)
         return merged
+
+    def mount_for_hook(self, task_id: str, lower: Path) -> Path:
+        """Mount the root file system of the task's `pre_start` hook and return its path. Raises Invalid."""
+        with self._lock(task_id):
+            return self._mount_overlay(self._paths.task_state(task_id) / _HOOK, lower)
+
+    def remove_for_hook(self, task_id: str) -> None:
+        """Unmount and delete the root file system of the task's `pre_start` hook, if there is one."""
+        base = self._paths.task_state(task_id) / _HOOK
+        with self._lock(task_id):
+            if base.exists():
+                with suppress(OSError):
+                    mounts.unmount(base / "merged")
+                remove_tree(base)
 
     def _write_metadata(self, task: Task, base: Path, image_id: str) -> None:
         new = not (base / _IMAGE).exists()

@@ -85,6 +85,14 @@ class Storage:
         """Apply a prepared task's bundles to its project volumes, and mount both kinds of project files."""
         await self._project.mount(launch, bundles)
 
+    async def mount_hook_root(self, task_id: str, lower: Path) -> Path:
+        """Mount a writable layer on `lower` for the task's current `pre_start` hook, and return its path."""
+        return await in_thread(self._layers.mount_for_hook, task_id, lower)
+
+    async def remove_hook_root(self, task_id: str) -> None:
+        """Delete the layer of the task's `pre_start` hook. `release` does so too."""
+        await asyncio.to_thread(self._layers.remove_for_hook, task_id)
+
     async def resolve_user(
         self, task: Task, image: ImageConfig, root: Path
     ) -> tuple[tuple[int, int, tuple[int, ...]], str]:
@@ -190,6 +198,7 @@ class Storage:
 
     def _release(self, task_id: str, keep_layer: bool) -> None:
         owner, run = self._layers.owner(task_id), self._paths.task_run(task_id)
+        self._layers.remove_for_hook(task_id)
         last = self._layers.release(task_id)
         with suppress(FileNotFoundError):
             for entry in os.scandir(run / "mounts"):

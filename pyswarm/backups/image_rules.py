@@ -28,8 +28,7 @@ def images_of(spec: ServiceSpec | None) -> set[str]:
     """Return the images that a service runs or mounts."""
     if spec is None:
         return set()
-    container = spec.task.container
-    return {container.image, *(mount.source for mount in container.mounts if mount.type == "image")}
+    return set(spec.task.container.images)
 
 
 def service_images(services: Iterable[Service]) -> Mapping[str, ServiceSpec]:

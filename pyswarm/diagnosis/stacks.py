@@ -510,7 +510,13 @@ def _overdue_start(service: Service, tasks: Sequence[Task], now: float) -> Probl
 
 def _service_cause(reasons: Sequence[Reason], tasks: Sequence[Task]) -> str:
     """Return the first reason that is more than a step of starting, or else why the latest failed task ended."""
-    steps = (Code.IN_PROGRESS, Code.STOPPING, Code.WAITING_FOR_PREVIOUS_TASK, Code.PREFLIGHT)
+    steps = (
+        Code.IN_PROGRESS,
+        Code.STOPPING,
+        Code.WAITING_FOR_PREVIOUS_TASK,
+        Code.WAITING_FOR_PRE_START,
+        Code.PREFLIGHT,
+    )
     causes = [reason for reason in reasons if (root := _root(reason)) and root.code not in steps]
     if not causes and (last := explanations.last_failed(tasks)):
         causes = [end_reason(last)]

@@ -10,6 +10,7 @@ from typing import Literal
 
 from pyswarm.docker import human
 from pyswarm.objects import Task, TaskState, TaskStatus, terminal
+from pyswarm.status.codes import Code
 
 State = Literal["created", "running", "paused", "restarting", "removing", "exited", "dead"]
 STATES = ("created", "running", "paused", "restarting", "removing", "exited", "dead")
@@ -33,10 +34,15 @@ def state(task: Task | None, *, by_hand: bool = False, again: bool = False) -> S
             return "restarting"
         if by_hand and task.restarts:  # it was stopped between two runs
             return "exited"
-        return "exited" if began(status) else "created" if by_hand else "dead"
+        return "exited" if began(status) else "created" if by_hand or failed_in_hook(status) else "dead"
     if status.state == TaskState.RUNNING or (status.state == TaskState.STARTING and status.started_at):
         return "paused" if status.paused else "running"
     return "restarting" if task.restarts else "created"
+
+
+def failed_in_hook(status: TaskStatus) -> bool:
+    """Return whether a `pre_start` or `post_start` hook has failed the task."""
+    return status.reason is not None and status.reason.code == Code.HOOK_FAILED
 
 
 def is_lost(status: TaskStatus) -> bool:

@@ -66,6 +66,20 @@ class PreflightResult(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class HookResult(Message):
+    """The outcome of a lifecycle hook."""
+
+    name: str
+    """For display: `post_start[0]`."""
+    exit_code: int | None = None
+    """None if the hook could not start, or ran out of time."""
+    error: str = ""
+    """Why the hook failed; "" if it succeeded."""
+    output: str = ""
+    """The end of what a `post_start` or `pre_stop` hook printed."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class TaskStatus(Message):
     """The task's last observed state, as reported by the agent or, before assignment, by a manager."""
 
@@ -116,6 +130,10 @@ class TaskStatus(Message):
     """The targets of the writable volume mounts in which the node has seen a known database's files."""
     image_transfer: str = ""
     """The bytes and rate, for display, while another node sends the image of this task or of its preflight check."""
+    hooks: tuple[HookResult, ...] = ()
+    """The last result of each `pre_start` hook and, for `pyswarm compose` to show, of its containers' other hooks."""
+    awaits_post_start: bool = False
+    """Whether the container has started, but its `post_start` hooks have not succeeded yet."""
 
 
 @cache
@@ -212,6 +230,8 @@ class Task(Message):
     """Since when the task has to leave its node. It serves until its turn comes: see `manager.orchestrator.drain`."""
     dependencies: tuple[str, ...] = ()
     """The ids of the services that its service depends on (`depends_on`), directly or through others."""
+    runs_pre_start: bool = False
+    """Whether the task runs the `pre_start` hooks for its whole service: see `manager.orchestrator.pre_start`."""
 
     @property
     def short_id(self) -> str:

@@ -27,7 +27,7 @@ KEPT: Mapping[type, str] = {
     "devices device_cgroup_rules ulimits sysctls shm_size pids_mode ipc_mode uts_mode cgroup_mode "
     "cgroup_parent userns_mode isolation oom_kill_disable oom_score_adj group_add storage_opt annotations "
     "post_start pre_stop network_mode volumes_from links attach_first stdin_once console_size volume_sources "
-    "shared_with",
+    "shared_with pre_start",
     specs.Healthcheck: "test interval timeout retries start_period start_interval",
     specs.Mount: "type source target read_only consistency bind_propagation bind_create_host_path "
     "bind_non_recursive bind_read_only volume_no_copy volume_subpath volume_labels volume_driver tmpfs_size "
@@ -37,6 +37,7 @@ KEPT: Mapping[type, str] = {
     specs.DeviceMapping: "path_on_host path_in_container permissions",
     specs.Ulimit: "name soft hard",
     specs.Hook: "command user privileged working_dir env",
+    specs.PreStartHook: "command user privileged working_dir env image per_replica",
     specs.VolumeSource: "service read_only except_paths",
     specs.ResourceRequirements: "limits swap swappiness cpu_period cpu_quota cpuset_cpus cpuset_mems "
     "blkio_read_bps blkio_write_bps blkio_read_iops blkio_write_iops",

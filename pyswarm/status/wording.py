@@ -148,6 +148,7 @@ TEXT: dict[str, Template] = {
     Code.ENCRYPTION_UNSUPPORTED: "too old to encrypt traffic between nodes (run `pyswarm upgrade`)",
     Code.MISSING_DEVICE: "without {device}",
     Code.MISSING_DOCKER_SOCKET: "without Docker's socket (managers have it, and workers labelled {label}=true)",
+    Code.PRE_START_UNSUPPORTED: f"too old to run pre_start hooks (upgrade to {Feature.PRE_START.release})",
     Code.PROJECT_FILES_UNSUPPORTED: f"too old to mount a project's files (upgrade to {Feature.PROJECT_FILES.release})",
     Code.INHERITED_VOLUMES_UNSUPPORTED: (
         f"too old to keep anonymous volumes (upgrade to {Feature.INHERITED_VOLUMES.release})"
@@ -186,6 +187,7 @@ TEXT: dict[str, Template] = {
     Code.RESTART_DELAY: _restart_delay,
     Code.IN_PROGRESS: _with("{step}", "elapsed", " ({elapsed} s)"),
     Code.STOPPING: "being stopped",
+    Code.WAITING_FOR_PRE_START: "waiting for another replica to run the pre_start hooks",
     Code.WAITING_FOR_PREVIOUS_TASK: "waiting for the previous task to stop",
     Code.PREVIOUS_TASK_FAILED: "the previous task failed: {cause}",
     Code.PREFLIGHT: "pulling the image and checking the mounts on {node}, while the previous task runs",

@@ -222,6 +222,24 @@ class Hook(_message.Message):
     env: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, command: _Optional[_Iterable[str]] = ..., user: _Optional[str] = ..., privileged: _Optional[bool] = ..., working_dir: _Optional[str] = ..., env: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class PreStartHook(_message.Message):
+    __slots__ = ("command", "user", "privileged", "working_dir", "env", "image", "per_replica")
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    PRIVILEGED_FIELD_NUMBER: _ClassVar[int]
+    WORKING_DIR_FIELD_NUMBER: _ClassVar[int]
+    ENV_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_FIELD_NUMBER: _ClassVar[int]
+    PER_REPLICA_FIELD_NUMBER: _ClassVar[int]
+    command: _containers.RepeatedScalarFieldContainer[str]
+    user: str
+    privileged: bool
+    working_dir: str
+    env: _containers.RepeatedScalarFieldContainer[str]
+    image: str
+    per_replica: bool
+    def __init__(self, command: _Optional[_Iterable[str]] = ..., user: _Optional[str] = ..., privileged: _Optional[bool] = ..., working_dir: _Optional[str] = ..., env: _Optional[_Iterable[str]] = ..., image: _Optional[str] = ..., per_replica: _Optional[bool] = ...) -> None: ...
+
 class VolumeSource(_message.Message):
     __slots__ = ("service", "read_only", "except_paths")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
@@ -233,7 +251,7 @@ class VolumeSource(_message.Message):
     def __init__(self, service: _Optional[str] = ..., read_only: _Optional[bool] = ..., except_paths: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ContainerSpec(_message.Message):
-    __slots__ = ("image", "pull_policy", "labels", "command", "args", "hostname", "domainname", "env", "dir", "user", "groups", "init", "tty", "open_stdin", "read_only", "stop_signal", "stop_grace_period", "healthcheck", "mounts", "secrets", "configs", "hosts", "dns_nameservers", "dns_search", "dns_options", "cap_add", "cap_drop", "privileged", "no_new_privileges", "security_opt", "devices", "device_cgroup_rules", "device_requests", "ulimits", "sysctls", "shm_size", "pids_mode", "ipc_mode", "uts_mode", "cgroup_mode", "cgroup_parent", "userns_mode", "isolation", "oom_kill_disable", "oom_score_adj", "group_add", "storage_opt", "annotations", "post_start", "pre_stop", "mac_address", "network_mode", "volumes_from", "links", "attach_first", "stdin_once", "console_size", "volume_sources", "shared_with")
+    __slots__ = ("image", "pull_policy", "labels", "command", "args", "hostname", "domainname", "env", "dir", "user", "groups", "init", "tty", "open_stdin", "read_only", "stop_signal", "stop_grace_period", "healthcheck", "mounts", "secrets", "configs", "hosts", "dns_nameservers", "dns_search", "dns_options", "cap_add", "cap_drop", "privileged", "no_new_privileges", "security_opt", "devices", "device_cgroup_rules", "device_requests", "ulimits", "sysctls", "shm_size", "pids_mode", "ipc_mode", "uts_mode", "cgroup_mode", "cgroup_parent", "userns_mode", "isolation", "oom_kill_disable", "oom_score_adj", "group_add", "storage_opt", "annotations", "post_start", "pre_stop", "mac_address", "network_mode", "volumes_from", "links", "attach_first", "stdin_once", "console_size", "volume_sources", "shared_with", "pre_start")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -321,6 +339,7 @@ class ContainerSpec(_message.Message):
     CONSOLE_SIZE_FIELD_NUMBER: _ClassVar[int]
     VOLUME_SOURCES_FIELD_NUMBER: _ClassVar[int]
     SHARED_WITH_FIELD_NUMBER: _ClassVar[int]
+    PRE_START_FIELD_NUMBER: _ClassVar[int]
     image: str
     pull_policy: str
     labels: _containers.ScalarMap[str, str]
@@ -380,7 +399,8 @@ class ContainerSpec(_message.Message):
     console_size: _containers.RepeatedScalarFieldContainer[int]
     volume_sources: _containers.RepeatedCompositeFieldContainer[VolumeSource]
     shared_with: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, image: _Optional[str] = ..., pull_policy: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., command: _Optional[_Union[StringList, _Mapping]] = ..., args: _Optional[_Union[StringList, _Mapping]] = ..., hostname: _Optional[str] = ..., domainname: _Optional[str] = ..., env: _Optional[_Iterable[str]] = ..., dir: _Optional[str] = ..., user: _Optional[str] = ..., groups: _Optional[_Iterable[str]] = ..., init: _Optional[bool] = ..., tty: _Optional[bool] = ..., open_stdin: _Optional[bool] = ..., read_only: _Optional[bool] = ..., stop_signal: _Optional[str] = ..., stop_grace_period: _Optional[float] = ..., healthcheck: _Optional[_Union[Healthcheck, _Mapping]] = ..., mounts: _Optional[_Iterable[_Union[Mount, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[FileReference, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[FileReference, _Mapping]]] = ..., hosts: _Optional[_Iterable[str]] = ..., dns_nameservers: _Optional[_Iterable[str]] = ..., dns_search: _Optional[_Iterable[str]] = ..., dns_options: _Optional[_Iterable[str]] = ..., cap_add: _Optional[_Iterable[str]] = ..., cap_drop: _Optional[_Iterable[str]] = ..., privileged: _Optional[bool] = ..., no_new_privileges: _Optional[bool] = ..., security_opt: _Optional[_Iterable[str]] = ..., devices: _Optional[_Iterable[_Union[DeviceMapping, _Mapping]]] = ..., device_cgroup_rules: _Optional[_Iterable[str]] = ..., device_requests: _Optional[_Iterable[_Union[DeviceRequest, _Mapping]]] = ..., ulimits: _Optional[_Iterable[_Union[Ulimit, _Mapping]]] = ..., sysctls: _Optional[_Mapping[str, str]] = ..., shm_size: _Optional[int] = ..., pids_mode: _Optional[str] = ..., ipc_mode: _Optional[str] = ..., uts_mode: _Optional[str] = ..., cgroup_mode: _Optional[str] = ..., cgroup_parent: _Optional[str] = ..., userns_mode: _Optional[str] = ..., isolation: _Optional[str] = ..., oom_kill_disable: _Optional[bool] = ..., oom_score_adj: _Optional[int] = ..., group_add: _Optional[_Iterable[str]] = ..., storage_opt: _Optional[_Mapping[str, str]] = ..., annotations: _Optional[_Mapping[str, str]] = ..., post_start: _Optional[_Iterable[_Union[Hook, _Mapping]]] = ..., pre_stop: _Optional[_Iterable[_Union[Hook, _Mapping]]] = ..., mac_address: _Optional[str] = ..., network_mode: _Optional[str] = ..., volumes_from: _Optional[_Iterable[str]] = ..., links: _Optional[_Iterable[str]] = ..., attach_first: _Optional[bool] = ..., stdin_once: _Optional[bool] = ..., console_size: _Optional[_Iterable[int]] = ..., volume_sources: _Optional[_Iterable[_Union[VolumeSource, _Mapping]]] = ..., shared_with: _Optional[_Iterable[str]] = ...) -> None: ...
+    pre_start: _containers.RepeatedCompositeFieldContainer[PreStartHook]
+    def __init__(self, image: _Optional[str] = ..., pull_policy: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., command: _Optional[_Union[StringList, _Mapping]] = ..., args: _Optional[_Union[StringList, _Mapping]] = ..., hostname: _Optional[str] = ..., domainname: _Optional[str] = ..., env: _Optional[_Iterable[str]] = ..., dir: _Optional[str] = ..., user: _Optional[str] = ..., groups: _Optional[_Iterable[str]] = ..., init: _Optional[bool] = ..., tty: _Optional[bool] = ..., open_stdin: _Optional[bool] = ..., read_only: _Optional[bool] = ..., stop_signal: _Optional[str] = ..., stop_grace_period: _Optional[float] = ..., healthcheck: _Optional[_Union[Healthcheck, _Mapping]] = ..., mounts: _Optional[_Iterable[_Union[Mount, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[FileReference, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[FileReference, _Mapping]]] = ..., hosts: _Optional[_Iterable[str]] = ..., dns_nameservers: _Optional[_Iterable[str]] = ..., dns_search: _Optional[_Iterable[str]] = ..., dns_options: _Optional[_Iterable[str]] = ..., cap_add: _Optional[_Iterable[str]] = ..., cap_drop: _Optional[_Iterable[str]] = ..., privileged: _Optional[bool] = ..., no_new_privileges: _Optional[bool] = ..., security_opt: _Optional[_Iterable[str]] = ..., devices: _Optional[_Iterable[_Union[DeviceMapping, _Mapping]]] = ..., device_cgroup_rules: _Optional[_Iterable[str]] = ..., device_requests: _Optional[_Iterable[_Union[DeviceRequest, _Mapping]]] = ..., ulimits: _Optional[_Iterable[_Union[Ulimit, _Mapping]]] = ..., sysctls: _Optional[_Mapping[str, str]] = ..., shm_size: _Optional[int] = ..., pids_mode: _Optional[str] = ..., ipc_mode: _Optional[str] = ..., uts_mode: _Optional[str] = ..., cgroup_mode: _Optional[str] = ..., cgroup_parent: _Optional[str] = ..., userns_mode: _Optional[str] = ..., isolation: _Optional[str] = ..., oom_kill_disable: _Optional[bool] = ..., oom_score_adj: _Optional[int] = ..., group_add: _Optional[_Iterable[str]] = ..., storage_opt: _Optional[_Mapping[str, str]] = ..., annotations: _Optional[_Mapping[str, str]] = ..., post_start: _Optional[_Iterable[_Union[Hook, _Mapping]]] = ..., pre_stop: _Optional[_Iterable[_Union[Hook, _Mapping]]] = ..., mac_address: _Optional[str] = ..., network_mode: _Optional[str] = ..., volumes_from: _Optional[_Iterable[str]] = ..., links: _Optional[_Iterable[str]] = ..., attach_first: _Optional[bool] = ..., stdin_once: _Optional[bool] = ..., console_size: _Optional[_Iterable[int]] = ..., volume_sources: _Optional[_Iterable[_Union[VolumeSource, _Mapping]]] = ..., shared_with: _Optional[_Iterable[str]] = ..., pre_start: _Optional[_Iterable[_Union[PreStartHook, _Mapping]]] = ...) -> None: ...
 
 class GenericResource(_message.Message):
     __slots__ = ("kind", "value", "string_value")
@@ -1516,8 +1536,20 @@ class PreflightResult(_message.Message):
     error: Reason
     def __init__(self, task_id: _Optional[str] = ..., error: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
 
+class HookResult(_message.Message):
+    __slots__ = ("name", "exit_code", "error", "output")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    EXIT_CODE_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    OUTPUT_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    exit_code: int
+    error: str
+    output: str
+    def __init__(self, name: _Optional[str] = ..., exit_code: _Optional[int] = ..., error: _Optional[str] = ..., output: _Optional[str] = ...) -> None: ...
+
 class TaskStatus(_message.Message):
-    __slots__ = ("state", "timestamp", "message", "err", "container_id", "pid", "exit_code", "oom_killed", "health", "ports", "started_at", "finished_at", "running_since", "offline_restarts", "paused", "image_id", "reason", "image_volumes", "image_ports", "preflight", "previous_exit_code", "written_volumes", "changed_files", "lost_at", "failed_check", "database_paths", "image_transfer")
+    __slots__ = ("state", "timestamp", "message", "err", "container_id", "pid", "exit_code", "oom_killed", "health", "ports", "started_at", "finished_at", "running_since", "offline_restarts", "paused", "image_id", "reason", "image_volumes", "image_ports", "preflight", "previous_exit_code", "written_volumes", "changed_files", "lost_at", "failed_check", "database_paths", "image_transfer", "hooks", "awaits_post_start")
     STATE_FIELD_NUMBER: _ClassVar[int]
     TIMESTAMP_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -1545,6 +1577,8 @@ class TaskStatus(_message.Message):
     FAILED_CHECK_FIELD_NUMBER: _ClassVar[int]
     DATABASE_PATHS_FIELD_NUMBER: _ClassVar[int]
     IMAGE_TRANSFER_FIELD_NUMBER: _ClassVar[int]
+    HOOKS_FIELD_NUMBER: _ClassVar[int]
+    AWAITS_POST_START_FIELD_NUMBER: _ClassVar[int]
     state: TaskState
     timestamp: float
     message: str
@@ -1572,10 +1606,12 @@ class TaskStatus(_message.Message):
     failed_check: Reason
     database_paths: _containers.RepeatedScalarFieldContainer[str]
     image_transfer: str
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., timestamp: _Optional[float] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., container_id: _Optional[str] = ..., pid: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., health: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., started_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., running_since: _Optional[float] = ..., offline_restarts: _Optional[int] = ..., paused: _Optional[bool] = ..., image_id: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., image_volumes: _Optional[_Iterable[str]] = ..., image_ports: _Optional[_Iterable[int]] = ..., preflight: _Optional[_Union[PreflightResult, _Mapping]] = ..., previous_exit_code: _Optional[int] = ..., written_volumes: _Optional[_Iterable[str]] = ..., changed_files: _Optional[_Iterable[str]] = ..., lost_at: _Optional[float] = ..., failed_check: _Optional[_Union[Reason, _Mapping]] = ..., database_paths: _Optional[_Iterable[str]] = ..., image_transfer: _Optional[str] = ...) -> None: ...
+    hooks: _containers.RepeatedCompositeFieldContainer[HookResult]
+    awaits_post_start: bool
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., timestamp: _Optional[float] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., container_id: _Optional[str] = ..., pid: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., health: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., started_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., running_since: _Optional[float] = ..., offline_restarts: _Optional[int] = ..., paused: _Optional[bool] = ..., image_id: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., image_volumes: _Optional[_Iterable[str]] = ..., image_ports: _Optional[_Iterable[int]] = ..., preflight: _Optional[_Union[PreflightResult, _Mapping]] = ..., previous_exit_code: _Optional[int] = ..., written_volumes: _Optional[_Iterable[str]] = ..., changed_files: _Optional[_Iterable[str]] = ..., lost_at: _Optional[float] = ..., failed_check: _Optional[_Union[Reason, _Mapping]] = ..., database_paths: _Optional[_Iterable[str]] = ..., image_transfer: _Optional[str] = ..., hooks: _Optional[_Iterable[_Union[HookResult, _Mapping]]] = ..., awaits_post_start: _Optional[bool] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "slot", "node_id", "spec", "spec_version", "service_name", "service_labels", "endpoint", "status", "desired_state", "networks", "assigned_generic", "job_iteration", "not_before", "restarts", "window_start", "window_restarts", "waiting_for", "slot_volumes", "backoff", "layer", "evicted", "rollout", "waiting_reason", "failing_since", "proxied", "preflight_for", "first_start_deadline", "route_ports", "tls_ports", "replica_hostname", "unproven", "inherited_volumes", "held", "held_by", "shared_mounts", "routes", "only_replica", "leaving_since", "dependencies")
+    __slots__ = ("id", "meta", "service_id", "slot", "node_id", "spec", "spec_version", "service_name", "service_labels", "endpoint", "status", "desired_state", "networks", "assigned_generic", "job_iteration", "not_before", "restarts", "window_start", "window_restarts", "waiting_for", "slot_volumes", "backoff", "layer", "evicted", "rollout", "waiting_reason", "failing_since", "proxied", "preflight_for", "first_start_deadline", "route_ports", "tls_ports", "replica_hostname", "unproven", "inherited_volumes", "held", "held_by", "shared_mounts", "routes", "only_replica", "leaving_since", "dependencies", "runs_pre_start")
     class ServiceLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1632,6 +1668,7 @@ class Task(_message.Message):
     ONLY_REPLICA_FIELD_NUMBER: _ClassVar[int]
     LEAVING_SINCE_FIELD_NUMBER: _ClassVar[int]
     DEPENDENCIES_FIELD_NUMBER: _ClassVar[int]
+    RUNS_PRE_START_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     service_id: str
@@ -1674,7 +1711,8 @@ class Task(_message.Message):
     only_replica: bool
     leaving_since: float
     dependencies: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., spec: _Optional[_Union[TaskSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., service_name: _Optional[str] = ..., service_labels: _Optional[_Mapping[str, str]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., desired_state: _Optional[_Union[TaskState, str]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachment, _Mapping]]] = ..., assigned_generic: _Optional[_Iterable[_Union[GenericResource, _Mapping]]] = ..., job_iteration: _Optional[int] = ..., not_before: _Optional[float] = ..., restarts: _Optional[int] = ..., window_start: _Optional[float] = ..., window_restarts: _Optional[int] = ..., waiting_for: _Optional[str] = ..., slot_volumes: _Optional[bool] = ..., backoff: _Optional[int] = ..., layer: _Optional[str] = ..., evicted: _Optional[bool] = ..., rollout: _Optional[str] = ..., waiting_reason: _Optional[_Union[Reason, _Mapping]] = ..., failing_since: _Optional[float] = ..., proxied: _Optional[bool] = ..., preflight_for: _Optional[str] = ..., first_start_deadline: _Optional[float] = ..., route_ports: _Optional[_Iterable[int]] = ..., tls_ports: _Optional[_Iterable[int]] = ..., replica_hostname: _Optional[str] = ..., unproven: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ..., held: _Optional[bool] = ..., held_by: _Optional[str] = ..., shared_mounts: _Optional[_Iterable[_Union[Mount, _Mapping]]] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., only_replica: _Optional[bool] = ..., leaving_since: _Optional[float] = ..., dependencies: _Optional[_Iterable[str]] = ...) -> None: ...
+    runs_pre_start: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., spec: _Optional[_Union[TaskSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., service_name: _Optional[str] = ..., service_labels: _Optional[_Mapping[str, str]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., desired_state: _Optional[_Union[TaskState, str]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachment, _Mapping]]] = ..., assigned_generic: _Optional[_Iterable[_Union[GenericResource, _Mapping]]] = ..., job_iteration: _Optional[int] = ..., not_before: _Optional[float] = ..., restarts: _Optional[int] = ..., window_start: _Optional[float] = ..., window_restarts: _Optional[int] = ..., waiting_for: _Optional[str] = ..., slot_volumes: _Optional[bool] = ..., backoff: _Optional[int] = ..., layer: _Optional[str] = ..., evicted: _Optional[bool] = ..., rollout: _Optional[str] = ..., waiting_reason: _Optional[_Union[Reason, _Mapping]] = ..., failing_since: _Optional[float] = ..., proxied: _Optional[bool] = ..., preflight_for: _Optional[str] = ..., first_start_deadline: _Optional[float] = ..., route_ports: _Optional[_Iterable[int]] = ..., tls_ports: _Optional[_Iterable[int]] = ..., replica_hostname: _Optional[str] = ..., unproven: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ..., held: _Optional[bool] = ..., held_by: _Optional[str] = ..., shared_mounts: _Optional[_Iterable[_Union[Mount, _Mapping]]] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., only_replica: _Optional[bool] = ..., leaving_since: _Optional[float] = ..., dependencies: _Optional[_Iterable[str]] = ..., runs_pre_start: _Optional[bool] = ...) -> None: ...
 
 class TaskStatusUpdate(_message.Message):
     __slots__ = ("task_id", "status")

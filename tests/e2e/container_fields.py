@@ -105,7 +105,7 @@ TESTED_ELSEWHERE = {
     "tests/unit/node_agent/runtime/test_cdi.py": "gpus",
     "tests/integration/test_network_dns.py": "dns",
     "tests/e2e/test_orchestration.py": "depends_on healthcheck restart scale x-pyswarm",
-    "tests/unit/node_agent/task/test_worker.py": "pre_stop",
+    "tests/unit/node_agent/task/test_worker.py": "pre_start pre_stop",
     "tests/unit/node_agent/logs/test_log_forwarding.py": "logging",
     "tests/compose/corpus": "attach build container_name cpu_count develop expose extends label_file "
     "models profiles provider pull_policy use_api_socket volumes_from",

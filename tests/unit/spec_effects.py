@@ -71,7 +71,7 @@ REFUSED: Mapping[str, Any] = {
 _TESTED_IN = {
     "tests/unit/node_agent/task/test_worker.py": {
         "ContainerSpec": "image pull_policy stop_signal stop_grace_period post_start pre_stop attach_first "
-        "network_mode",
+        "network_mode pre_start",
         "GenericResource": "kind value string_value",
     },
     "tests/integration/test_storage.py": {

@@ -516,7 +516,7 @@ services:
         ("isolation: hyperv", "isolation"),
         ("network_mode: 'container:z'", "network_mode"),
         ("pid: 'container:z'", "pid"),
-        ("pre_start: [{command: x}]", "pre_start"),
+        ("pre_start: [{command: x, cap_add: [ALL]}]", "pre_start[0].cap_add"),
         ("network_mode: 'service:b', ports: ['80:80']", "ports"),
     ],
 )

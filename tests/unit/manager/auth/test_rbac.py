@@ -54,6 +54,7 @@ from pyswarm.specs import (
     NetworkSpec,
     NodeSpec,
     PortConfig,
+    PreStartHook,
     SecretSpec,
     ServiceMode,
     TaskSpec,
@@ -180,6 +181,7 @@ PRIVILEGES = {
     "devices": {"devices": (DeviceMapping(path_on_host="/dev/sda"),)},
     "pid": {"pids_mode": "host"},
     "network": {"network_mode": "host"},
+    "pre_start hook": {"pre_start": (PreStartHook(privileged=True),)},
     "hook": {"post_start": (Hook(command=("true",), privileged=True),)},
     "cgroup": {"cgroup_parent": "/"},
 }

@@ -25,7 +25,7 @@ from node_agent.task.preparation import generic_resources
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from node_agent.worker import CLEANUP_TIMEOUT
 from pyswarm.clock import SystemClock
-from pyswarm.errors import Conflict, NotFound
+from pyswarm.errors import Conflict, NotFound, Unavailable
 from pyswarm.objects import (
     AllocatedPool,
     Assignments,
@@ -53,6 +53,7 @@ from pyswarm.specs import (
     Hook,
     Mount,
     PortConfig,
+    PreStartHook,
     RestartPolicy,
     SecretSpec,
 )
@@ -611,6 +612,33 @@ async def test_an_exit_while_starting_is_reported_with_its_exit_code(bench: Benc
         await bench.until(lambda: "t1" in bench.machine.started_in_all)
         bench.machine.exit("t1", 2)
         assert (await bench.reaches("t1", S.FAILED)).err == "task: non-zero exit (2)"
+
+
+@pytest.mark.parametrize(("chosen", "state", "hooks"), [(True, S.FAILED, [0, 1]), (False, S.RUNNING, [0])])
+async def test_pre_start_hooks_run_until_one_fails(bench: Bench, chosen, state, hooks) -> None:
+    pre_start = (
+        PreStartHook(image="job", per_replica=True),
+        PreStartHook(image="crash"),
+        PreStartHook(image="job"),
+    )
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(task("t1", pre_start=pre_start), runs_pre_start=chosen)))
+        status = await bench.reaches("t1", state)
+        assert [result.exit_code for result in status.hooks] == hooks
+        assert bool(status.started_at) == (state == S.RUNNING)
+
+
+async def test_a_restarted_agent_continues_the_running_pre_start_hook(bench: Bench) -> None:
+    pre_start = (PreStartHook(image="job"), PreStartHook(command=("migrate",)))
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(task("t1", pre_start=pre_start), runs_pre_start=True)))
+        await bench.until(lambda: bench.machine.started_in_all.get("t1") == 2)
+        with pytest.raises(Unavailable, match="pre_start"):  # a snapshot would overlap its writes
+            await worker.controls.freeze("t1", True)
+    bench.machine.exit("t1", 0)
+    async with bench.agent():
+        await bench.reaches("t1", S.RUNNING)
+        assert bench.machine.started_in_all["t1"] == 3
 
 
 async def test_hooks_run_and_a_failed_post_start_fails_the_task(bench: Bench) -> None:

@@ -1,0 +1,28 @@
+"""What `pyswarm compose` makes of the hook results in a task's status."""
+
+from cli.compose.hooks import hook_failures
+from cli.compose.wait import startup_status
+from pyswarm.objects import Service, Task, TaskState, TaskStatus
+from pyswarm.objects.tasks import HookResult
+from pyswarm.specs import ServiceSpec
+from pyswarm.stack_names import stack_labels
+
+WEB = Service(id="s", spec=ServiceSpec(name="shop_web", labels=stack_labels("shop")))
+
+
+def started(**status) -> Task:
+    return Task(id="t", service_id="s", slot=1, status=TaskStatus(started_at=1.0, **status))
+
+
+def test_a_container_has_not_started_until_its_post_start_hooks_have_succeeded() -> None:
+    for awaits in (True, False):
+        task = started(state=TaskState.STARTING, awaits_post_start=awaits)
+        assert bool(startup_status([WEB], [task], healthy=False, now=2.0).waiting) == awaits
+
+
+def test_a_failed_hook_is_named_with_its_output() -> None:
+    failed = HookResult(name="pre_stop[1]", exit_code=3, error="failed", output="no space\n")
+    task = started(state=TaskState.SHUTDOWN, hooks=(HookResult(name="pre_stop[0]", exit_code=0), failed))
+    assert hook_failures([WEB], [task]) == [
+        "web hook exited with status 3 (pre_stop[1] of shop-web-1)\n  no space"
+    ]
