@@ -100,6 +100,7 @@ subjects = $(sort $(patsubst $(1).%,%,$(filter $(1).%,$(.VARIABLES))))
 targets = $(addprefix test-,$(call subjects,$(1)))
 
 # On this machine: the command.
+host.compose-scenarios = $(PYTEST) tests/e2e/test_compose_scenarios.py
 host.dns = $(PYTEST) -s tests/e2e/test_dns.py
 host.encryption = $(PYTEST) -s tests/e2e/test_encryption_switch.py
 host.gitops = $(PYTEST) -q tests/e2e/test_gitops.py tests/e2e/test_followed_sources.py

@@ -12,11 +12,12 @@ from tests.compose.differ import oracle
 from tests.dockerd import dockerd, namespace
 from tests.e2e.cluster import Cluster, until
 from tests.e2e.lab_cluster import LabCluster
+from tests.lane import LANE
 
 
 class DockerCompose:
     def __init__(self, directory: Path, inside: Sequence[str], daemon: contextlib.ExitStack) -> None:
-        self._directory, self._inside, self._daemon = directory, inside, daemon
+        self._directory, self.inside, self._daemon = directory, inside, daemon
         self.address = daemon.enter_context(dockerd(directory, inside))
 
     def up(self, project: Path) -> None:
@@ -28,7 +29,7 @@ class DockerCompose:
     def reboot(self, project: Path) -> None:
         """Restart dockerd, which stops every container as a machine's shutdown does."""
         self._daemon.close()
-        self._daemon.enter_context(dockerd(self._directory, self._inside))
+        self._daemon.enter_context(dockerd(self._directory, self.inside))
 
     def _compose(self, project: Path, *arguments: str) -> None:
         command = [oracle(), "--host", self.address, "--progress", "quiet", *arguments]
@@ -66,7 +67,7 @@ class Stack:
 
 @contextlib.contextmanager
 def docker_compose(directory: Path) -> Generator[DockerCompose]:
-    with namespace("scenarios-docker") as inside, contextlib.ExitStack() as daemon:
+    with namespace(f"scenarios-docker-{LANE}") as inside, contextlib.ExitStack() as daemon:
         yield DockerCompose(directory, inside, daemon)
 
 
