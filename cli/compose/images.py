@@ -43,7 +43,7 @@ async def image_id(scope: Scope, reference: str) -> str:
     return str(found.get("Id", ""))
 
 
-def build_all_services(builds: Sequence[Build]) -> list[Build]:
+def _one_per_image(builds: Sequence[Build]) -> list[Build]:
     """Deduplicate `builds`, so that an image that several services share is built only once. The order is kept."""
     return list({each.image: each for each in builds}.values())
 
@@ -207,7 +207,7 @@ async def build(
             pull=pull or each.pull,
             ssh=(*each.ssh, *ssh),
         )
-        for each in in_order(build_all_services(specs.builds))
+        for each in in_order(_one_per_image(specs.builds))
     ]
     await _build(scope, builds, quiet=quiet)
     if then_push:
@@ -270,7 +270,7 @@ async def push(
     if quiet:
         settings().progress = "quiet"
     specs = _selected(scope, names, include_deps)
-    await _push_builds(scope, build_all_services(specs.builds), ignore_failures=ignore_push_failures)
+    await _push_builds(scope, _one_per_image(specs.builds), ignore_failures=ignore_push_failures)
 
 
 async def _push_builds(scope: Scope, builds: Sequence[Build], *, ignore_failures: bool = False) -> None:
