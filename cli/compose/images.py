@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +14,7 @@ from cli.compose.local import checked, closure, select_services
 from cli.compose.service_images import ServiceImage, declared_service, reason_to_skip_pull, service_images
 from cli.compose.session import ComposeCommand, Scope, in_project, note, refuse, report_step, specs_of
 from cli.compose.state import containers
-from cli.lazy import option_set
+from cli.lazy import ignored_option
 from cli.output.activity import activity, is_interactive
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
@@ -149,11 +149,6 @@ def _selected(scope: Scope, names: Sequence[str], deps: bool) -> StackSpecs:
 _UNSUPPORTED = "Not supported, because pyswarm builds with buildah."
 
 
-def _ignored_flags(*names: str) -> Callable[[Any], Any]:
-    """Accept flags that old scripts still pass, and that have no effect in Docker Compose either."""
-    return option_set(*(click.option(name, is_flag=True, hidden=True, expose_value=False) for name in names))
-
-
 @click.command(cls=ComposeCommand)
 @click.option("--build-arg", "build_args", multiple=True, help="Set build-time variables for services.")
 @click.option("--no-cache", is_flag=True, help="Do not use cache when building the image.")
@@ -169,7 +164,7 @@ def _ignored_flags(*names: str) -> Callable[[Any], Any]:
 @click.option("--provenance", default="", help=_UNSUPPORTED)
 @click.option("--sbom", default="", help=_UNSUPPORTED)
 @click.option("--progress", type=click.Choice(PROGRESS_FORMS), hidden=True)
-@_ignored_flags("--parallel", "--compress", "--force-rm", "--no-rm")
+@ignored_option("--parallel", "--compress", "--force-rm", "--no-rm")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project(needed=True, guarded=False)
 async def build(
@@ -221,7 +216,7 @@ async def build(
 @click.option(
     "--policy", type=click.Choice(("missing", "always")), help="Override the services' pull policies."
 )
-@_ignored_flags("--parallel", "--no-parallel")
+@ignored_option("--parallel", "--no-parallel")
 @click.option("-q", "--quiet", is_flag=True, help="Pull without printing progress information.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project(needed=True, guarded=False)
@@ -238,7 +233,8 @@ async def pull(
     if quiet:
         settings().progress = "quiet"
     unbuilt: list[str] = []
-    for image in service_images(scope.loaded(), _selected(scope, names, include_deps)):
+    specs = _selected(scope, names, include_deps)
+    for image in service_images(scope.loaded(), specs, with_hooks=True):
         is_present = bool(await image_id(scope, image.reference))
         reason = reason_to_skip_pull(
             image, policy or image.pull_policy, is_present=is_present, ignore_buildable=ignore_buildable

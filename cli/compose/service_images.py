@@ -47,14 +47,19 @@ def written_name(project: Project, service: str) -> str:
     return declared_service(project, service).image or generated
 
 
-def service_images(project: Project, specs: StackSpecs) -> list[ServiceImage]:
-    """Return each image of the services in `specs` once. The first service that uses it sets policy and platform."""
+def service_images(project: Project, specs: StackSpecs, *, with_hooks: bool = False) -> list[ServiceImage]:
+    """Return each image of the services in `specs` once, and with `with_hooks` those of their `pre_start` too.
+
+    The first service that uses an image sets its policy and platform.
+    """
+    keys = [member_key(specs.stack, spec.name) for spec in specs.services]
+    uses = [(key, written_name(project, key)) for key in keys]
+    if with_hooks:
+        uses += [(key, hook.image) for key in keys for hook in project.services[key].pre_start if hook.image]
     builds = {tagged(build.image): build for build in specs.builds}
     images: dict[str, ServiceImage] = {}
-    for spec in specs.services:
-        key = member_key(specs.stack, spec.name)
-        service, name = project.services[key], written_name(project, key)
-        build = builds.get(tagged(name))
+    for key, name in uses:
+        service, build = project.services[key], builds.get(tagged(name))
         image = ServiceImage(
             name=name,
             pull_policy=service.pull_policy,

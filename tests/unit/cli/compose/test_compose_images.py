@@ -124,3 +124,9 @@ def test_a_failed_export_keeps_the_earlier_file(shop):
     shop("compose", "export", "-o", "db.tar", "db", code=1)
     assert shop.played.asked[-1][1]["bare"]
     assert Path("db.tar").read_text() == "earlier"
+
+
+def test_pull_includes_the_images_of_pre_start(shop):
+    write_services("db: {image: db, pre_start: [{image: seed}, {image: db, command: a}, {command: b}]}")
+    shop("compose", "pull")
+    assert asked(shop, "image.pull", "reference") == ["db:latest", "seed:latest"]
