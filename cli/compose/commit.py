@@ -38,8 +38,9 @@ async def commit(
     name: str,
 ) -> None:
     """Create an image from a service's running container, on that container's node."""
-    container = Container(task=scope.running(service, index))
-    report_step("Service", service, "Committing")
+    replica = scope.running(service, index)
+    container = Container(task=replica.task)
+    report_step("Container", replica.name, "Committing")
     if settings().dry_run:
         return
     request = Commit(
@@ -51,7 +52,7 @@ async def commit(
         instructions=await config_instructions(scope.client, container, {}, changes),
     )
     image = await node_client.ask(scope.client, request, node=container.node)
-    report_step("Service", service, f"Committed as sha256:{image['id']}")
+    report_step("Container", replica.name, f"Committed as sha256:{image['id']}")
 
 
 @click.command(cls=ComposeCommand)
@@ -61,10 +62,11 @@ async def commit(
 @in_project(guarded=False)
 async def export(scope: Scope, index: int, output: str | None, service: str) -> None:
     """Write the files of a service's running container, without its volumes, as a tar archive."""
-    container = Container(task=scope.running(service, index))
-    report_step("Service", service, "Exporting")
+    replica = scope.running(service, index)
+    container = Container(task=replica.task)
+    report_step("Container", replica.name, "Exporting")
     if settings().dry_run:
         return
     request = ReadFiles(**container.reference(), path="/", bare=True)
     await save_archive(scope.client, request, container.node, output)
-    report_step("Service", service, "Exported")
+    report_step("Container", replica.name, "Exported")

@@ -21,7 +21,7 @@ from cli.compose.files import (
     warnings_of,
 )
 from cli.compose.session import ComposeCommand, refuse
-from cli.lazy import Entry, LazyGroup, ignored_option, option_set
+from cli.lazy import Entry, LazyGroup, option_set
 from pyswarm import __version__
 
 _UP, _PS, _RUN = "cli.compose.up", "cli.compose.ps", "cli.compose.run"
@@ -104,7 +104,7 @@ class _Group(LazyGroup):
     help="Control when to print ANSI control characters. Default: COMPOSE_ANSI, or auto.",
 )
 @click.option("--no-ansi", is_flag=True, hidden=True)
-@ignored_option("--verbose")
+@click.option("--verbose", is_flag=True, hidden=True)
 # It applies only to Compose files in a registry, which are refused.
 @click.option("--insecure-registry", multiple=True, hidden=True, expose_value=False)
 @click.version_option(
@@ -128,6 +128,7 @@ def compose(
     workdir: str,
     ansi: str | None,
     no_ansi: bool,
+    verbose: bool,
     progress: str,
     parallel: int,
     dry_run: bool,
@@ -135,6 +136,11 @@ def compose(
     **options: Any,
 ) -> None:
     """Run a Compose project on one node, with the commands of `docker compose`."""
+    if verbose:
+        import logging
+
+        logging.basicConfig()
+        logging.getLogger("cli.compose").setLevel(logging.DEBUG)
     if parallel != -1:
         warn("warning: --parallel has no effect: the managers decide what runs in parallel")
     sources = Sources(project_directory=project_directory or workdir, **options)
