@@ -163,3 +163,4 @@ nav:
           - adr/0230-drains.md
           - adr/0240-alarms.md
           - adr/0250-digests.md
+          - adr/0260-project-containers.md

@@ -54,8 +54,9 @@ SUPPORT: Mapping[str, Support] = {
     "services.*.build.provenance": _warned("no provenance attestation is added"),
     "services.*.build.sbom": _warned("no SBOM attestation is added"),
     "services.*.container_name": _differs(
-        "tasks are named service.slot.id; the name is a DNS alias of the service on its networks, and in a "
-        "Compose-style stack it also names the current container in exec, logs and cp, and on the Docker socket"
+        "a stack's tasks are named service.slot.id; the name is a DNS alias of the service on its networks, and in a "
+        "project or Compose-style stack it also names the current container in exec, logs and cp, "
+        "and on the Docker socket"
     ),
     "services.*.cpu_count": _differs("the same as cpus, which takes precedence"),
     "services.*.cpu_percent": _refused("it is for Windows containers only: use cpus"),

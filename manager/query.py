@@ -36,6 +36,7 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.rules.replica_counts import count_tasks
+from pyswarm.rules.tasks import last_runs
 from pyswarm.stack_names import labels_of, stack_of
 
 Matcher = Callable[[Object, str, View], bool]
@@ -94,8 +95,9 @@ def find(view: View, kind: Kind, ref: str, visible: Callable[[Object], bool] = l
             [o for o in everything if display_name(o) == ref or (isinstance(o, Task) and o.name == ref)]
         ),
         [o for o in everything if kind != "volume" and o.id.startswith(ref)],  # users never see volume ids
+        [o for o in everything if isinstance(o, Task) and o.replica_container.startswith(ref)],
     ):
-        live = _prefer_live(matches)
+        live = _prefer_last_run(_prefer_live(matches))
         if len(live) == 1:
             return live[0]
         if len(live) > 1:
@@ -107,6 +109,12 @@ def _prefer_up(same_name: list[Object]) -> list[Object]:
     """Narrow nodes with the same name down to those that are up. A machine that has left and joined again has two
     records with one name."""
     return [o for o in same_name if not isinstance(o, Node) or o.status.state != NodeState.DOWN] or same_name
+
+
+def _prefer_last_run(matches: list[Object]) -> list[Object]:
+    """Narrow several runs of a project's container down to the last one."""
+    tasks = [o for o in matches if isinstance(o, Task)]
+    return [*last_runs(tasks)] if tasks else matches
 
 
 def _prefer_live(matches: list[Object]) -> list[Object]:

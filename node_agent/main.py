@@ -84,7 +84,6 @@ from pyswarm.objects import Node, TaskStatusUpdate, alive
 from pyswarm.specs import NodeSpec
 from pyswarm.transport import node_proxy
 from pyswarm.transport.congestion import BULK_SOCKETS
-from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 log = logging.getLogger(__name__)
 
@@ -262,12 +261,10 @@ class Agent:
         self._connection.reconnect()
 
     def _images_in_use(self) -> list[str]:
-        """Return the images of the tasks that have not ended, and of standalone containers, which can start again."""
+        """Return the images of the tasks that have not ended, and of the containers that can start again."""
         tasks = self._worker.tasks().values()
         return [
-            task.spec.container.image
-            for task in tasks
-            if alive(task.status.state) or KEEPS_WRITABLE_LAYER.holds(task)
+            task.spec.container.image for task in tasks if alive(task.status.state) or task.kept_container
         ]
 
     # ------------------------------------------------------------------------------ running

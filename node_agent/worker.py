@@ -312,7 +312,7 @@ class Worker:
         with suppress(TimeoutError):
             async with asyncio.timeout(REMOVAL_TIMEOUT):
                 while any(
-                    id in owners or supervisor.task.layer in owners
+                    id in owners or supervisor.task.kept_container in owners
                     for id, supervisor in self._supervisors.items()
                 ):
                     await self._task_removed.wait()
@@ -336,7 +336,7 @@ class Worker:
         await self._context.records.on_disk.forget(supervisor.id)
         await attempt("delete its files", supervisor.id, self._context.storage.forget(supervisor.id))
         self._context.records.forget(supervisor.id)
-        layer = supervisor.task.layer
+        layer = supervisor.task.kept_container
         if layer and all(other is supervisor for _, other in self.controls.runs(layer)):
             await attempt("delete its container's files", supervisor.id, self._context.storage.forget(layer))
         if self._supervisors.get(supervisor.id) is supervisor:

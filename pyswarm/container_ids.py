@@ -2,7 +2,7 @@
 
 In a Compose-style stack, the id has Docker's form: 64 hexadecimal digits. Tools such as docker-gen search their mount
 table for such an id, and compare it with the ids on the Docker socket. The id starts with the task's id, so a task's id
-and its prefixes also name the container."""
+and its prefixes also name the container. In a Compose project it starts with `Task.replica_container` instead."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def hexadecimal(new_id: str) -> str:
 
 def container_id(task: Task) -> str:
     """Return the id of a task's container. A task of 0.4.0 has no hexadecimal id, so its container keeps the task's."""
-    return _extended(task.id) if HAS_DOCKER_ID.holds(task) else task.layer or task.id
+    return _extended(task.layer_owner) if HAS_DOCKER_ID.holds(task) else task.layer_owner
 
 
 def container_name(task: Task) -> str:

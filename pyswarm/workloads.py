@@ -51,7 +51,7 @@ def _rule(statement: str, *kinds: Workload) -> Rule:
 
 FOLLOWS_AVAILABILITY = _rule("Draining or pausing its node affects it", SWARM, STACK, COMPOSE, ONE_OFF)
 
-KEEPS_WRITABLE_LAYER = _rule("Its id and the files outside its volumes survive a restart", RUN)
+KEEPS_WRITABLE_LAYER = _rule("Its id and the files outside its volumes survive a restart", COMPOSE, RUN)
 
 KEEPS_ANONYMOUS_VOLUMES = _rule("Its anonymous volumes survive a restart and an update", STACK, COMPOSE, RUN)
 
@@ -66,11 +66,7 @@ WAITS_FOR_SHARED_TMPFS = _rule("It waits for the node where other services use i
 KEEPS_HOSTNAME = _rule("Its default host name survives a restart, an update and a move", STACK, RUN)
 
 DEPENDS_ON_HEALTH = _rule(
-    "It gets traffic only while healthy, and is stopped when it turns unhealthy",
-    SWARM,
-    STACK,
-    COMPOSE,
-    ONE_OFF,
+    "It gets traffic only while healthy, and is stopped when it turns unhealthy", SWARM, STACK, ONE_OFF
 )
 
 HAS_FIRST_START_GRACE = _rule(
@@ -82,7 +78,7 @@ FINISHES_START_WITH_DATA = _rule(
 )
 
 OUTLIVES_FAILED_CHECKS = _rule(
-    "No health check stops it if it runs to completion, or if nothing would replace it", STACK, RUN
+    "No health check stops it if it runs to completion, or if nothing would replace it", STACK, COMPOSE, RUN
 )
 
 OUTLIVES_SLOW_CHECKS = _rule(
@@ -124,11 +120,11 @@ HAS_COMPOSE_NAMES = _rule(
     "`container_name` and `PROJECT-SERVICE-N` name it in DNS and on the Docker socket", STACK, COMPOSE
 )
 
-HAS_DOCKER_ID = _rule("It has a 64-digit container id, and finds it in its mount table", STACK)
+HAS_DOCKER_ID = _rule("It has a 64-digit container id, and finds it in its mount table", STACK, COMPOSE)
 
-STAYS_STOPPED = _rule("After `docker stop`, it stays stopped until `docker start`", STACK, RUN)
+STAYS_STOPPED = _rule("After `docker stop`, it stays stopped until `docker start`", STACK, COMPOSE, RUN)
 
-ANSWERS_TO_EARLIER_IDS = _rule("Its old container id still works after a restart", STACK, RUN)
+ANSWERS_TO_EARLIER_IDS = _rule("Its old container id still works after a restart", STACK, COMPOSE, RUN)
 
 STOPS_AFTER_DEPENDENTS = _rule("`stack rm` stops it after the services that depend on it", STACK)
 
@@ -152,6 +148,11 @@ def is_project_service(spec: ServiceSpec) -> bool:
 
     Only they set the project label on a service. A stack may have it on its containers."""
     return PROJECT_LABEL in spec.labels and workload_of(spec) is COMPOSE
+
+
+def keeps_replica_containers(spec: ServiceSpec) -> bool:
+    """Return whether the service's tasks get a `replica_container`. Each run of a scheduled job starts afresh."""
+    return KEEPS_WRITABLE_LAYER.holds(spec) and is_project_service(spec) and spec.mode.kind == "replicated"
 
 
 def workload_of(subject: ServiceSpec | Task) -> Workload:

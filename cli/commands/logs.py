@@ -89,16 +89,18 @@ async def show_logs(
     until: str,
 ) -> None:
     """Print the logs of the named services, tasks and stacks, or of all services if `names` is empty."""
+    from engine_api.containers.replicas import run_ids
     from pyswarm.remote.resuming import log_lines
 
     del details  # pyswarm's log driver records no details, like Docker's json-file driver without labels.
     wanted = pattern(grep)
     async with current_app().learning_managers(client):
         services, tasks = await chosen(client, names)
+    runs = [id for task in tasks for id in await run_ids(client, task)]
     now = current_app().now()
     request = LogsRequest(
         services=tuple(service.id for service in services),
-        tasks=tuple(task.id for task in tasks),
+        tasks=tuple(runs),
         follow=follow,
         tail=parse_tail(tail),
     )

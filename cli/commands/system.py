@@ -28,6 +28,7 @@ from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune
+from pyswarm.rules.tasks import last_runs
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -106,7 +107,7 @@ async def _details(
     sizes: dict[str, int] = {}
     for node in chosen:
         sizes |= await node_client.ask(client, Sizes(), node=node)
-    tasks = [each for each in await client.tasks() if each.id in sizes]
+    tasks = [each for each in last_runs(await client.tasks()) if (each.replica_container or each.id) in sizes]
     click.echo("\nContainers space usage:\n")
     rows = [task.container_row(each, {}, {}, app.now(), False, sizes) for each in tasks]
     click.echo(formatted(rows, CONTAINERS), nl=False)

@@ -30,16 +30,16 @@ from cli.project import TASK, name_argument
 from engine_api import structs
 from pyswarm.api.node_commands import InspectImage, Sizes
 from pyswarm.clock import rfc3339
-from pyswarm.container_ids import container_name
 from pyswarm.docker import container_filters, human
-from pyswarm.docker.container_state import LIVE, described, state
+from pyswarm.docker.container_state import LIVE, described, has_container, state
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.docker.labels import of_container
+from pyswarm.docker.replica_names import listed_name
 from pyswarm.errors import PyswarmError
 from pyswarm.grouping import group_by
 from pyswarm.objects import Node, Task
 from pyswarm.remote.node_client import ask, ready
-from pyswarm.rules.tasks import last_made
+from pyswarm.rules.tasks import last_made, last_runs
 from pyswarm.specs import ContainerSpec
 from pyswarm.workloads import RUN, workload_of
 
@@ -85,7 +85,7 @@ def container_row(
     spec = task.spec.container
     command = human.command(command_line(spec, (images or {}).get(spec.image, ((), ()))))
     shown = command if full else human.ellipsis(command, COMMAND_WIDTH)
-    identifier = task.layer or task.status.container_id or task.id
+    identifier = task.kept_container or task.status.container_id or task.id
     node = nodes.get(task.node_id)
     created = task.meta.created_at
     return row(
@@ -106,13 +106,13 @@ def container_row(
                 *(f"{p.target_port}/{p.protocol}" for p in container_filters.meshed(task)),
             ]
         ),
-        Names=container_name(task),
+        Names=listed_name(task),
         Mounts=",".join(mount.source or mount.target for mount in spec.mounts),
         Networks=",".join(
             networks.get(attachment.network_id, attachment.network_id) for attachment in task.networks
         ),
         LocalVolumes=str(sum(mount.type == "volume" for mount in spec.mounts)),
-        Size=human.decimal_size((sizes or {}).get(task.layer or task.id, 0)),
+        Size=human.decimal_size((sizes or {}).get(task.layer_owner, 0)),
         Node=node.description.hostname if node else task.node_id,
         Task=task.id,
     )
@@ -169,7 +169,7 @@ async def ps(
 
 async def _containers(client: Client, tasks: Sequence[Task]) -> list[Task]:
     """Return one task for each container. A standalone container has a task for each run, and the last one counts."""
-    containers = [task for task in tasks if task.status.container_id and workload_of(task) is not RUN]
+    containers = [task for task in last_runs(tasks) if has_container(task) and workload_of(task) is not RUN]
     runs = group_by((task for task in tasks if workload_of(task) is RUN), lambda task: task.service_id)
     services = await client.services() if runs else ()
     return [*containers, *filter(None, (last_made(runs.get(service.id, ())) for service in services))]

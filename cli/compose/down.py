@@ -177,7 +177,7 @@ async def _remove_images(scope: Scope, images: set[str]) -> None:
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project()
 async def stop(scope: Scope, timeout: float | None, names: tuple[str, ...]) -> None:
-    """Stop services. Their containers are kept for inspection; `start` replaces them with new ones."""
+    """Stop services. Their containers keep their files, and `start` starts them again."""
     chosen = scope.targets(names)
     failures = await halt(scope, chosen, timeout)
     await shut_down_providers(scope.project, names, "stop")

@@ -124,7 +124,7 @@ def _container_row(scope: Scope, container: Container, image: ImageConfig, full:
     labels = {**spec.labels, **container.task.service_labels}
     return row(
         labels,
-        ID=human.short(status.container_id or container.task.id, full),
+        ID=human.short(container.id, full),
         Name=container.name,
         Names=container.name,
         Image=human.image(spec.image, full).removesuffix(":latest") if not full else spec.image,
@@ -344,7 +344,7 @@ def _is_selected(service: Service, project: str, names: Sequence[str]) -> bool:
 def _show_event(container: Container, action: str, timestamp: float, as_json: bool) -> None:
     image = container.task.spec.container.image
     stamp = rfc3339_nanos(round(timestamp * 1_000_000_000))
-    identifier = container.task.status.container_id or container.task.id
+    identifier = container.id
     attributes = {"image": image, "name": container.name}
     if as_json:
         value = {

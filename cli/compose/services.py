@@ -32,9 +32,11 @@ from cli.removal import wait_until_gone
 from pyswarm.api import DeployAction, RemoveRequest
 from pyswarm.api.node_commands import Restart
 from pyswarm.compatibility import Feature
+from pyswarm.docker.container_state import is_up
 from pyswarm.errors import NotFound
-from pyswarm.objects import Service, alive
+from pyswarm.objects import Service, Task, alive
 from pyswarm.remote import node_client
+from pyswarm.rules.tasks import last_runs
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import member_key, member_name
@@ -111,6 +113,8 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
     specs = local.scaled(specs, counts)
     if settings().compatibility or settings().is_on("COMPOSE_COMPATIBILITY"):
         specs = replace(specs, services=tuple(map(local.with_compose_v1_name, specs.services)))
+    if not options.no_start:
+        _check_left_out(scope, specs)
     if options.no_start:
         specs = replace(specs, services=tuple(_spec_for_create(scope, each) for each in specs.services))
     if options.no_recreate:
@@ -127,21 +131,25 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         await networks.remove(scope, network)
     if settings().dry_run:
         specs = checkable
-    previous = {task.id for task in scope.tasks}
+    before = replace(scope)
     wanted = {spec.name: spec for spec in specs.services}
+    if not options.no_start and not settings().dry_run:
+        await _mark_finished_as_stopped(scope, wanted)
     async with temporary_stop_timeout(scope, wanted, None if settings().dry_run else options.timeout):
         response = await scope.client.deploy(request(_with_restarts(scope, specs, options)))
+    await scope.refresh()
+    recreated: set[str] = set()
     for each in response.actions:
         if each.kind != "service":
             _report(each)
         elif (spec := wanted.get(each.name)) is not None:
-            forced = options.forces(each.name, scope.name)
-            _report_containers(scope, spec, changed=each.action != "unchanged", forced=forced)
+            if options.forces(each.name, scope.name) or _is_recreated(before, scope, spec, each):
+                recreated.add(each.name)
+            _report_containers(before, spec, recreated=each.name in recreated)
     for text in (*map(str, response.image_warnings), *response.other_warnings, *map(str, response.left_data)):
         note(text)
     if settings().dry_run:
         return []
-    await scope.refresh()
     selected = [service for service in scope.services if service.spec.name in wanted]
     for service in selected:
         if limits := service.spec.autoscale:  # the deploy has kept its count, even if that is 0
@@ -149,7 +157,9 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
             count = counts.get(short_name(service), service.replicas or first)
             await scope.amend(service, partial(local.with_replicas, count=count))
     if not options.no_start:
-        await _recreate(scope, selected, previous, options)
+        await _recreate(scope, selected, {task.id for task in before.tasks}, options)
+        kept = [service for service in before.services if service.spec.name in wanted.keys() - recreated]
+        await _restart_dependents(scope, {service.id for service in kept}, recreated, options.timeout)
     return [each.id for each in selected]
 
 
@@ -167,6 +177,23 @@ async def _check_external_networks(scope: Scope, specs: StackSpecs) -> None:
         )
 
 
+def _check_left_out(scope: Scope, specs: StackSpecs) -> None:
+    """Raise NotFound if `--no-deps` has left out a service whose network namespace another one needs. Warn if
+    it has left out one in `volumes_from`."""
+    names = {spec.name for spec in specs.services} | {service.spec.name for service in scope.services}
+    for spec in specs.services:
+        key = member_key(scope.name, spec.name)
+        for source in (entry.partition(":")[0] for entry in scope.loaded().services[key].volumes_from):
+            if source in scope.loaded().services and member_name(scope.name, source) not in names:
+                note(f"{key} does not get the anonymous volumes of {source}, which has no container")
+        kind, _, owner = spec.task.container.network_mode.partition(":")
+        if kind == "service" and owner not in names:
+            raise NotFound(
+                f"{key} cannot share network namespace with service "
+                f"{member_key(scope.name, owner)}: container missing. Leave out --no-deps to create it"
+            )
+
+
 _PROGRESS_VERBS = {"create": "Created", "update": "Recreated", "remove": "Removed"}
 
 
@@ -175,30 +202,87 @@ def _report(action: DeployAction) -> None:
         report_step(action.kind.capitalize(), action.name, _PROGRESS_VERBS[action.action])
 
 
-def _report_containers(scope: Scope, spec: ServiceSpec, *, changed: bool, forced: bool) -> None:
-    """Print one line per container of a service, showing what will happen to it."""
-    previous = next((service for service in scope.services if service.spec.name == spec.name), None)
-    previous_containers = (
-        {container.name: container for container in service_containers(previous, scope.tasks)}
-        if previous is not None
-        else {}
-    )
-    unchanged = previous is not None and not forced and (not changed or previous.spec.task == spec.task)
+def _is_recreated(before: Scope, after: Scope, spec: ServiceSpec, action: DeployAction) -> bool:
+    """Return whether a deploy replaces a service's containers. A new label or replica count does not."""
+    old, new = _deployed(before, spec.name), _deployed(after, spec.name)
+    if old is None or new is None or action.action == "unchanged":
+        return False
+    if settings().dry_run:
+        return old.spec.task != spec.task
+    return not all(up_to_date(new, container.task) for container in service_containers(old, before.tasks))
+
+
+def _deployed(scope: Scope, name: str) -> Service | None:
+    return next((service for service in scope.services if service.spec.name == name), None)
+
+
+def _report_containers(before: Scope, spec: ServiceSpec, *, recreated: bool) -> None:
+    """Print what happens to each container of a service. For a stopped service, that is complete already."""
+    previous = _deployed(before, spec.name)
+    tasks = {c.task.slot: c.task for c in service_containers(previous, before.tasks)} if previous else {}
     for slot in range(1, spec.mode.replicas + 1):
-        current = previous_containers.get(container_name(spec, slot))
-        if current is None:
-            verb = "Creating"
-        elif not unchanged:
-            verb = "Recreate"
-        else:
-            verb = "Running" if alive(current.task.status.state) else "Starting"
-        report_step("Container", container_name(spec, slot), verb)
+        report = partial(report_step, "Container", container_name(spec, slot))
+        if slot not in tasks or recreated:
+            begun, done = ("Recreate", "Recreated") if slot in tasks else ("Creating", "Created")
+            report(begun)
+            if spec.stopped:
+                report(done)
+        elif not spec.stopped:
+            report("Running" if alive(tasks[slot].status.state) else "Starting")
 
 
 def _spec_for_create(scope: Scope, spec: ServiceSpec) -> ServiceSpec:
     """Return the spec as `create` deploys it: unchanged if the service is already running, and stopped otherwise."""
-    running = next((service for service in scope.services if service.spec.name == spec.name), None)
-    return spec if running is not None and desired_count(running) else local.stopped(spec)
+    running = _deployed(scope, spec.name)
+    is_running = running is not None and desired_count(running) and not _has_finished(scope, running)
+    return spec if is_running else local.stopped(spec)
+
+
+def _has_finished(scope: Scope, service: Service) -> bool:
+    members = service_containers(service, scope.tasks)
+    return bool(members) and all(container.has_finished for container in members)
+
+
+def _can_resume(scope: Scope, service: Service) -> bool:
+    """Return whether the managers start the service's containers again when it is no longer marked as stopped. Those
+    of a stack, or from a release up to 0.7.0, have to be replaced."""
+    return all(container.task.replica_container for container in service_containers(service, scope.tasks))
+
+
+async def _mark_finished_as_stopped(scope: Scope, names: Collection[str]) -> None:
+    """Make the coming deploy start the services whose containers have all exited. If they started after it, a
+    migration's previous run would meanwhile let its dependents start."""
+    for service in scope.services:
+        if service.spec.name in names and _has_finished(scope, service) and _can_resume(scope, service):
+            await scope.amend(service, local.stopped)
+
+
+async def _restart_dependents(
+    scope: Scope, ids: Collection[str], recreated: Collection[str], grace: float | None
+) -> None:
+    """Restart those of the services `ids` that depend on a recreated one with `restart: true`. The managers would do
+    so only after the command has returned."""
+    running = {c.task.service_id for c in containers(scope.services, scope.tasks) if c.is_running}
+    dependents = {
+        service.id: service
+        for service in scope.services
+        if service.id in ids and service.id in running and _restarts_with(service, recreated)
+    }
+    await halt(scope, list(dependents.values()), grace)
+    await start_services(scope, [service for service in scope.services if service.id in dependents])
+
+
+def _restarts_with(service: Service, names: Collection[str]) -> bool:
+    return any(dependency.restart and dependency.service in names for dependency in service.spec.depends_on)
+
+
+def with_restarting_dependents(scope: Scope, services: Sequence[Service]) -> list[Service]:
+    """Return the services and those that were deployed to restart with them."""
+    chosen = {service.spec.name: service for service in services}
+    for service in with_dependencies(scope, scope.chosen(())):
+        if _restarts_with(service, chosen):
+            chosen[service.spec.name] = service
+    return list(chosen.values())
 
 
 def _without_changes(scope: Scope, specs: StackSpecs) -> StackSpecs:
@@ -213,13 +297,18 @@ def _without_changes(scope: Scope, specs: StackSpecs) -> StackSpecs:
 
 
 def _with_restarts(scope: Scope, specs: StackSpecs, options: UpOptions) -> StackSpecs:
-    """Return specs that also replace forced containers and exited dependencies. If that happened after the deploy,
-    a migration's previous run would meanwhile let its dependents start."""
+    """Return specs that also replace forced containers, and exited dependencies that cannot resume (see
+    `_mark_finished_as_stopped`)."""
     wanted = {spec.name: spec for spec in specs.services}
     awaited = {dependency.service for spec in specs.services for dependency in spec.depends_on}
-    for service in () if options.no_start else scope.services:
+    for service in scope.services:
         name, members = service.spec.name, service_containers(service, scope.tasks)
-        reruns = name in awaited and all(container.has_finished for container in members)
+        reruns = (
+            not options.no_start
+            and name in awaited
+            and _has_finished(scope, service)
+            and not _can_resume(scope, service)
+        )
         if members and name in wanted and (reruns or options.forces(name, scope.name)):
             task = replace(wanted[name].task, force_update=service.spec.task.force_update + 1)
             wanted[name] = replace(wanted[name], task=task)
@@ -250,7 +339,7 @@ async def handle_orphans(scope: Scope, options: UpOptions) -> None:
 async def _recreate(
     scope: Scope, services: Sequence[Service], previous: Collection[str], options: UpOptions
 ) -> None:
-    """After the deploy, recreate the containers that have exited, or all if `options` force that.
+    """After the deploy, start the containers that have exited, or recreate all if `options` force that.
 
     `previous` holds the task ids from before the deploy. A service that kept none of those tasks is skipped, because
     the deploy has already given it new containers. Managers before 0.7.0 ignore `_with_restarts`.
@@ -261,22 +350,32 @@ async def _recreate(
             continue
         if options.forces(service.spec.name, scope.name):
             await scope.amend(service, lambda spec: spec, force=True)
-        elif has_exited_container(service, scope.tasks):
-            await _replace_exited(scope, service)
+        elif has_exited_container(service, [task for task in last_runs(scope.tasks) if task.id in previous]):
+            await _start_exited(scope, service)
     await scope.refresh()
 
 
-async def _replace_exited(scope: Scope, service: Service) -> None:
-    """Give a service new containers for those that have exited or were stopped."""
+async def _start_exited(scope: Scope, service: Service) -> None:
+    """Start a service's containers that have exited or were stopped. If none runs, an edited secret or config takes
+    effect, which needs new containers."""
     members = service_containers(service, scope.tasks)
     exited = [container.task for container in members if container.has_finished]
-    if len(exited) < len(members) and not service.spec.stopped and is_project_service(service.spec):
+    if (
+        any(container.is_running for container in members)
+        and not service.spec.stopped
+        and is_project_service(service.spec)
+    ):
         with suppress(Feature.SINGLE_COMPOSE_STARTS.refusal):
             for task in exited:
                 await scope.client.release_replica(task)
             return
     renewed = await reread_files(scope, service.spec)
-    await scope.amend(service, lambda spec: replace(spec, task=renewed.task, stopped=False), force=True)
+    resumes = _can_resume(scope, service)
+    if resumes and not service.spec.stopped:
+        service = await scope.client.amend(service, local.stopped)
+    await scope.amend(
+        service, lambda spec: replace(spec, task=renewed.task, stopped=False), force=not resumes
+    )
 
 
 def with_dependencies(scope: Scope, services: Sequence[Service]) -> list[Service]:
@@ -299,26 +398,54 @@ def with_dependencies(scope: Scope, services: Sequence[Service]) -> list[Service
 
 
 async def start_services(scope: Scope, services: Sequence[Service]) -> list[str]:
-    """Start the services, and return their ids. Exited containers are recreated."""
+    """Start the services, and return their ids."""
     ids: list[str] = []
     for service in services:
         if settings().dry_run:
             report_step("Service", short_name(service), "Starting")
             continue
         if service.spec.stopped or has_exited_container(service, scope.tasks):
-            await _replace_exited(scope, service)
+            await _start_exited(scope, service)
         ids.append(service.id)
     return ids
+
+
+async def restart_in_order(scope: Scope, services: Sequence[Service], grace: float | None) -> None:
+    """Restart services, given with dependencies first. A dependent with `restart: true` waits for their health."""
+    awaited = {
+        dependency.service
+        for service in services
+        for dependency in service.spec.depends_on
+        if dependency.restart and dependency.required and dependency.condition == "service_healthy"
+    }
+    for service in services:
+        running = [c.task for c in service_containers(service, scope.tasks) if c.is_running]
+        await restarted(scope, service, grace, await reread_files(scope, service.spec))
+        if service.spec.name in awaited:
+            await _wait_for_reports(scope, running)
+            await wait_until_started(scope, [service.id], healthy=True)
+
+
+async def _wait_for_reports(scope: Scope, restarted_tasks: Sequence[Task]) -> None:
+    """Wait until the managers know of these restarts. Until then, they show the previous processes' health."""
+    previous = {(task.id, task.status.started_at) for task in restarted_tasks}
+    while True:
+        await scope.refresh()
+        if not any(
+            is_up(task.status) and (task.id, task.status.started_at) in previous for task in scope.tasks
+        ):
+            return
+        await scope.wait_for_change()
 
 
 async def restarted(
     scope: Scope, service: Service, grace: float | None = None, renewed: ServiceSpec | None = None
 ) -> None:
-    """Restart a service's containers and wait until all are running. Running containers keep their writable layer,
+    """Restart a service's containers and wait until all are running. The containers keep their writable layer,
     unless the spec `renewed` has other secrets or configs, which only a new container can mount."""
     members = service_containers(service, scope.tasks)
-    running = [each for each in members if each.is_running]
-    if service.spec.stopped or not running or renewed not in (None, service.spec):
+    running = [each for each in members if each.is_running and not service.spec.stopped]
+    if renewed not in (None, service.spec):
         await set_stop_timeout(scope, [service.id], grace)
         task = (renewed or service.spec).task
         await scope.amend(service, lambda spec: replace(spec, task=task, stopped=False), force=True)
@@ -330,8 +457,8 @@ async def restarted(
             scope.client, Restart(task=container.task.id, timeout=grace), node=container.task.node_id
         )
         report_step("Container", container.name, "Started")
-    if len(running) < len(members):
-        await _replace_exited(scope, service)
+    if not running or len(running) < len(members):
+        await _start_exited(scope, service)
         await wait_until_started(scope, [service.id])
 
 
@@ -349,6 +476,9 @@ async def _stop_in_order(
             for service in group:
                 report_step("Service", short_name(service), "Removing" if remove else "Stopping")
             continue
+        for container in containers(group, scope.tasks):
+            if not remove and not alive(container.task.status.state):
+                report_step("Container", container.name, "Stopped")
         await set_stop_timeout(scope, ids, grace)
         for service in group:
             if remove:

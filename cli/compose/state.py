@@ -1,6 +1,6 @@
 """Presents a project's tasks as Docker Compose's containers: one per replica, with a name and a lifecycle stage.
 
-A replica's container is its newest task; earlier tasks have been replaced. This module does no I/O.
+A replica's container is its newest task; earlier tasks are its earlier runs. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from cli.compose.local import SERVICE_LABEL
+from pyswarm.container_ids import container_id
 from pyswarm.docker import container_state, human
 from pyswarm.docker.labels import is_compose_run
 from pyswarm.docker.replica_names import compose_names
@@ -37,6 +38,12 @@ class Container:
     task: Task
     owner: Service | None = None
     """The service that the container belongs to, if the caller supplied it."""
+
+    @property
+    def id(self) -> str:
+        """Return the id that commands print."""
+        task = self.task
+        return container_id(task) if task.replica_container else task.status.container_id or task.id
 
     @property
     def short(self) -> str:
@@ -99,7 +106,7 @@ def stage(task: Task) -> Stage:
         has_started = status.started_at or status.container_id or status.exit_code is not None
         return "exited" if has_started and status.state in _DONE else "failed"
     if status.state == TaskState.RUNNING:
-        return "healthy"
+        return "started" if status.health in ("starting", "unhealthy") else "healthy"
     if status.state == TaskState.STARTING and (status.started_at or status.pid or status.health):
         return "started"
     return "waiting"
@@ -133,7 +140,7 @@ def service_containers(service: Service, tasks: Sequence[Task]) -> list[Containe
 
 def has_exited_container(service: Service, tasks: Sequence[Task]) -> bool:
     """Return whether a service that should be running has a container that exited and will not restart. `up` and
-    `start` recreate such a service."""
+    `start` start it again."""
     return desired_count(service) > 0 and any(
         container.has_finished for container in service_containers(service, tasks)
     )

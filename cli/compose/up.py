@@ -12,8 +12,14 @@ from cli.compose.attach import Foreground
 from cli.compose.files import settings
 from cli.compose.placement import removing_unscheduled
 from cli.compose.provider import providers
-from cli.compose.secret_versions import reread_files
-from cli.compose.services import UpOptions, bring_up, restarted, start_services, with_dependencies
+from cli.compose.services import (
+    UpOptions,
+    bring_up,
+    restart_in_order,
+    start_services,
+    with_dependencies,
+    with_restarting_dependents,
+)
 from cli.compose.session import (
     ComposeCommand,
     Scope,
@@ -25,13 +31,14 @@ from cli.compose.session import (
     specs_of,
 )
 from cli.compose.state import container_name, short_name
-from cli.compose.wait import task_ids_by_name, wait_until_started
+from cli.compose.wait import tasks_by_name, wait_until_started
 from cli.compose.watch import watching
 from cli.consent import yes_option
 from cli.lazy import option_set
 from pyswarm.client import update_request
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.generated_values import refuse_placeholders
+from pyswarm.objects import Service, alive
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -108,7 +115,7 @@ async def _up(scope: Scope, names: tuple[str, ...], options: Mapping[str, Any]) 
     started_at = scope.app.now()
     specs = _selected(scope, names, bool(options["no_deps"]))
     selected = [] if options["no_deps"] and names else names or list(scope.loaded().services)
-    before = task_ids_by_name(scope)
+    before = tasks_by_name(scope)
     ids = await bring_up(scope, specs, UpOptions.from_flags(names=names, providers=selected, **options))
     if options["no_start"] or settings().dry_run:
         return None
@@ -205,7 +212,7 @@ def _logged_services(scope: Scope, names: Sequence[str], options: Mapping[str, A
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project(needed=True, creates=True)
 async def create(scope: Scope, names: tuple[str, ...], **options: Any) -> None:
-    """Create images, networks, volumes and services without starting the services."""
+    """Create containers without starting them."""
     if options["build"] and options["no_build"]:
         raise Invalid("--build and --no-build are incompatible")
     await bring_up(
@@ -239,18 +246,19 @@ async def start(
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project()
 async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tuple[str, ...]) -> None:
-    """Restart service containers. Running containers restart in place; exited ones are replaced."""
+    """Restart service containers."""
     chosen = scope.targets(names)
     if scope.project is not None and names and not no_deps:
         dependents = local.dependents(scope.project, names)
         chosen = [each for each in scope.chosen(()) if short_name(each) in dependents]
+    elif names and not no_deps:
+        chosen = with_restarting_dependents(scope, chosen)
     chosen = [each for each in with_dependencies(scope, chosen) if each in chosen]
     if settings().dry_run:
         for service in chosen:
             report_step("Service", short_name(service), "Restarting")
         return
-    for service in chosen:
-        await restarted(scope, service, timeout, await reread_files(scope, service.spec))
+    await restart_in_order(scope, chosen, timeout)
 
 
 @click.command(cls=ComposeCommand)
@@ -265,17 +273,22 @@ async def scale(scope: Scope, no_deps: bool, scales: tuple[str, ...]) -> None:
     missing = sorted(set(counts) - {short_name(each) for each in chosen})
     if missing:
         raise NotFound(f"service {missing[0]} has no containers yet: create them with `compose up --scale`")
+    if not no_deps:
+        linked = with_dependencies(scope, chosen)
+        counts = _restored_counts(scope, linked) | counts
+        chosen = [service for service in linked if short_name(service) in counts]
     await scope.client.expect(
         update_request(service, local.with_replicas(service.spec, counts[short_name(service)]))
         for service in chosen
     )
     ids: list[str] = []
-    before = task_ids_by_name(scope)
+    before = tasks_by_name(scope)
     for service in chosen:
         count = counts[short_name(service)]
         for slot in range(1, count + 1):
             name = container_name(service.spec, slot)
-            report_step("Container", name, "Running" if before.get(name) else "Creating")
+            is_running = name in before and alive(before[name].status.state)
+            report_step("Container", name, "Running" if is_running else "Creating")
         if not settings().dry_run:
             await scope.amend(service, lambda spec, n=count: local.with_replicas(local.started(spec), n))
             ids.append(service.id)
@@ -283,3 +296,17 @@ async def scale(scope: Scope, no_deps: bool, scales: tuple[str, ...]) -> None:
         linked = [] if no_deps else [each for each in with_dependencies(scope, chosen) if each not in chosen]
         ids += await start_services(scope, linked)
         await wait_until_started(scope, ids, before=before)
+
+
+def _restored_counts(scope: Scope, services: Sequence[Service]) -> dict[str, int]:
+    """Return the Compose file's replica count for each of these services that was scaled by hand."""
+    counts: dict[str, int] = {}
+    for service in services:
+        declared = scope.project.services.get(short_name(service)) if scope.project else None
+        if declared is None or service.spec.autoscale or service.spec.cron:
+            continue
+        stated = (declared.scale, declared.deploy.replicas if declared.deploy else None)
+        count = next((number for number in stated if number is not None), 1)
+        if count != service.replicas:
+            counts[short_name(service)] = count
+    return counts

@@ -165,16 +165,19 @@ def _depended_on(services: Iterable[Service], condition: str) -> set[str]:
     }
 
 
+def _healthy_dependencies(services: Sequence[Service], started: Sequence[Container]) -> list[Container]:
+    needed = _depended_on(services, "service_healthy")
+    return [c for c in started if c.task.service_name in needed and stage(c.task) == "healthy"]
+
+
 def unhealthy(
     services: Sequence[Service], tasks: Sequence[Task], before: Collection[str], ids: Collection[str] = ()
 ) -> list[str]:
     """Return an error for each container that is required to be healthy but is unhealthy.
 
     Health is required if another service depends on it (`service_healthy`), or if the container's service is in `ids`.
-    The managers would eventually restart an unhealthy container, but like Docker Compose, the command fails instead of
-    waiting for the restart.
 
-    Tasks whose ids are in `before` are ignored: they were already unhealthy when the command began to wait.
+    Ended tasks whose ids are in `before` are ignored: they were already unhealthy when the command began to wait.
     """
     needed = _depended_on(services, "service_healthy")
     found: list[str] = []
@@ -184,7 +187,7 @@ def unhealthy(
             for task in tasks
             if task.service_id == service.id
             and task.status.health == "unhealthy"
-            and task.id not in before
+            and (task.id not in before or alive(task.status.state))
             and up_to_date(service, task)
         ]
         names = sorted({container_of(service, task).name for task in unhealthy_tasks})
@@ -244,22 +247,21 @@ def failure_heading(tasks: Sequence[Task], now: float) -> str:
     return ""
 
 
-def task_ids_by_name(scope: Scope) -> dict[str, str]:
-    """Map each container's name to its task id, or to "" if it has exited."""
-    found = containers(scope.services, scope.tasks)
-    return {each.name: each.task.id if alive(each.task.status.state) else "" for each in found}
+def tasks_by_name(scope: Scope) -> dict[str, Task]:
+    """Map each container's name to its newest task."""
+    return {container.name: container.task for container in containers(scope.services, scope.tasks)}
 
 
-def _progress_steps(container: Container, before: Mapping[str, str] | None, healthy: bool) -> Sequence[str]:
+def _progress_steps(container: Container, before: Mapping[str, Task] | None, healthy: bool) -> Sequence[str]:
     """Return the progress steps that Docker Compose prints for a container that is ready."""
     steps = ["Exited" if stage(container.task) == "exited" else "Healthy"] if healthy else ["Started"]
-    if before is None or before.get(container.name) == "":
+    if before is None:
         return steps
     if container.name not in before:
         return ["Created", *steps]
-    if before[container.name] != container.task.id:
+    if before[container.name].layer_owner != container.task.layer_owner:
         return ["Recreated", *steps]
-    return steps if healthy else ()
+    return steps if healthy or before[container.name].id != container.task.id else ()
 
 
 async def wait_until_started(
@@ -268,15 +270,15 @@ async def wait_until_started(
     *,
     healthy: bool = False,
     timeout: float | None = None,
-    before: Mapping[str, str] | None = None,
+    before: Mapping[str, Task] | None = None,
 ) -> None:
     """Wait until all containers of the services `ids` have started, printing a line for each container.
 
     Raises NotStarted if a container fails, or if the containers that have not started stay unschedulable or keep
     failing, and Unschedulable if waiting cannot help.
 
-    `before` maps container names to the task ids that they had before the command changed anything (see
-    `task_ids_by_name`). With it, the printed lines also report which containers were created or recreated.
+    `before` maps container names to the tasks that they had before the command changed anything (see
+    `tasks_by_name`). With it, the printed lines also report which containers were created or recreated.
     """
     already_unhealthy = unhealthy_task_ids(scope.tasks)
     reported: set[object] = set()
@@ -301,6 +303,10 @@ async def wait_until_started(
                         reported.add(container.name)
                         for step in _progress_steps(container, before, healthy):
                             report_step("Container", container.name, step)
+                for container in () if healthy else _healthy_dependencies(awaited, found.done):
+                    if (container.name, "Healthy") not in reported:
+                        reported.add((container.name, "Healthy"))
+                        report_step("Container", container.name, "Healthy")
                 if problems := obstacles(
                     found, scope.services, scope.tasks, already_unhealthy, ids if healthy else ()
                 ):

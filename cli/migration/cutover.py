@@ -26,6 +26,7 @@ from deployer import loading
 from deployer.deployment import Deployment, Options
 from pyswarm.api import node_commands as ask
 from pyswarm.clock import Clock
+from pyswarm.concurrency import first_result
 from pyswarm.diagnosis.convergence.progress import Progress
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable, reworded
@@ -33,9 +34,11 @@ from pyswarm.objects import Node, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.remote import node_client
 from pyswarm.remote.wait import Wait, converged
+from pyswarm.rules.startup import runs_unhealthy
 from pyswarm.rules.tasks import running
 from pyswarm.specs import with_container
 from pyswarm.stack_names import stack_filter
+from pyswarm.workloads import DEPENDS_ON_HEALTH
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -225,7 +228,8 @@ class Cutover:
         ]
         ids = [service.id for service in services if not service.spec.stopped]
         watch = _FirstHealthy(self._clock)
-        await converged(self._client, Wait(services=ids, timeout=timeout), self._clock, watch)
+        converging = converged(self._client, Wait(services=ids, timeout=timeout), self._clock, watch)
+        await first_result(converging, self._fail_once_unhealthy(ids))
         before = await self._running_tasks()
         await asyncio.sleep(watch.since + PROBATION - self._clock.monotonic())
         after = await self._running_tasks()
@@ -233,10 +237,18 @@ class Cutover:
             raise Unavailable(f"{', '.join(gone)} stopped within {PROBATION:g} s of starting")
         return watch.since
 
+    async def _fail_once_unhealthy(self, service_ids: list[str]) -> None:
+        """Raise Unavailable for a project's unhealthy container. Nothing stops it, so the wait would only time out."""
+        while True:
+            await asyncio.sleep(1)
+            for task in await self._client.tasks([("service", id) for id in service_ids]):
+                if task.status.health == "unhealthy" and not DEPENDS_ON_HEALTH.holds(task):
+                    raise Unavailable(f"{task.service_name} fails its health check")
+
     async def _running_tasks(self) -> dict[str, str]:
-        """Return the service names of the running tasks, by task id."""
+        """Return the service names of the tasks that run and are not unhealthy, by task id."""
         tasks = [task for stack in self._record.group for task in await self._client.tasks(_label(stack))]
-        return {task.id: task.service_name for task in tasks if running(task)}
+        return {task.id: task.service_name for task in tasks if running(task) and not runs_unhealthy(task)}
 
     async def _revert_after_failure(self, cause: Exception) -> PyswarmError:
         """Move the stacks back to Docker after a failed migration. Returns the error that the caller should raise."""

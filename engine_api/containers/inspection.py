@@ -31,7 +31,9 @@ async def inspect(call: Call) -> web.Response:
         settings = shown["NetworkSettings"]
         settings["Networks"] = view.with_own_aliases(container, settings["Networks"])
     if call.flag("size"):
-        written = (await node_client.ask(call.client, Sizes(), node=container.node)).get(container.id, 0)
+        written = (await node_client.ask(call.client, Sizes(), node=container.node)).get(
+            container.layer_owner, 0
+        )
         shown |= {"SizeRw": written, "SizeRootFs": written + image.get("Size", 0)}
     if container.running and container.task is not None and "Health" in shown["State"]:
         with suppress(PyswarmError):

@@ -18,6 +18,7 @@ from engine_api.containers import extra_fields, holds, host_config, naming, vali
 from engine_api.containers.attach import KEY as ATTACHED
 from engine_api.containers.followers import served
 from engine_api.containers.logs_stats import find, find_current, live, refreshed
+from engine_api.containers.replicas import service_of_only_container
 from engine_api.containers.store import changeable, standalone_service
 from engine_api.containers.view import Container, containers, exit_code
 from engine_api.containers.watch import (
@@ -369,6 +370,10 @@ async def remove_container(client: Client, container: Container, *, force: bool,
         if container.state == "paused":
             hint = " and must be unpaused first"
         raise Conflict(f'cannot remove container "{container.name}": container is {container.state}{hint}')
+    if (owner := await service_of_only_container(client, container.task)) is not None:
+        # Its anonymous volumes stay, because other services may share them through `volumes_from`.
+        await discard(client, container, owner, volumes=False)
+        return
     if container.service is None and container.running:
         await signal(client, container, "SIGKILL")
         return

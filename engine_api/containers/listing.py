@@ -70,13 +70,17 @@ async def _batches(
     """Yield the cluster's containers in batches, one batch for each page of the manager's task list. `page` is the
     first page.
 
-    All standalone (`docker run`) containers come in the last batch. Such a container has one task for each time it has
+    Standalone and projects' containers come in the last batch. Such a container has one task for each time it has
     run, and those tasks may be on different pages."""
     standalone = {service.id for service in services if workload_of(service.spec) is RUN}
+
+    def is_run(task: Task) -> bool:
+        return task.service_id in standalone or bool(task.replica_container)
+
     runs: list[Task] = []
     while page.next:
-        runs += (task for task in page.tasks if task.service_id in standalone)
-        yield containers((), (task for task in page.tasks if task.service_id not in standalone))
+        runs += filter(is_run, page.tasks)
+        yield containers((), (task for task in page.tasks if not is_run(task)))
         page = await client.page("task", (), page.next)
     yield containers(services, (*runs, *page.tasks))
 
@@ -115,7 +119,8 @@ class _Selection:
         if (container.auto_remove and state == "exited") or self._node not in ("", container.node):
             return False
         if self._pairs:
-            traits = replace(view.filter_attributes(container, networks, images), aliases=aliases)
+            traits = view.filter_attributes(container, networks, images)
+            traits = replace(traits, aliases=(*traits.aliases, *aliases))
             self._between.see(traits, _sort_key(container))
             if not container_filters.passes(traits, self._pairs):
                 return False
@@ -135,7 +140,7 @@ async def _written(client: Client, container: Container, known: dict[str, Mappin
         known[container.node] = {}
         with suppress(PyswarmError):
             known[container.node] = await node_client.ask(client, Sizes(), node=container.node)
-    return known[container.node].get(container.id, 0)
+    return known[container.node].get(container.layer_owner, 0)
 
 
 def _entry(

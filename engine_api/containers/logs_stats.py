@@ -53,7 +53,8 @@ async def find(client: Client, ref: str) -> Container:
             raise
         return Container(task=task)
     # A name such as `db` can be the start of an id by chance.
-    by_chance = len(name) < SHORT_ID_LENGTH and container.id.startswith(name) and container.name != name
+    starts_id = container.id.startswith(name) or container.docker_id.startswith(name)
+    by_chance = len(name) < SHORT_ID_LENGTH and starts_id and container.name != name
     task = await replicas.named(client, name) if by_chance else None
     return container if task is None else Container(task=task)
 
@@ -75,11 +76,14 @@ async def _by_id_or_name(client: Client, ref: str) -> Container:
                 Container(task=run, service=service) if run is not None else await refreshed(client, service)
             )
     try:
-        return Container(task=await client.get(Task, name))
+        task = await client.get(Task, name)
     except NotFound:
         if task := await _by_default_hostname(client, name):
             return Container(task=task)
         raise NotFound(f"No such container: {ref}") from None
+    if task.replica_container:  # `name` may be that of an earlier run
+        task = await client.get(Task, task.replica_container)
+    return Container(task=task)
 
 
 async def _by_default_hostname(client: Client, name: str) -> Task | None:
@@ -174,7 +178,7 @@ async def _inspect_cached(client: Client, image: str, node: str = "") -> Json:
 
 
 async def show_logs(call: Call) -> web.StreamResponse:
-    """Respond with a container's logs; for a standalone container, those of all its runs. With `follow`, stream until
+    """Respond with a container's logs, from all its runs. With `follow`, stream until
     it exits."""
     container = await find(call.client, call.part("id"))
     driver = container.spec.log_driver
@@ -189,7 +193,7 @@ async def _logs(call: Call, container: Container) -> web.StreamResponse:
     request = logs.request(
         call,
         services=(container.id,) if standalone else (),
-        tasks=(task.id,) if task is not None and not standalone else (),
+        tasks=await replicas.run_ids(call.client, task) if task is not None and not standalone else (),
     )
     details = logs.details_of(container.spec)
     if not request.follow or container.state not in LIVE:

@@ -7,10 +7,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
 from pyswarm.client import Client
+from pyswarm.docker.container_state import has_container
 from pyswarm.docker.replica_names import FullNames, compose_names
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.rules.tasks import age_order, by_slot, holds_resources, slot_key
+from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import IN_ANY_STACK, stack_of
 from pyswarm.workloads import ANSWERS_TO_EARLIER_IDS, HAS_COMPOSE_NAMES
@@ -44,9 +46,7 @@ class ComposeNames:
     def wanted(self, tasks: Iterable[Task]) -> Iterator[tuple[Task, tuple[str, ...]]]:
         """Yield each replica's current container, with the names that its service asks for."""
         created = (
-            task
-            for task in tasks
-            if task.service_id in self._specs and task.slot and task.status.container_id
+            task for task in tasks if task.service_id in self._specs and task.slot and has_container(task)
         )
         return ((task, _names(self._specs[task.service_id], task.slot)) for task in _current(created))
 
@@ -59,11 +59,12 @@ class ComposeNames:
 
 
 def _current(tasks: Iterable[Task]) -> Iterator[Task]:
-    """Yield the task that stands for each replica: the newest one with a process, or else the last one that ran."""
+    """Yield the task that stands for each replica: the newest one with a process, or else the last one that ran.
+    A project's container counts from its creation."""
 
     def rank(task: Task) -> tuple[object, ...]:
         started = bool(task.status.started_at)
-        return started and holds_resources(task), started, age_order(task)
+        return started and holds_resources(task), started or bool(task.replica_container), age_order(task)
 
     kept = (task for task in tasks if task.desired_state < TaskState.REMOVE)
     return (max(slot, key=rank) for slot in by_slot(kept))
@@ -74,11 +75,26 @@ async def tasks_in_slot(client: Client, task: Task) -> list[Task]:
     return [other for other in tasks if slot_key(other) == slot_key(task)]
 
 
+async def run_ids(client: Client, task: Task) -> tuple[str, ...]:
+    """Return the ids of the recorded runs of the task's container."""
+    slot = await tasks_in_slot(client, task) if task.replica_container else ()
+    return tuple(run.id for run in slot if run.replica_container == task.replica_container) or (task.id,)
+
+
+async def service_of_only_container(client: Client, task: Task | None) -> Service | None:
+    """Return the task's service if it belongs to a Compose project and has no other container."""
+    if task is None or not task.replica_container:
+        return None
+    service = await client.get(Service, task.service_id)
+    is_only = service.replicas == 1 and task.desired_state < TaskState.REMOVE and up_to_date(service, task)
+    return service if is_only else None
+
+
 async def current_run(client: Client, task: Task) -> Task:
     """Return the task that now stands for an ended task's replica. Each run of a job stands for itself."""
     if alive(task.status.state) or task.job_iteration is not None or not ANSWERS_TO_EARLIER_IDS.holds(task):
         return task
-    created = (other for other in await tasks_in_slot(client, task) if other.status.container_id)
+    created = (other for other in await tasks_in_slot(client, task) if has_container(other))
     return next(_current(created), task)
 
 

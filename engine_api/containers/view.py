@@ -8,18 +8,19 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from engine_api.containers import extra_fields, host_config
 from engine_api.structs.fields import Json
 from pyswarm.api.node_commands import ContainerReference
 from pyswarm.clock import rfc3339
-from pyswarm.container_ids import container_id, container_name
+from pyswarm.container_ids import container_id
 from pyswarm.docker import container_state, human
 from pyswarm.docker.container_filters import Traits, meshed
 from pyswarm.docker.container_state import State
 from pyswarm.docker.labels import of_container
+from pyswarm.docker.replica_names import listed_name
 from pyswarm.objects import (
     ContainerStats,
     Network,
@@ -30,17 +31,17 @@ from pyswarm.objects import (
     UsageCounters,
     terminal,
 )
-from pyswarm.objects.anonymous_volumes import mounts_of
+from pyswarm.objects.anonymous_volumes import SLOT, mounts_of
 from pyswarm.one_off import REMOVE_ON_EXIT_LABEL
 from pyswarm.remote import node_client
 from pyswarm.rules.restarts import followed
-from pyswarm.rules.tasks import last_made
+from pyswarm.rules.tasks import last_made, last_runs
 from pyswarm.specs import OWN_NETWORKS, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
 from pyswarm.stack_names import has_stack_label, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.validation.label_registry import inheritable
-from pyswarm.workloads import RUN, describe_container, workload_of
+from pyswarm.workloads import COMPOSE, RUN, describe_container, workload_of
 
 NO_TIME = "0001-01-01T00:00:00Z"
 """Go's zero time, used for something that has not happened yet."""
@@ -68,12 +69,17 @@ class Container:
 
     @property
     def docker_id(self) -> str:
-        """Return the id that Docker clients see. It starts with `id`."""
+        """Return the id that Docker clients see."""
         return container_id(record) if isinstance(record := self._record, Task) else record.id
 
     @property
+    def layer_owner(self) -> str:
+        """Return the id under which the node stores the container's writable layer."""
+        return record.layer_owner if isinstance(record := self._record, Task) else record.id
+
+    @property
     def name(self) -> str:
-        return container_name(record) if isinstance(record := self._record, Task) else record.spec.name
+        return listed_name(record) if isinstance(record := self._record, Task) else record.spec.name
 
     @property
     def stack(self) -> str:
@@ -163,11 +169,11 @@ def containers(services: Iterable[Service], tasks: Iterable[Task]) -> list[Conta
     standalone = {service.id: service for service in services if workload_of(service.spec) is RUN}
     runs: dict[str, list[Task]] = {id: [] for id in standalone}
     found: list[Container] = []
-    for task in tasks:
+    for task in last_runs(tasks):
         if task.service_id in standalone:
             runs[task.service_id].append(task)
         # A task with a layer belongs to a removed standalone container
-        elif task.status.container_id and workload_of(task) is not RUN:
+        elif container_state.has_container(task) and workload_of(task) is not RUN:
             found.append(Container(task=task))
     found += [Container(task=last_made(runs[id]), service=service) for id, service in standalone.items()]
     return sorted(found, key=lambda each: (-each.created, each.id))
@@ -200,6 +206,7 @@ def filter_attributes(
     return Traits(
         id=container.docker_id,
         name=container.name,
+        aliases=(container.task.name,) if container.task and container.task.replica_container else (),
         state=container.state,
         image=container.spec.container.image,
         image_id=image_id(container, image).removeprefix("sha256:"),
@@ -238,7 +245,7 @@ def summary(
             **({"Annotations": dict(spec.annotations)} if spec.annotations else {}),
         },
         "NetworkSettings": {"Networks": attached},
-        "Mounts": [mount_point(mount) for mount in spec.mounts],
+        "Mounts": _mount_points(container),
     }
 
 
@@ -373,6 +380,14 @@ def _fingerprint(network: str, attachment: NetworkAttachment) -> str:
     return hashlib.sha256(f"{network} {attachment.mac_address} {attachment.addresses}".encode()).hexdigest()
 
 
+def _mount_points(container: Container) -> list[dict[str, Any]]:
+    """Return a container's Mounts. The names of a project's anonymous volumes contain the replica's number."""
+    mounts = container.spec.container.mounts
+    if (task := container.task) is not None and workload_of(task) is COMPOSE:
+        mounts = [replace(mount, source=mount.source.replace(SLOT, str(task.slot))) for mount in mounts]
+    return [mount_point(mount) for mount in mounts]
+
+
 def mount_point(mount: Mount) -> dict[str, Any]:
     """Return a mount as an entry of the container's Mounts."""
     named = {"Name": mount.source, "Driver": "local"} if mount.type == "volume" else {}
@@ -434,7 +449,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
             container.spec, published, network_mode(container, attached), auto_remove=container.auto_remove
         ),
         "GraphDriver": {"Name": "overlay2", "Data": None},
-        "Mounts": [mount_point(mount) for mount in spec.mounts],
+        "Mounts": _mount_points(container),
         "Config": {
             **config,
             "Hostname": spec.hostname

@@ -24,6 +24,8 @@ class ObjectCache:
         self._standalone: dict[str, Service] = {}
         """The services that represent standalone containers."""
         self._networks: dict[str, Network] = {}
+        self._runs: dict[str, str] = {}
+        """The `replica_container` of each task that has one and has reached its node."""
         self.synced = False
         """Whether the initial snapshot is complete, so that any further object is new."""
         self.disconnected = False
@@ -56,6 +58,8 @@ class ObjectCache:
             self._standalone[obj.id] = obj
         if isinstance(obj, Network):
             self._networks[obj.id] = obj
+        if isinstance(obj, Task) and obj.replica_container and obj.status.container_id:
+            self._runs[obj.id] = obj.replica_container
         if self.disconnected:
             self._found.add(event.id)
         if event.action == "exists" and self.disconnected:
@@ -67,10 +71,17 @@ class ObjectCache:
             converted = []
         else:
             converted = messages(event, obj, before, self._standalone, self._networks)
+        if isinstance(obj, Task) and self._has_other_runs(obj):
+            converted = [each for each in converted if each["Action"] not in ("create", "destroy")]
         self._watched[event.id], self._names[event.id] = watched(obj), (event.kind, event.name)
         if event.action == "remove":
             self._forget(event.id)
         return [] if self._is_on_other_node(obj) else converted
+
+    def _has_other_runs(self, task: Task) -> bool:
+        """Return whether the task's container exists without this task too."""
+        runs = (id for id, container in self._runs.items() if container == task.replica_container)
+        return bool(task.replica_container) and any(id != task.id for id in runs)
 
     def _is_on_other_node(self, obj: Object) -> bool:
         if isinstance(obj, Service) and workload_of(obj.spec) is RUN:
@@ -90,5 +101,5 @@ class ObjectCache:
         return converted
 
     def _forget(self, id: str) -> None:
-        for known in (self._watched, self._names, self._standalone, self._networks):
+        for known in (self._watched, self._names, self._standalone, self._networks, self._runs):
             known.pop(id, None)

@@ -51,7 +51,7 @@ async def df(call: Call) -> web.Response:
         found["Containers"] = [
             with_size(
                 view.summary(container, container.described(now), networks, images),
-                sizes.get(container.id, 0),
+                sizes.get(container.layer_owner, 0),
                 images,
             )
             for container in local_containers

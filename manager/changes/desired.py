@@ -13,6 +13,7 @@ from manager import one_offs, query
 from manager.allocator import check_ports
 from manager.changes import handover
 from manager.changes.domains import check_domains
+from manager.changes.holds import start_project_service
 from manager.changes.retry import retry_failed
 from manager.orchestrator.autoscale import carried_status
 from manager.orchestrator.canary import promoted
@@ -48,7 +49,7 @@ from pyswarm.stack_names import has_stack_label, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.validation import validate
-from pyswarm.workloads import CAN_BE_RENAMED, ONE_OFF, workload_of
+from pyswarm.workloads import CAN_BE_RENAMED, ONE_OFF, keeps_replica_containers, workload_of
 
 DEFAULT_NETWORK = "bridge"
 """The network for services that specify none, which gives them outbound access as in Docker."""
@@ -188,6 +189,8 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
         spec = replace(spec, task=replace(spec.task, force_update=service.spec.task.force_update + 1))
     if spec != service.spec:
         changed = _with_new_spec(tx, service, spec)
+        if service.spec.stopped and not spec.stopped and keeps_replica_containers(spec):
+            start_project_service(tx, changed)
         # New ingress ports or a new login replace no task, but can be what a failed one needs to start.
         if (
             spec.endpoint != service.spec.endpoint

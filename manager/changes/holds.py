@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from manager.orchestrator.slots import ServiceContext, Slot, fill, group
+from manager.orchestrator.slots import ServiceContext, Slot, create, fill, group
 from manager.planner import Transaction
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Service, Task
@@ -51,6 +51,16 @@ def release_all(tx: Transaction, service: Service) -> None:
     for slot in group(tx.view.tasks_of_service(service.id)).values():
         if slot.held and context.clean(slot.tasks[-1]):
             release(tx, service, slot.tasks[-1].id)
+
+
+def start_project_service(tx: Transaction, service: Service) -> None:
+    """Start the containers of a project's service that was stopped, whatever its restart policy. Outdated ones are left
+    to its update."""
+    context = ServiceContext(tx.view, service, tx.now)
+    for slot in group(tx.view.tasks_of_service(service.id)).values():
+        if slot.newest is not None and not slot.live and context.clean(slot.newest):
+            # The orchestrator lets it start, once this transaction has also restarted its dependencies.
+            tx.put(create(context, slot))
 
 
 def _slot_of(tx: Transaction, service: Service, task_id: str) -> tuple[ServiceContext, Slot]:

@@ -24,11 +24,21 @@ from manager.orchestrator.jobs_state import job_complete, tasks_of_iteration
 from manager.orchestrator.tasks import node_lost, paused
 from manager.state import View
 from pyswarm.objects import Reason, Service, Task, TaskState
-from pyswarm.rules.tasks import age_order, holds_resources, is_job, iteration_of, running, slot_key, wanted
+from pyswarm.rules.tasks import (
+    age_order,
+    holds_resources,
+    is_job,
+    iteration_of,
+    last_runs,
+    running,
+    slot_key,
+    wanted,
+)
 from pyswarm.rules.up_to_date import Matcher
 from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.workloads import DEPENDS_ON_HEALTH
 
 _CONDITIONS = {
     "service_started": "started",
@@ -88,10 +98,17 @@ def met(view: View, service: Service, dep: Dependency) -> bool:
 def failed(view: View, service: Service, dep: Dependency) -> bool:
     """Return whether an optional dependency has failed instead of meeting its condition. `dep` is the `depends_on`
     entry, and `service` is the service that it names."""
-    states = {t.status.state for t in _current_tasks(view, service)}
+    tasks = list(_current_tasks(view, service))
+    if dep.condition == "service_healthy" and any(map(_stays_unhealthy, tasks)):
+        return True
+    states = {t.status.state for t in tasks}
     if dep.condition != "service_completed_successfully" and TaskState.RUNNING in states:
         return False
     return bool(states & {TaskState.FAILED, TaskState.REJECTED})
+
+
+def _stays_unhealthy(task: Task) -> bool:
+    return wanted(task) and task.status.health == "unhealthy" and not DEPENDS_ON_HEALTH.holds(task)
 
 
 def _current_tasks(view: View, service: Service) -> Iterable[Task]:
@@ -101,7 +118,11 @@ def _current_tasks(view: View, service: Service) -> Iterable[Task]:
     if paused(service):
         return tasks
     matcher = Matcher(view, service)
-    return [t for t in tasks if matcher.clean(t)]
+    # Once a user has started a project's container again, the outcomes of its earlier runs no longer count.
+    fresh_starts = {
+        t.replica_container: t for t in last_runs(tasks) if t.replica_container and not t.restarts
+    }
+    return [t for t in tasks if matcher.clean(t) and fresh_starts.get(t.replica_container, t) is t]
 
 
 def _started(task: Task) -> bool:

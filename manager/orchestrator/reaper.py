@@ -23,7 +23,8 @@ from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
 from pyswarm.one_off import REMOVE_ON_EXIT_LABEL
 from pyswarm.rules.stopping import LINGER
 from pyswarm.rules.tasks import age_order, ended_at, lost, slot_key, wanted
-from pyswarm.workloads import KEEPS_WRITABLE_LAYER, ONE_OFF, workload_of
+from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.workloads import ONE_OFF, workload_of
 
 
 class TaskReaper:
@@ -158,25 +159,34 @@ def _expire(view: View, service_id: str, plan: Plan, now: float) -> None:
 
 def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
     tasks = [task for task in view.tasks_in_slot(key) if task.id not in gone]
+    newest = max((t for t in tasks if t.desired_state < TaskState.REMOVE), key=age_order, default=None)
     history: list[Task] = []
     for task in tasks:
         if not task.service_id or not reapable(task):
             continue
-        if task.desired_state >= TaskState.REMOVE or (
-            not wanted(task) and task.status.state < TaskState.ASSIGNED
+        if (
+            task.desired_state >= TaskState.REMOVE
+            or (not wanted(task) and task.status.state < TaskState.ASSIGNED)
+            or (task is not newest and _is_replaced_container(view, task))
         ):
             plan.delete(task)
         elif not alive(task.status.state) and not _proves_completion(task, tasks):
             history.append(task)
-    newest = max((t for t in tasks if t.desired_state < TaskState.REMOVE), key=age_order, default=None)
     limit = view.settings.task_history_limit
-    if limit == 0 and newest is not None and KEEPS_WRITABLE_LAYER.holds(newest):
-        limit = 1  # a node keeps a standalone container's files only while one of its tasks is on record
+    if limit == 0 and newest is not None and newest.kept_container:
+        limit = 1  # a node keeps a container's files only while one of its tasks is on record
     if limit < 0:
         return
     older = sorted((t for t in history if t is not newest), key=lambda t: (ended_at(t), age_order(t)))
     for task in older[: max(0, len(older) - limit)]:
         plan.delete(task)
+
+
+def _is_replaced_container(view: View, task: Task) -> bool:
+    """Return whether the task is an ended run of a project's container that has been recreated. As history, it would
+    keep that container's writable layer and image on the node."""
+    service = view.get(Service, task.service_id) if task.replica_container else None
+    return service is not None and not alive(task.status.state) and not up_to_date(service, task)
 
 
 def _proves_completion(task: Task, slot: Iterable[Task]) -> bool:

@@ -13,7 +13,6 @@ from manager.orchestrator.slots import ServiceContext, Slot, blocked_by, create,
 from pyswarm.objects import Task, TaskState
 from pyswarm.rules.tasks import running
 from pyswarm.specs import UpdateConfig
-from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 PROGRESS_DEADLINE = 600.0
 MAX_REPLACED = 125
@@ -36,7 +35,7 @@ def begin(context: ServiceContext, slot: Slot, start_first: bool) -> None:
         context.put(slot, replace(new, rollout="filling", not_before=0.0))
     else:
         new = create(context, slot, "replacing" if slot.runs else "filling")
-        keep_running = start_first or _prepares_early(context)
+        keep_running = start_first or _prepares_early(slot, new)
         for task in slot.live:
             if task.id != new.id and not (keep_running and running(task)):
                 context.set_desired_state(slot, task, TaskState.SHUTDOWN)
@@ -49,10 +48,10 @@ def begin_move(context: ServiceContext, slot: Slot) -> None:
     context.put(slot, replace(new, rollout="moving", not_before=0.0))
 
 
-def _prepares_early(context: ServiceContext) -> bool:
+def _prepares_early(slot: Slot, new: Task) -> bool:
     """Return whether a new task can be prepared while the old one runs. That is impossible if both use the same
-    writable layer, as happens when a standalone container is restarted."""
-    return not KEEPS_WRITABLE_LAYER.holds(context.service.spec)
+    writable layer, as happens when a container is restarted."""
+    return all(old.layer_owner != new.layer_owner for old in slot.live if old.id != new.id)
 
 
 def is_ready(context: ServiceContext, slot: Slot, task: Task) -> bool:

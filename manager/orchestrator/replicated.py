@@ -8,8 +8,9 @@ from dataclasses import replace
 
 from manager.orchestrator import drain, update
 from manager.orchestrator.scale_down import slots_to_remove
-from manager.orchestrator.slots import ServiceContext, Slot, fill, group, settle
+from manager.orchestrator.slots import ServiceContext, Slot, create_without_start, fill, group, settle
 from manager.orchestrator.tasks import has_only_replica
+from pyswarm.workloads import keeps_replica_containers
 
 MAX_NEW_TASKS = 500
 """The maximum number of tasks created in one pass of the control loop. The rest follow in the next pass, which keeps
@@ -29,6 +30,9 @@ def reconcile(context: ServiceContext) -> None:
         _update_only_replica(context, slot)
         settle(context, slot)
     if context.service.spec.stopped:
+        if keeps_replica_containers(context.service.spec):
+            for slot in (*slots.values(), *new_slots(context, every, -excess)):
+                create_without_start(context, slot)
         return
     for slot in new_slots(context, every, -excess):
         fill(context, slot)

@@ -9,16 +9,16 @@ from manager.scheduler.place import removal_order
 from manager.state import View
 from pyswarm.objects import Service, Task
 from pyswarm.rules.tasks import running
-from pyswarm.workloads import HAS_COMPOSE_NAMES
+from pyswarm.workloads import HAS_COMPOSE_NAMES, is_project_service
 
 
 def slots_to_remove(view: View, service: Service, slots: Sequence[Slot], count: int) -> list[Slot]:
     """Choose `count` replicas (slots) to remove. Those without a live task go first, and the scheduler's
     `removal_order` ranks the rest.
 
-    If each replica has its own volumes (`volumes_per_slot`), the highest-numbered ones are removed instead, so that the
+    In a Compose project and with `volumes_per_slot`, the highest-numbered ones are removed instead, so that the
     remaining ones are numbered 1 to n. Otherwise the first replica goes last if other services may rely on it."""
-    if service.spec.volumes_per_slot:
+    if service.spec.volumes_per_slot or is_project_service(service.spec):
         return sorted(slots, key=lambda slot: -slot.number)[:count]
     if count < len(slots):
         slots = [slot for slot in slots if not _is_relied_on(service, slot)]

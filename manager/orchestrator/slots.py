@@ -18,6 +18,7 @@ from manager.orchestrator.tasks import new_task, node_lost, paused
 from manager.scheduler.usage import Usage, volumes_of
 from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Key, Plan, View
+from pyswarm.container_ids import hexadecimal
 from pyswarm.objects import Reason, Service, Task, TaskState, Volume, alive
 from pyswarm.rules import canary, restarts
 from pyswarm.rules.stopping import stop_time
@@ -35,10 +36,11 @@ from pyswarm.rules.tasks import (
     updating,
     wanted,
 )
-from pyswarm.rules.up_to_date import Matcher
+from pyswarm.rules.up_to_date import Matcher, up_to_date
 from pyswarm.specs import Canary, UpdateConfig, update_config
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, same, task_waiting, with_waiting
+from pyswarm.workloads import keeps_replica_containers
 
 STOP_TIMEOUT = 60.0
 """Seconds that a replacement task waits for the old task to stop, unless the old task's stop grace period is longer."""
@@ -436,10 +438,31 @@ def _blank(context: ServiceContext, slot: Slot) -> Task:
         node_id=slot.node_id,
         iteration=iteration,
         earlier=slot.tasks,
+        replica_container=_replica_container(context, slot),
         unproven=context.unproven,
         dependencies=context.dependencies,
         first_start_deadline=first_start.deadline(context.service) if first else None,
     )
+
+
+def _replica_container(context: ServiceContext, slot: Slot) -> str:
+    """Return `Task.replica_container` for the slot's next task. Only a changed spec needs a new container."""
+    service = context.service
+    if not keeps_replica_containers(service.spec):
+        return ""
+    runs = [task for task in slot.tasks if task.replica_container and up_to_date(service, task)]
+    would_overlap = slot.runs and context.starts_first  # two processes must not share a writable layer
+    return runs[-1].replica_container if runs and not would_overlap else hexadecimal(context.view.new_id())
+
+
+def create_without_start(context: ServiceContext, slot: Slot) -> None:
+    """Give a stopped replica a container of the current spec, unless it has one.
+
+    Its task is born ended, so it takes no address, port or memory. The first run inherits the container's id."""
+    if not any(up_to_date(context.service, task) for task in slot.tasks):
+        task = _blank(context, slot)
+        status = replace(task.status, state=TaskState.SHUTDOWN)
+        context.put(slot, replace(task, desired_state=TaskState.SHUTDOWN, status=status))
 
 
 def release(context: ServiceContext, slot: Slot) -> None:

@@ -44,6 +44,7 @@ def new_task(
     first_start_deadline: float | None = None,
     earlier: Sequence[Task] = (),
     dependencies: tuple[str, ...] = (),
+    replica_container: str = "",
 ) -> Task:
     """Create a task of the service's current spec. Its desired state stays READY (prepared but not started) until
     `slots.release` lets it start. `earlier` are the slot's tasks, oldest first."""
@@ -58,6 +59,7 @@ def new_task(
         only_replica=has_only_replica(service),
         first_start_deadline=first_start_deadline,
         replica_hostname=_replica_hostname(service, slot or node_id, earlier),
+        replica_container=replica_container,
     )
 
 

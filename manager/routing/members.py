@@ -41,7 +41,7 @@ from pyswarm.workloads import (
 
 def healthy(task: Task) -> bool:
     """Return whether the task may receive load-balanced connections."""
-    if not DEPENDS_ON_HEALTH.holds(task):
+    if not DEPENDS_ON_HEALTH.holds(task) and not task.proxied:  # a domain's visitors always wait for health
         return wanted(task) and holds_resources(task) and bool(task.status.started_at or running(task))
     return (
         task.status.state == TaskState.RUNNING

@@ -95,7 +95,7 @@ class ContainerFiles:
     def _running_paths(self, task: str) -> RootPaths:
         supervisor = self._worker.controls.started(task)
         pid = supervisor.status.pid
-        layer = self._paths.task_state(supervisor.task.layer or task)
+        layer = self._paths.task_state(supervisor.task.layer_owner)
         return RootPaths(
             root=Path(f"/proc/{pid}/root"),
             layered=layer / "merged",

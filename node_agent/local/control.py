@@ -225,7 +225,7 @@ class LocalControl:
             raise Conflict(f"container {request.name} is running: stop it first, or use --force")
         await self._check_emergency()
         await self.worker.stop_and_wait(task.id, StopOverrides(signal="SIGKILL", grace=0))
-        for owner in filter(None, (task.id, task.layer)):
+        for owner in filter(None, (task.id, task.kept_container)):
             await self.storage.forget(owner)
         anonymous = {mount.source for mount in task.spec.container.mounts if ANONYMOUS in mount.volume_labels}
         if request.volumes and anonymous:

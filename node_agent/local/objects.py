@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from pyswarm.api import Filter
 from pyswarm.docker.labels import carries
+from pyswarm.docker.replica_names import listed_name
 from pyswarm.errors import Conflict, Invalid, NoSuchObject
 from pyswarm.objects import Network, Node, Service, Task, TaskState, TaskStatus, Volume, alive
 from pyswarm.specs import ServiceSpec
@@ -46,6 +47,8 @@ def _names(obj: LocalObject) -> tuple[str, ...]:
     if not isinstance(obj, Task):
         return (obj.spec.name,)
     names = obj.name, f"{obj.service_name}.{obj.slot or obj.node_id}"
+    if obj.replica_container:
+        return (*names, listed_name(obj), obj.replica_container, obj.short_id)
     return (*names, obj.service_name, obj.layer, obj.short_id) if workload_of(obj) is RUN else names
 
 

@@ -41,7 +41,7 @@ async def _container_stats(
     worker: Worker, runtime: RuntimePort, paths: Paths, meter: LayerMeter
 ) -> tuple[ContainerStats, ...]:
     layers = {
-        task.id: paths.task_state(task.layer or task.id) / "upper"
+        task.id: paths.task_state(task.layer_owner) / "upper"
         for task in worker.tasks().values()
         if task.status.state == TaskState.RUNNING
     }

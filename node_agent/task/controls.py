@@ -46,7 +46,7 @@ class TaskControls:
         return [
             (id, supervisor)
             for id, supervisor in self._supervisors.items()
-            if supervisor.task.layer == container
+            if supervisor.task.kept_container == container
         ]
 
     def owner(self, mode: str) -> Supervisor:
@@ -61,7 +61,7 @@ class TaskControls:
                 if kind == "service"
                 else (task.id, task.name, task.layer, task.service_name if workload_of(task) is RUN else "")
             )
-            if (name in names or task_reference(name) == task.id) and supervisor.running:
+            if (name in names or task_reference(name) in (task.id, task.layer_owner)) and supervisor.running:
                 return supervisor
         raise Invalid(
             f"{mode}: cannot share that namespace, because its container is not running on this node: place both "

@@ -21,7 +21,6 @@ from pyswarm.objects import (
     TaskState,
     terminal,
 )
-from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 _log = logging.getLogger(__name__)
 
@@ -88,13 +87,13 @@ class Leftovers:
             lost=container == "absent" and status.state >= TaskState.STARTING,
             clean=container == "absent" and terminal(status.state),
             reported=terminal(task.status.state),
-            image_ids=(status.image_id,) if KEEPS_WRITABLE_LAYER.holds(task) and status.image_id else (),
+            image_ids=(status.image_id,) if task.kept_container and status.image_id else (),
         )
 
     async def unassigned(self) -> Sequence[str]:
         """Return the ids of the tasks and standalone containers of which only files are left, as after a reboot."""
         stored = set(await self._context.storage.known())
-        layers = {supervisor.task.layer for supervisor in self._supervisors.values()}
+        layers = {supervisor.task.kept_container for supervisor in self._supervisors.values()}
         return sorted(stored - set(self._supervisors) - layers - self._task_ids)
 
     async def release_lost_tasks(self) -> None:
@@ -123,7 +122,7 @@ class Leftovers:
             await self._context.storage.known(),
         )
         known = {task_id for each in found for task_id in each}
-        layers = {supervisor.task.layer for supervisor in self._supervisors.values()}
+        layers = {supervisor.task.kept_container for supervisor in self._supervisors.values()}
         self._being_swept = sorted(known - set(self._supervisors) - layers)
         for task_id in self._being_swept:
             _log.info("removing task %s, which is not assigned to this node", task_id)
@@ -137,6 +136,6 @@ class Leftovers:
 
     async def wait_for_sweep(self, supervisor: Supervisor) -> None:
         """Wait for the end of a sweep that began to remove the task before it was assigned."""
-        if supervisor.id in self._being_swept or supervisor.task.layer in self._being_swept:
+        if supervisor.id in self._being_swept or supervisor.task.kept_container in self._being_swept:
             async with self._sweeping:
                 pass  # the sweep would remove the new container too

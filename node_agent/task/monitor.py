@@ -18,7 +18,7 @@ from pyswarm.objects import Reason, TaskState
 from pyswarm.rules import startup
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.workloads import DEPENDS_ON_HEALTH, FAILS_DEPLOY_WITHOUT_CHECK, STOPS_WITH_NETWORK_OWNER
+from pyswarm.workloads import FAILS_DEPLOY_WITHOUT_CHECK, REPORTS_CRASHES, STOPS_WITH_NETWORK_OWNER
 
 
 class Monitor:
@@ -167,8 +167,6 @@ class Monitor:
             return
         if is_slow:
             error = reason(Code.HEALTH_CHECK_TIMES_OUT)
-        elif (
-            health.state == "unhealthy" and DEPENDS_ON_HEALTH.holds(task) and self._is_spared(policy, health)
-        ):
+        elif health.state == "unhealthy" and REPORTS_CRASHES.holds(task) and self._is_spared(policy, health):
             error = lifecycle.unhealthy_error(health)
         self._assigned.set_status_and_error(task.status.state, error, health=health.state, failed_check=None)

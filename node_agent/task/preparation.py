@@ -17,7 +17,7 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Task
 from pyswarm.specs import ContainerSpec, GenericResource
 from pyswarm.validation.templating import expand_container
-from pyswarm.workloads import KEEPS_WRITABLE_LAYER, RUN, workload_of
+from pyswarm.workloads import RUN, workload_of
 
 SHARED_MODES = ("service:", "container:")
 """Prefixes of the modes that share another container's namespace."""
@@ -76,14 +76,14 @@ class Preparation:
         return all(known[attachment.network_id].network.spec.name == "bridge" for attachment in task.networks)
 
     async def pinned_to_layer_image(self, task: Task) -> ContainerSpec:
-        """Return the task's container spec. If the task runs a standalone container that already has a writable layer,
+        """Return the task's container spec. If the task runs a kept container that already has a writable layer,
         the spec is pinned to the id of the image on which that layer was created, because the image's tag may have
         moved since.
         """
         spec = replace(task.spec.container, pull_policy=task.spec.pull_policy)
         known = (
-            await in_thread(self._context.storage.layer_image, task.layer)
-            if KEEPS_WRITABLE_LAYER.holds(task)
+            await in_thread(self._context.storage.layer_image, task.kept_container)
+            if task.kept_container
             else ""
         )
         return replace(spec, image=f"sha256:{known}", pull_policy="never") if known else spec

@@ -24,7 +24,6 @@ from pyswarm.rules.stopping import grace_period
 from pyswarm.specs import ContainerSpec, PortConfig, ResourceRequirements
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 _log = logging.getLogger(__name__)
 
@@ -316,6 +315,6 @@ class TaskContainer:
         await cleanup.attempt("release its storage", self._id, storage.release(self._id, keep_layer=False))
         self._launch = None
         self.image = None
-        # A standalone container's writable layer remains, and still needs the image.
-        if not KEEPS_WRITABLE_LAYER.holds(self._assigned.task):
+        # A kept container's writable layer remains, and still needs the image.
+        if not self._assigned.task.kept_container:
             self.image_ids = ()

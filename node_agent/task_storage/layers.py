@@ -3,7 +3,8 @@ overlayfs, as by Docker's `overlay2` storage driver.
 
 A service task has its own layer, which is deleted with the task. A standalone container (as from `docker run`) gets a
 new task each time it starts, so its layer is named after the container's id instead. All of that container's tasks, and
-any `docker cp` while it is stopped, use the same layer and mount point.
+any `docker cp` while it is stopped, use the same layer and mount point. So do the runs of a Compose project's
+container: both kinds are kept containers (`Task.kept_container`).
 """
 
 from __future__ import annotations
@@ -23,14 +24,13 @@ from node_agent.volumes.store import remove_tree, tree_size
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
 from pyswarm.objects import Task
-from pyswarm.workloads import KEEPS_WRITABLE_LAYER
 
 DOCKERENV = "/.dockerenv"
 """An empty file by which programs detect that they run in a container. It is not listed as a change."""
 MTAB = "/etc/mtab"
 """A symlink to the mount table, which images leave to the engine. It is not listed as a change."""
 _IMAGE = "image"
-"""File next to a standalone container's layer that holds its image's id, because the image's tag may move."""
+"""File next to a kept container's layer that holds its image's id, because the image's tag may move."""
 _HOOK = "hook"
 """Directory in a task's directory with the layer of its current `pre_start` hook."""
 _UNUSED = "unused"
@@ -41,7 +41,7 @@ Layers are normally deleted with the tasks that ran in them. Such a container ha
 the layers that need separate cleanup.
 """
 _OWNER = "layer"
-"""File in a task's directory that names the standalone container whose writable layer the task uses. A
+"""File in a task's directory that names the kept container whose writable layer the task uses. A
 service's task has no such file.
 """
 
@@ -52,7 +52,7 @@ class Layers:
     def __init__(self, paths: Paths) -> None:
         self._paths = paths
         self._users: dict[str, set[str]] = {}
-        """For each standalone container's layer, the ids of the tasks that have it mounted."""
+        """For each kept container's layer, the ids of the tasks that have it mounted."""
         self._locks: WeakValueDictionary[str, threading.Lock] = WeakValueDictionary()
         self._locks_guard = threading.Lock()
 
@@ -62,24 +62,24 @@ class Layers:
             return self._locks.setdefault(owner, threading.Lock())
 
     def owner(self, task_id: str) -> str:
-        """Return the owner of a task's layer: the id of its standalone container, or the task's own id."""
+        """Return the owner of a task's layer: the id of its kept container, or the task's own id."""
         return _read_id(self._paths.task_state(task_id) / _OWNER) or task_id
 
     def image(self, owner: str) -> str:
-        """Return the id of the image under a standalone container's layer, or "" if the layer does not exist yet."""
+        """Return the id of the image under a kept container's layer, or "" if the layer does not exist yet."""
         return _read_id(self._paths.task_state(owner) / _IMAGE)
 
     def mount(self, task: Task, image_id: str, lower: Path) -> Path:
         """Mount the task's root file system and return its path. Raises Invalid."""
-        with self._lock(task.layer or task.id):
+        with self._lock(task.layer_owner):
             return self._mount(task, image_id, lower)
 
     def _mount(self, task: Task, image_id: str, lower: Path) -> Path:
-        base = self._paths.task_state(task.layer or task.id)
-        if KEEPS_WRITABLE_LAYER.holds(task):
-            self._users.setdefault(task.layer, set()).add(task.id)
+        base = self._paths.task_state(task.layer_owner)
+        if task.kept_container:
+            self._users.setdefault(task.kept_container, set()).add(task.id)
         merged = self._mount_overlay(base, lower)
-        if KEEPS_WRITABLE_LAYER.holds(task):
+        if task.kept_container:
             self._write_metadata(task, base, image_id)
         return merged
 
@@ -110,15 +110,15 @@ class Layers:
 
     def _write_metadata(self, task: Task, base: Path, image_id: str) -> None:
         new = not (base / _IMAGE).exists()
-        if task.id == task.layer:
+        if task.id == task.kept_container:
             if new:
                 (base / _UNUSED).touch()
         else:
             state_directory = self._paths.task_state(task.id)
             state_directory.mkdir(parents=True, exist_ok=True)
-            durable.write(state_directory / _OWNER, task.layer.encode())
+            durable.write(state_directory / _OWNER, task.kept_container.encode())
             (base / _UNUSED).unlink(missing_ok=True)
-        if not self.image(task.layer):
+        if not self.image(task.kept_container):
             durable.write(base / _IMAGE, image_id.encode())
 
     def _make(self, base: str, root: os.stat_result) -> None:

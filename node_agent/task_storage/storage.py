@@ -207,11 +207,12 @@ class Storage:
         for name in ("mounts", "secrets", "files"):
             shutil.rmtree(run / name, ignore_errors=True)
         self._project.release(task_id)
-        if owner != task_id or keep_layer:
+        if last and (owner != task_id or keep_layer):
             # The container keeps its volumes, but external ones can be unmounted while it is not running.
-            if last:
-                self._release_volumes(owner, self.uses.names_of(owner), True)
+            self._release_volumes(owner, self.uses.names_of(owner), True)
+        if keep_layer:
             return
+        # In a project, each run uses the volumes in its own name, so that a stopped container blocks no restore.
         used = self.uses.names_of(task_id)
         (self._paths.task_state(task_id) / "volumes").unlink(missing_ok=True)
         self._release_volumes(task_id, used, False)

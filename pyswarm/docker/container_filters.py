@@ -17,6 +17,7 @@ from pyswarm.docker.human import image
 from pyswarm.docker.labels import carries, of_container
 from pyswarm.docker.names import part_of
 from pyswarm.docker.ports import among
+from pyswarm.docker.replica_names import listed_name
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.references import familiar, tagged
 from pyswarm.objects import Task
@@ -60,7 +61,8 @@ def traits(task: Task, networks: Mapping[str, str]) -> Traits:
     status, spec = task.status, task.spec.container
     return Traits(
         id=container_id(task),
-        name=container_name(task),
+        name=listed_name(task),
+        aliases=(container_name(task),),
         state=state(task),
         image=spec.image,
         image_id=status.image_id,

@@ -26,15 +26,15 @@ def state(task: Task | None, *, by_hand: bool = False, again: bool = False) -> S
     """
     if task is None:
         return "created"
-    status = task.status
+    status, is_kept = task.status, by_hand or bool(task.replica_container)
     if is_lost(status):
         return "exited" if began(status) else "dead"
     if terminal(status.state):
         if again and status.state != TaskState.SHUTDOWN:
             return "restarting"
-        if by_hand and task.restarts:  # it was stopped between two runs
+        if is_kept and task.restarts:  # it was stopped between two runs
             return "exited"
-        return "exited" if began(status) else "created" if by_hand or failed_in_hook(status) else "dead"
+        return "exited" if began(status) else "created" if is_kept or failed_in_hook(status) else "dead"
     if status.state == TaskState.RUNNING or (status.state == TaskState.STARTING and status.started_at):
         return "paused" if status.paused else "running"
     return "restarting" if task.restarts else "created"
@@ -43,6 +43,11 @@ def state(task: Task | None, *, by_hand: bool = False, again: bool = False) -> S
 def failed_in_hook(status: TaskStatus) -> bool:
     """Return whether a `pre_start` or `post_start` hook has failed the task."""
     return status.reason is not None and status.reason.code == Code.HOOK_FAILED
+
+
+def has_container(task: Task) -> bool:
+    """Return whether the task is listed as a container. A project's container exists before its node has seen it."""
+    return bool(task.status.container_id or task.replica_container)
 
 
 def is_lost(status: TaskStatus) -> bool:

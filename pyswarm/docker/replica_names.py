@@ -8,7 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 
+from pyswarm.container_ids import container_name
 from pyswarm.docker.labels import CONTAINER_NAME_LABEL, is_compose_run
+from pyswarm.objects import Task
 from pyswarm.stack_names import is_member_name, read_stack_label
 
 
@@ -24,6 +26,13 @@ def compose_names(labels: Mapping[str, str], service: str, slot: int) -> tuple[s
     if not chosen:
         return (generated,)
     return (chosen, generated) if slot == 1 else (generated, chosen)  # no two replicas are shown alike
+
+
+def listed_name(task: Task) -> str:
+    """Return the name under which a task's container is listed. All runs of a project's container share it."""
+    if task.replica_container:
+        return compose_names(task.service_labels, task.service_name, task.slot)[0]
+    return container_name(task)
 
 
 def _stem(stack: str, service: str) -> str:

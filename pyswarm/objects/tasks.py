@@ -232,11 +232,24 @@ class Task(Message):
     """The ids of the services that its service depends on (`depends_on`), directly or through others."""
     runs_pre_start: bool = False
     """Whether the task runs the `pre_start` hooks for its whole service: see `manager.orchestrator.pre_start`."""
+    replica_container: str = ""
+    """If the task is a run of a Compose project's container: that container's id. It serves like `layer`, which
+    releases up to 0.7.0 would take for the mark of a standalone container."""
+
+    @property
+    def kept_container(self) -> str:
+        """Return the id of the container of which the task is one run, or "" if the container ends with the task."""
+        return self.layer or self.replica_container
+
+    @property
+    def layer_owner(self) -> str:
+        """Return the id under which the node stores the task's writable layer."""
+        return self.kept_container or self.id
 
     @property
     def short_id(self) -> str:
         """Return the short form of the task's container id."""
-        return (self.layer or self.id)[:12]
+        return self.layer_owner[:12]
 
     @property
     def default_hostname(self) -> str:

@@ -159,6 +159,12 @@ def age_order(task: Task) -> tuple[float, bool, str]:
     return task.meta.created_at, wanted(task), task.id
 
 
+def last_runs(tasks: Iterable[Task]) -> list[Task]:
+    """Return the tasks without the earlier runs of projects' containers."""
+    runs = group_by(tasks, lambda task: task.replica_container or task.id)
+    return [max(same_container, key=age_order) for same_container in runs.values()]
+
+
 def last_made(tasks: Iterable[Task]) -> Task | None:
     """Return the newest task of a slot or standalone container. This is the task that Docker clients see."""
     return max(tasks, key=lambda task: (task.meta.created_at, task.id), default=None)

@@ -109,7 +109,7 @@ def test_a_project_from_up_to_down(shared: Cluster, project: Path) -> None:
     assert "serving" in compose("logs", "web"), "a stopped container's logs can be read"
     compose("start", "web")
     assert compose("ps", "--services").split() == ["db", "web"]
-    assert shared.run_cli("compose", "exec", "-T", "web", "ls", "/written", cwd=project).returncode == 1
+    assert compose("exec", "-T", "web", "ls", "/written") == "/written\n"
 
     before = compose("ps", "-q")
     compose("scale", "db=2")

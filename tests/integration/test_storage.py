@@ -142,6 +142,19 @@ async def test_the_writable_layer_lies_over_the_image(lab: Lab, storage: Storage
     assert await storage.known() == []
 
 
+async def test_a_projects_stopped_container_keeps_its_files_but_uses_no_volume(
+    storage: Storage, lower: Path
+) -> None:
+    first = replace(task("t1", mounts=(Mount(source="data", target="/v"),)), replica_container="c1")
+    root, _ = await prepare(storage, lower, first)
+    (root / "written").touch()
+    await storage.release("t1", keep_layer=False)
+    assert not storage.uses.by_volume().get("data")
+    root, _ = await prepare(storage, lower, replace(first, id="t2"))
+    assert (root / "written").exists()
+    await storage.release("t2", keep_layer=False)
+
+
 async def test_a_container_keeps_its_files_from_one_run_to_the_next(
     lab: Lab, storage: Storage, lower: Path
 ) -> None:

@@ -531,7 +531,7 @@ def _up(swarm: CliManager) -> None:
     result = swarm("compose", "create")
     assert "Network shop_default Created" in result.stderr
     assert "Container shop-web-1 Creating" in result.stderr
-    assert swarm.objects(lambda view: len(list(view.tasks()))) == 0
+    assert swarm("compose", "ps", "-a", "--format", "{{.State}}").stdout.split() == ["created"] * 4
     # does what `up` does, without the wait: no agent would ever start the tasks
     import threading
 

@@ -54,7 +54,7 @@ def shop(tmp_path, monkeypatch):
     objects = [Cluster(id="c" * 25), *(node for node in docker_engine.world(0.0) if isinstance(node, Node))]
     with CliManager(tmp_path, live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
         manager.played.answers |= {
-            "image.inspect": {"Id": "sha256:a"},
+            "image.inspect": {"Id": "sha256:a", "Config": {}},
             "task.stopping": {},
             "task.restart": {},
         }
