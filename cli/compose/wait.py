@@ -53,6 +53,7 @@ class StartupStatus:
     """Maps each line of `waiting` to a key with which the caller avoids printing the line twice. The text itself is
     unsuitable, because it may contain a countdown; the key changes only when the reason for waiting does.
     """
+    services: Sequence[Service] = ()
 
 
 def startup_status(
@@ -95,7 +96,7 @@ def startup_status(
             for container in containers([service], leaving)
             if alive(container.task.status.state)
         ]
-    return StartupStatus(tuple(done), tuple(waiting), tuple(failed), keys)
+    return StartupStatus(tuple(done), tuple(waiting), tuple(failed), keys, services)
 
 
 def _awaits_hooks(task: Task) -> bool:
@@ -229,7 +230,7 @@ def obstacles(
     """
     problems = list(found.failed)
     if found.waiting:
-        problems += _failed_starts(services, tasks, before)
+        problems += _failed_starts(found.services, tasks, before)
         problems += [*blocked(services, tasks), *unhealthy(services, tasks, before, ids)]
     return list(dict.fromkeys(problems))
 
