@@ -17,6 +17,7 @@ import grpc
 from google.protobuf.message import Message
 
 from engine_api.buildkit import request
+from engine_api.buildkit.definitions import define_image
 from engine_api.buildkit.inputs import build_image
 from engine_api.buildkit.pb import messages_pb2 as pb
 from engine_api.buildkit.progress import Steps
@@ -33,6 +34,14 @@ SESSION_TIMEOUT = 20.0
 MAX_BUILDS = 200
 """Number of builds remembered for clients that still ask about them."""
 _BUILD_ID = "buildkit-controlapi-buildid"
+_CAPABILITIES = (
+    "solve.base",
+    "return",
+    "returnmap",
+    "reference.output",
+    "frontend.inputs",
+    "gateway.evaluate",
+)
 
 
 class Build:
@@ -121,7 +130,7 @@ class Builder:
     # ---------------------------------------------------------------------------------------- LLBBridge
 
     async def ping(self, solve_request: pb.Empty, context: Any) -> pb.PongResponse:
-        frontend = [pb.Capability(id=id, enabled=True) for id in ("solve.base", "return", "returnmap")]
+        frontend = [pb.Capability(id=id, enabled=True) for id in _CAPABILITIES]
         return pb.PongResponse(
             frontend=frontend, llb=[pb.Capability(id="source.local", enabled=True)], workers=[_worker()]
         )
@@ -130,8 +139,14 @@ class Builder:
         self, solve_request: pb.BridgeSolveRequest, context: Any
     ) -> pb.BridgeSolveResponse:
         ref = _build_id(context)
-        await self._run_build(self._build(ref), ref, solve_request.frontend, solve_request.frontend_opt)
-        return pb.BridgeSolveResponse(ref=ref)
+        options = request.resolve_inputs(solve_request.frontend_opt, solve_request.frontend_inputs)
+        image_id = await self._run_build(self._build(ref), ref, solve_request.frontend, options)
+        result = pb.Result(ref=pb.Ref(id=ref, definition=define_image(image_id)))
+        return pb.BridgeSolveResponse(ref=ref, result=result)
+
+    async def evaluate(self, solve_request: pb.Empty, context: Any) -> pb.Empty:
+        """Confirm that a result is built. BuildKit builds lazily, but here `bridge_solve` has done the work."""
+        return pb.Empty()
 
     async def bridge_return(self, solve_request: pb.ReturnRequest, context: Any) -> pb.Empty:
         failed = solve_request.HasField("error") and solve_request.error.code
@@ -140,7 +155,8 @@ class Builder:
 
     # ---------------------------------------------------------------------------------------- the build
 
-    async def _run_build(self, build: Build, ref: str, frontend: str, options: Mapping[str, str]) -> None:
+    async def _run_build(self, build: Build, ref: str, frontend: str, options: Mapping[str, str]) -> str:
+        """Build the image, and return its id."""
         if frontend != request.FRONTEND:
             raise Invalid(f"only Dockerfile builds are supported, not {frontend or 'a raw LLB definition'}")
         steps = Steps(ref, self._backend.clock)
@@ -162,9 +178,12 @@ class Builder:
         except PyswarmError as error:
             build.statuses.put_nowait(steps.end(str(error)))
             raise
-        build.statuses.put_nowait(steps.end())
         digest = f"sha256:{id}"
+        if solve_request.exporter:  # a target that is only another's context has none
+            build.statuses.put_nowait(steps.export(digest, wanted.tags))
+        build.statuses.put_nowait(steps.end())
         build.response = {"containerimage.config.digest": digest, "containerimage.digest": digest}
+        return digest
 
 
 def _worker() -> pb.WorkerRecord:
@@ -198,6 +217,7 @@ def handlers(builder: Builder) -> list[Any]:
     bridge = {
         "Ping": _unary(builder.ping, pb.Empty),
         "Solve": _unary(builder.bridge_solve, pb.BridgeSolveRequest),
+        "Evaluate": _unary(builder.evaluate, pb.Empty),
         "Return": _unary(builder.bridge_return, pb.ReturnRequest),
     }
     return [

@@ -10,6 +10,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from engine_api.buildkit.pb import messages_pb2 as pb
 from pyswarm.clock import Clock
 from pyswarm.images.dockerfiles import STEP_LINE
+from pyswarm.images.references import parse
 
 
 class Steps:
@@ -37,6 +38,14 @@ class Steps:
             vertex=self._current.digest, timestamp=self._now(), stream=1, msg=f"{text}\n".encode()
         )
         return pb.StatusResponse(logs=[log])
+
+    def export(self, image_id: str, tags: Sequence[str]) -> pb.StatusResponse:
+        """Start the last step, which reports the image's id and names in the words that scripts look for."""
+        response = self.begin("exporting to image")
+        vertex, now = response.vertexes[-1].digest, self._now()
+        for text in (f"writing image {image_id}", *(f"naming to {parse(tag).pull_name}" for tag in tags)):
+            response.statuses.add(id=text, vertex=vertex, timestamp=now, started=now, completed=now)
+        return response
 
     def end(self, error: str = "") -> pb.StatusResponse:
         """Complete the last step at the end of the build."""

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from engine_api.buildkit.definitions import image_location
+from engine_api.buildkit.pb import messages_pb2 as pb
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import bases, ignored
@@ -54,6 +56,16 @@ def arguments(options: Mapping[str, str], exporter: str, exported: Mapping[str, 
         additional_contexts=contexts,
         limits={"cgroup-parent": options["cgroup-parent"]} if options.get("cgroup-parent") else {},
     )
+
+
+def resolve_inputs(options: Mapping[str, str], inputs: Mapping[str, pb.Definition]) -> dict[str, str]:
+    """Return the frontend's options, with each context that is another build's result replaced by that image."""
+    images = {f"input:{name}": image_location(definition) for name, definition in inputs.items()}
+    resolved = dict(options)
+    for name, location in _with_prefix(options, "context:"):
+        if image := images.get(location):
+            resolved[f"context:{name}"] = image
+    return resolved
 
 
 def _with_prefix(options: Mapping[str, str], prefix: str) -> Iterable[tuple[str, str]]:

@@ -1,7 +1,8 @@
-"""POST /build: the classic builder, which takes the context as a tar archive and streams Docker's progress lines."""
+"""POST /build: takes the context as a tar archive, and streams progress in the classic or BuildKit format."""
 
 from __future__ import annotations
 
+import base64
 import json
 import re
 from collections.abc import Mapping
@@ -11,6 +12,8 @@ from typing import Any
 
 from aiohttp import web
 
+from engine_api.buildkit.pb import messages_pb2 as pb
+from engine_api.buildkit.progress import Steps
 from engine_api.events.local_events import publish_image_event
 from engine_api.http.progress import Line, body, stream_progress
 from engine_api.http.request import Call, Route, done, json_response
@@ -50,14 +53,17 @@ _LIMITS = (
 
 
 async def build(call: Call) -> web.StreamResponse:
-    if call.text("version") == "2":
+    as_buildkit = call.text("version") == "2"
+    if as_buildkit and (call.text("session") or _json(call, "outputs")):
         raise Invalid(
-            "BuildKit builds must use /grpc: update Docker's buildx plugin, or set DOCKER_BUILDKIT=0"
+            "BuildKit builds with a session or outputs must use /grpc: update Docker's buildx plugin, or set "
+            "DOCKER_BUILDKIT=0"
         )
     if call.flag("squash"):
         raise Invalid("squash is not supported: use a separate build stage and COPY")
     request = await _with_cache(call, arguments(call))
     data = body(call) if request.context == "-" else None
+    steps = Steps(call.text("buildid"), call.backend.clock)
 
     def last(result: Mapping[str, Any]) -> list[Line]:
         id = str(result["id"]).removeprefix("sha256:")
@@ -66,6 +72,9 @@ async def build(call: Call) -> web.StreamResponse:
             publish_image_event(call, "tag", id, familiar(name))
         if call.flag("q"):
             return [{"stream": f"sha256:{id}\n"}]
+        if as_buildkit:
+            exported = _trace(steps.export(f"sha256:{id}", request.tags))
+            return [exported, _trace(steps.end()), {"id": "moby.image.id", "aux": {"ID": f"sha256:{id}"}}]
         lines: list[Line] = [{"aux": {"ID": f"sha256:{id}"}}, {"stream": f"Successfully built {id[:12]}\n"}]
         return lines + [{"stream": f"Successfully tagged {name}\n"} for name in request.tags]
 
@@ -74,7 +83,9 @@ async def build(call: Call) -> web.StreamResponse:
             return await node_client.ask(call.client, wanted, data=data, say=on_progress)
 
     def line(text: str) -> Line | None:
-        return None if call.flag("q") else printed(text)
+        if call.flag("q"):
+            return None
+        return _trace(steps.line(text.removeprefix(RED))) if as_buildkit else printed(text)
 
     return await stream_progress(
         call,
@@ -83,6 +94,11 @@ async def build(call: Call) -> web.StreamResponse:
         last,
         _error_detail,
     )
+
+
+def _trace(status: pb.StatusResponse) -> Line:
+    """Wrap BuildKit's status message in a progress line."""
+    return {"id": "moby.buildkit.trace", "aux": base64.b64encode(status.SerializeToString()).decode()}
 
 
 async def _with_cache(call: Call, request: BuildImage) -> BuildImage:

@@ -64,12 +64,14 @@ class StatusRequest(_message.Message):
     def __init__(self, ref: _Optional[str] = ...) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("vertexes", "logs")
+    __slots__ = ("vertexes", "statuses", "logs")
     VERTEXES_FIELD_NUMBER: _ClassVar[int]
+    STATUSES_FIELD_NUMBER: _ClassVar[int]
     LOGS_FIELD_NUMBER: _ClassVar[int]
     vertexes: _containers.RepeatedCompositeFieldContainer[Vertex]
+    statuses: _containers.RepeatedCompositeFieldContainer[VertexStatus]
     logs: _containers.RepeatedCompositeFieldContainer[VertexLog]
-    def __init__(self, vertexes: _Optional[_Iterable[_Union[Vertex, _Mapping]]] = ..., logs: _Optional[_Iterable[_Union[VertexLog, _Mapping]]] = ...) -> None: ...
+    def __init__(self, vertexes: _Optional[_Iterable[_Union[Vertex, _Mapping]]] = ..., statuses: _Optional[_Iterable[_Union[VertexStatus, _Mapping]]] = ..., logs: _Optional[_Iterable[_Union[VertexLog, _Mapping]]] = ...) -> None: ...
 
 class Vertex(_message.Message):
     __slots__ = ("digest", "inputs", "name", "cached", "started", "completed", "error")
@@ -88,6 +90,20 @@ class Vertex(_message.Message):
     completed: _timestamp_pb2.Timestamp
     error: str
     def __init__(self, digest: _Optional[str] = ..., inputs: _Optional[_Iterable[str]] = ..., name: _Optional[str] = ..., cached: _Optional[bool] = ..., started: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., completed: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., error: _Optional[str] = ...) -> None: ...
+
+class VertexStatus(_message.Message):
+    __slots__ = ("id", "vertex", "timestamp", "started", "completed")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    VERTEX_FIELD_NUMBER: _ClassVar[int]
+    TIMESTAMP_FIELD_NUMBER: _ClassVar[int]
+    STARTED_FIELD_NUMBER: _ClassVar[int]
+    COMPLETED_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    vertex: str
+    timestamp: _timestamp_pb2.Timestamp
+    started: _timestamp_pb2.Timestamp
+    completed: _timestamp_pb2.Timestamp
+    def __init__(self, id: _Optional[str] = ..., vertex: _Optional[str] = ..., timestamp: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., started: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., completed: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class VertexLog(_message.Message):
     __slots__ = ("vertex", "timestamp", "stream", "msg")
@@ -187,7 +203,7 @@ class Capability(_message.Message):
     def __init__(self, id: _Optional[str] = ..., enabled: _Optional[bool] = ...) -> None: ...
 
 class BridgeSolveRequest(_message.Message):
-    __slots__ = ("definition", "frontend", "frontend_opt")
+    __slots__ = ("definition", "frontend", "frontend_opt", "frontend_inputs")
     class FrontendOptEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -195,19 +211,79 @@ class BridgeSolveRequest(_message.Message):
         key: str
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class FrontendInputsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: Definition
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[Definition, _Mapping]] = ...) -> None: ...
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     FRONTEND_FIELD_NUMBER: _ClassVar[int]
     FRONTEND_OPT_FIELD_NUMBER: _ClassVar[int]
+    FRONTEND_INPUTS_FIELD_NUMBER: _ClassVar[int]
     definition: bytes
     frontend: str
     frontend_opt: _containers.ScalarMap[str, str]
-    def __init__(self, definition: _Optional[bytes] = ..., frontend: _Optional[str] = ..., frontend_opt: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    frontend_inputs: _containers.MessageMap[str, Definition]
+    def __init__(self, definition: _Optional[bytes] = ..., frontend: _Optional[str] = ..., frontend_opt: _Optional[_Mapping[str, str]] = ..., frontend_inputs: _Optional[_Mapping[str, Definition]] = ...) -> None: ...
 
 class BridgeSolveResponse(_message.Message):
+    __slots__ = ("ref", "result")
+    REF_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    ref: str
+    result: Result
+    def __init__(self, ref: _Optional[str] = ..., result: _Optional[_Union[Result, _Mapping]] = ...) -> None: ...
+
+class Result(_message.Message):
     __slots__ = ("ref",)
     REF_FIELD_NUMBER: _ClassVar[int]
-    ref: str
-    def __init__(self, ref: _Optional[str] = ...) -> None: ...
+    ref: Ref
+    def __init__(self, ref: _Optional[_Union[Ref, _Mapping]] = ...) -> None: ...
+
+class Ref(_message.Message):
+    __slots__ = ("id", "definition")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    DEFINITION_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    definition: Definition
+    def __init__(self, id: _Optional[str] = ..., definition: _Optional[_Union[Definition, _Mapping]] = ...) -> None: ...
+
+class Definition(_message.Message):
+    __slots__ = ("ops", "metadata")
+    class MetadataEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: Empty
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[Empty, _Mapping]] = ...) -> None: ...
+    OPS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    ops: _containers.RepeatedScalarFieldContainer[bytes]
+    metadata: _containers.MessageMap[str, Empty]
+    def __init__(self, ops: _Optional[_Iterable[bytes]] = ..., metadata: _Optional[_Mapping[str, Empty]] = ...) -> None: ...
+
+class Op(_message.Message):
+    __slots__ = ("inputs", "source")
+    INPUTS_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    inputs: _containers.RepeatedCompositeFieldContainer[Input]
+    source: SourceOp
+    def __init__(self, inputs: _Optional[_Iterable[_Union[Input, _Mapping]]] = ..., source: _Optional[_Union[SourceOp, _Mapping]] = ...) -> None: ...
+
+class Input(_message.Message):
+    __slots__ = ("digest",)
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    digest: str
+    def __init__(self, digest: _Optional[str] = ...) -> None: ...
+
+class SourceOp(_message.Message):
+    __slots__ = ("identifier",)
+    IDENTIFIER_FIELD_NUMBER: _ClassVar[int]
+    identifier: str
+    def __init__(self, identifier: _Optional[str] = ...) -> None: ...
 
 class ReturnRequest(_message.Message):
     __slots__ = ("error",)

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from engine_api.buildkit import inputs, request
+from engine_api.buildkit.definitions import define_image
 from engine_api.buildkit.pb import messages_pb2 as pb
 from engine_api.buildkit.progress import Steps
 from engine_api.buildkit.session import packed
@@ -108,3 +109,18 @@ async def test_a_secret_without_a_user_name_is_an_identity_token() -> None:
 
     auths, _ = await inputs._private(Client(), "ARG V=1\nFROM ghcr.io/acme/base:$V\nFROM nginx\n", {})
     assert auths == {"ghcr.io": header({"identitytoken": "token"})}
+
+
+def test_the_result_of_one_build_is_a_context_of_the_next() -> None:
+    options = {"context:base": "input:0-base", "context:raw": "input:raw", "build-arg:A": "input:0-base"}
+    results = {"0-base": define_image("sha256:abc"), "raw": pb.Definition()}
+    assert request.resolve_inputs(options, results) == {
+        **options,
+        "context:base": "docker-image://sha256:abc",
+    }
+
+
+def test_the_last_step_names_the_image() -> None:
+    statuses = Steps("ref", SystemClock()).export("sha256:abc", ["app:1"]).statuses
+    done = [status.id for status in statuses if status.HasField("completed")]
+    assert done == ["writing image sha256:abc", "naming to docker.io/library/app:1"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import io
 import json
 import tarfile
@@ -13,6 +14,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from engine_api.buildkit.pb import messages_pb2 as pb
 from engine_api.http.frames import framed
 from node_agent.images.store.registry import access_refused
 from pyswarm.api import ExecOutputMessage, LogMessage
@@ -116,6 +118,17 @@ async def test_logs_are_framed(tmp_path: Path) -> None:
         task = (await rest("GET", "/containers/json?all=1"))[0]
         async with rest.http.get(f"/containers/{task['Id']}/logs?stdout=1&stderr=1") as response:
             assert await response.read() == framed("stdout", b"one\n") + framed("stderr", b"two\n")
+
+
+async def test_a_build_of_version_2_reports_in_buildkits_format(tmp_path: Path) -> None:
+    async with rest_over(tmp_path, *world(0.0)) as rest:
+        _answers(rest, image_build={"id": "f" * 64})
+        async with rest.http.post("/build?version=2", data=bytes(1024)) as response:
+            *traces, result = [json.loads(line) for line in (await response.text()).splitlines()]
+        assert result == {"id": "moby.image.id", "aux": {"ID": "sha256:" + "f" * 64}}
+        (step,) = pb.StatusResponse.FromString(base64.b64decode(traces[-1]["aux"])).vertexes
+        assert (step.name, step.HasField("completed")) == ("exporting to image", True)
+        await rest("POST", "/build?version=2&session=abc", status=400)
 
 
 async def test_a_build_is_printed_as_docker_prints_it(tmp_path: Path) -> None:
