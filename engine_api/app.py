@@ -18,6 +18,7 @@ from engine_api.containers import (
     commit,
     create,
     execs,
+    free_ports,
     inspection,
     lifecycle,
     listing,
@@ -100,6 +101,7 @@ def application(backend: Backend) -> web.Application:
     app.on_response_prepare.append(raw_body.reset_recording)
     app[USED_CONNECTIONS] = WeakSet()
     app[attach.KEY] = attach.Attached()
+    app[free_ports.STARTING] = asyncio.Lock()
     app[execs.KEY] = execs.Execs()
     app[buildkit.KEY] = buildkit.Server(backend)
     app.cleanup_ctx.append(buildkit.cleanup_context)

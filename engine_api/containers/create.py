@@ -161,16 +161,16 @@ def _with_own_volumes(spec: ServiceSpec) -> ServiceSpec:
 
 
 async def _resolve_references(client: Client, spec: ServiceSpec) -> ServiceSpec:
-    """Return the spec with its references to other containers resolved: `--network container:NAME` gets the container's
+    """Return the spec with its references to other containers resolved: a shared namespace gets the container's
     id, `--link` gets its name, and `--volumes-from` is replaced with its mounts. Raises NotFound if a required
     container does not exist."""
     container = spec.task.container
-    kind, _, ref = container.network_mode.partition(":")
-    if kind == "container":
-        container = replace(container, network_mode=f"container:{(await find(client, ref)).id}")
-    for mode in (container.pids_mode, container.ipc_mode):
-        if mode.startswith("container:"):
-            await find(client, mode.removeprefix("container:"))
+    container = replace(
+        container,
+        network_mode=await _resolve_namespace(client, container.network_mode),
+        pids_mode=await _resolve_namespace(client, container.pids_mode),
+        ipc_mode=await _resolve_namespace(client, container.ipc_mode),
+    )
     links = await linked(client, container.links, strict=not spec.task.networks)
     mounts = {each.target: each for each in container.mounts}
     for text in container.volumes_from:
@@ -186,6 +186,12 @@ async def _resolve_references(client: Client, spec: ServiceSpec) -> ServiceSpec:
                 mounts[mount.target] = replace(mount, read_only=mount.read_only or mode == "ro")
     container = replace(container, links=links, mounts=tuple(mounts.values()), volumes_from=())
     return replace(spec, task=replace(spec.task, container=container))
+
+
+async def _resolve_namespace(client: Client, mode: str) -> str:
+    """Return `container:NAME` as `container:ID`, which survives a rename, and any other mode unchanged."""
+    kind, _, ref = mode.partition(":")
+    return f"container:{(await find(client, ref)).id}" if kind == "container" else mode
 
 
 def _shared_mounts(owner: Container, node: str) -> Sequence[Mount]:

@@ -43,6 +43,9 @@ def unrepresented(body: Json, shown: Json) -> str:
     }
     if (host.get("NetworkMode") or "").partition(":")[0] in ("default", "container"):
         del host["NetworkMode"]  # shown as the network's name or the container's id instead
+    for name in ("IpcMode", "PidMode"):
+        if (host.get(name) or "").startswith("container:"):
+            del host[name]  # shown with the container's id
     kept = {
         "Config": {
             **_different({name: body.get(name) for name in CONFIG}, shown["Config"]),
@@ -63,7 +66,7 @@ def unrepresented(body: Json, shown: Json) -> str:
             )
         },
     }
-    return json.dumps(kept, separators=(",", ":")) if any(kept.values()) else ""
+    return _dump(kept)
 
 
 def _unknown_test(body: Json, shown: Json) -> Json:
@@ -139,9 +142,31 @@ def with_endpoint(kept: str, endpoint: Mapping[str, Json]) -> str:
     }
     if not any(given.values()):
         return kept
-    extra: dict[str, Any] = json.loads(kept) if kept else {"Config": {}, "HostConfig": {}}
+    extra = _load(kept)
     extra["Endpoints"] = {**extra.get("Endpoints", {}), **given}
-    return json.dumps(extra, separators=(",", ":"))
+    return _dump(extra)
+
+
+def port_bindings(kept: str) -> Json:
+    """Return the `PortBindings` of the create request if the spec's ports differ from them, as for a range."""
+    return _load(kept)["HostConfig"].get("PortBindings") or {}
+
+
+def removed_networks(kept: str) -> Mapping[str, Json]:
+    """Return the container's EndpointSettings on each network that was removed while it was stopped, by name."""
+    return _load(kept).get("RemovedNetworks", {})
+
+
+def with_removed_network(kept: str, name: str, endpoint: Json) -> str:
+    extra = _load(kept)
+    extra.setdefault("RemovedNetworks", {})[name] = endpoint
+    return _dump(extra)
+
+
+def without_removed_network(kept: str, name: str) -> str:
+    extra = _load(kept)
+    extra.get("RemovedNetworks", {}).pop(name, None)
+    return _dump(extra)
 
 
 def updated(kept: str, changes: Json, shown: Json) -> str:
@@ -152,9 +177,9 @@ def updated(kept: str, changes: Json, shown: Json) -> str:
     derive from the updated spec. A value is saved only if the two differ.
     """
     rest = without(kept, changes.keys())
-    extra: dict[str, Any] = json.loads(rest) if rest else {"Config": {}, "HostConfig": {}}
+    extra = _load(rest)
     extra["HostConfig"] |= _different(changes, shown)
-    return json.dumps(extra, separators=(",", ":")) if any(extra.values()) else ""
+    return _dump(extra)
 
 
 def has_field(kept: str, name: str) -> bool:
@@ -172,4 +197,12 @@ def without(kept: str, names: Collection[str]) -> str:
         return ""
     extra = json.loads(kept)
     extra["HostConfig"] = {name: value for name, value in extra["HostConfig"].items() if name not in names}
+    return _dump(extra)
+
+
+def _load(kept: str) -> dict[str, Any]:
+    return json.loads(kept) if kept else {"Config": {}, "HostConfig": {}}
+
+
+def _dump(extra: Json) -> str:
     return json.dumps(extra, separators=(",", ":")) if any(extra.values()) else ""

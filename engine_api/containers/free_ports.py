@@ -1,23 +1,54 @@
 """Handles `docker run -p 18000-18010:80` by picking the first port of the range that is free on this machine, where the
-container runs."""
+container runs.
+
+A stopped container holds no port, so the choice made at its creation is checked again at each start."""
 
 from __future__ import annotations
 
+import asyncio
 import socket
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
-from engine_api.structs.fields import Json, as_list, as_object, as_text
-from pyswarm.errors import Conflict, Invalid
+from aiohttp import web
 
+from engine_api.containers import extra_fields, host_config
+from engine_api.structs.fields import Json, as_list, as_object, as_text
+from pyswarm.errors import Invalid
+from pyswarm.specs import ServiceSpec
+
+STARTING = web.AppKey("starting with a port range", asyncio.Lock)
+"""Held while a container with a range starts, because its port looks free until the node has bound it."""
 _KINDS = {"udp": socket.SOCK_DGRAM}
 
 
+def has_range(spec: ServiceSpec) -> bool:
+    return _any_range(extra_fields.port_bindings(spec.asked))
+
+
+def _any_range(bindings: Json) -> bool:
+    return any("-" in str(items) for items in bindings.values())
+
+
+def avoid_taken_ports(spec: ServiceSpec) -> ServiceSpec:
+    """Return a stopped container's spec, with new ports from its ranges if one of its ports is now in use."""
+    ports = spec.endpoint.ports
+    if not has_range(spec) or all(
+        _is_free(port.published_port, port.protocol, port.host_ip) for port in ports
+    ):
+        return spec
+    host = with_free_ports({"PortBindings": extra_fields.port_bindings(spec.asked)})
+    bound = host_config.published_ports({}, host, ())
+    targets = {(port.target_port, port.protocol) for port in bound}
+    from_publish_all = [port for port in ports if (port.target_port, port.protocol) not in targets]
+    return replace(spec, endpoint=replace(spec.endpoint, ports=(*bound, *from_publish_all)))
+
+
 def with_free_ports(host: Json) -> Json:
-    """Return the HostConfig with each host port range replaced by one free port. Raises Invalid, or Conflict if all are
-    in use."""
+    """Return the HostConfig with each host port range replaced by one free port. Raises Invalid."""
     bindings = as_object(host.get("PortBindings"), "HostConfig.PortBindings")
-    if not any("-" in str(items) for items in bindings.values()):
+    if not _any_range(bindings):
         return host
     taken: set[tuple[str, int]] = set()
     found = {name: _pick_ports(name, items, taken) for name, items in bindings.items()}
@@ -44,12 +75,16 @@ def _pick_ports(name: str, items: object, taken: set[tuple[str, int]]) -> list[M
 
 def _free(ports: range, protocol: str, address: str, taken: set[tuple[str, int]]) -> int:
     for port in ports:
-        if (protocol, port) in taken:
-            continue
-        with socket.socket(socket.AF_INET, _KINDS.get(protocol, socket.SOCK_STREAM)) as trial:
-            try:
-                trial.bind((address if address.count(".") == 3 else "", port))
-            except OSError:
-                continue
+        if (protocol, port) not in taken and _is_free(port, protocol, address):
             return port
-    raise Conflict(f"all ports from {ports[0]} to {ports[-1]} are in use on this node: choose another range")
+    # Compose creates a replacement while the old container holds its port, so only the start may fail.
+    return next((port for port in ports if (protocol, port) not in taken), ports[0])
+
+
+def _is_free(port: int, protocol: str, address: str) -> bool:
+    with socket.socket(socket.AF_INET, _KINDS.get(protocol, socket.SOCK_STREAM)) as trial:
+        try:
+            trial.bind((address if address.count(".") == 3 else "", port))
+        except OSError:
+            return False
+        return True

@@ -124,7 +124,7 @@ def service_spec(name: str, body: object, node_id: str, image: Json) -> ServiceS
         update=UpdateConfig(parallelism=0, monitor=0.0, failure_action="continue"),
         # As in Docker, the container has no VIP: its name resolves to its own address.
         endpoint=EndpointSpec(
-            mode="dnsrr", ports=_ports(config, host, tuple(image.get("ExposedPorts") or ()))
+            mode="dnsrr", ports=published_ports(config, host, tuple(image.get("ExposedPorts") or ()))
         ),
     )
 
@@ -380,7 +380,8 @@ def _tmpfs(target: str, text: str) -> Mount:
         raise Invalid(f"HostConfig.Tmpfs: {target}: {error}") from None
 
 
-def _ports(config: Json, host: Json, exposed: Sequence[str]) -> tuple[PortConfig, ...]:
+def published_ports(config: Json, host: Json, exposed: Sequence[str]) -> tuple[PortConfig, ...]:
+    """Return the ports that a create request publishes. `exposed` lists the image's ports."""
     found: dict[tuple[int, str, int, str], PortConfig] = {}
     bindings = as_object(host.get("PortBindings"), "HostConfig.PortBindings")
     for name, items in bindings.items():
@@ -442,11 +443,13 @@ def endpoint(network: str, value: object) -> NetworkAttachmentSpec:
     addresses = [
         as_text(ipam.get(name), f"{where}.IPAMConfig.{name}") for name in ("IPv4Address", "IPv6Address")
     ]
+    options = as_labels(body.get("DriverOpts"), f"{where}.DriverOpts")
     return NetworkAttachmentSpec(
         target=network,
         aliases=as_texts(body.get("Aliases"), f"{where}.Aliases"),
         addresses=tuple(each for each in addresses if each),
-        driver_opts=as_labels(body.get("DriverOpts"), f"{where}.DriverOpts"),
+        driver_opts=options,
+        interface_name=options.get("com.docker.network.endpoint.ifname", ""),
         mac_address=as_text(body.get("MacAddress"), f"{where}.MacAddress"),
         gw_priority=as_int(body.get("GwPriority"), f"{where}.GwPriority"),
         link_local=as_texts(ipam.get("LinkLocalIPs"), f"{where}.IPAMConfig.LinkLocalIPs"),

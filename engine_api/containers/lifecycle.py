@@ -7,14 +7,22 @@ A replica of a Compose-style stack can also be stopped and started (see `holds`)
 
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 from signal import SIGKILL
 
 from aiohttp import web
 
-from engine_api.containers import extra_fields, holds, host_config, naming, validation
+from engine_api.containers import (
+    attachments,
+    extra_fields,
+    free_ports,
+    holds,
+    host_config,
+    naming,
+    validation,
+)
 from engine_api.containers.attach import KEY as ATTACHED
 from engine_api.containers.followers import served
 from engine_api.containers.logs_stats import find, find_current, live, refreshed
@@ -89,7 +97,9 @@ def _replica_task(container: Container) -> Task | None:
 
 async def start_container(call: Call, container: Container, service: Service) -> None:
     attaching = bool(call.request.app[ATTACHED].sessions_of(container.id))
-    await start_stopped(call.client, container, service, attaching=attaching)
+    turn = call.request.app[free_ports.STARTING] if free_ports.has_range(service.spec) else nullcontext()
+    async with turn:
+        await start_stopped(call.client, container, service, attaching=attaching)
 
 
 async def start_stopped(client: Client, container: Container, service: Service, *, attaching: bool) -> None:
@@ -99,9 +109,11 @@ async def start_stopped(client: Client, container: Container, service: Service, 
     If a client is waiting to attach and the container has no restart policy, the client is attached before the
     container writes any output."""
     _refuse_if_lost(container)
+    service = await attachments.rejoin_removed(client, service)
     first = attaching and service.spec.task.restart.condition == "none"
 
     def starting(spec: ServiceSpec) -> ServiceSpec:
+        spec = free_ports.avoid_taken_ports(spec)
         inner = replace(spec.task.container, attach_first=first)
         return replace(spec, stopped=False, task=replace(spec.task, container=inner))
 

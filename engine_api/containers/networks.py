@@ -2,28 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import replace
 from ipaddress import ip_address, ip_network
 
 from aiohttp import web
 
-from engine_api.containers import extra_fields, host_config
+from engine_api.containers import attachments, extra_fields, host_config
 from engine_api.containers.create import linked
 from engine_api.containers.logs_stats import find
 from engine_api.containers.store import changeable
-from engine_api.containers.view import Container, network_mode
+from engine_api.containers.view import Container
 from engine_api.events.local_events import publish_network_event
 from engine_api.http.request import Call, Route, done
-from engine_api.structs.fields import Json, as_object, as_text
+from engine_api.structs.fields import as_object, as_text
 from pyswarm.api.node_commands import AwaitNetworks
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, PyswarmError
 from pyswarm.objects import Network
 from pyswarm.remote import node_client
-from pyswarm.specs import OWN_NETWORKS, NetworkAttachmentSpec, ServiceSpec
+from pyswarm.specs import OWN_NETWORKS, ServiceSpec, with_container
 from pyswarm.validation.validate import is_ip
-
-Attachments = Sequence[NetworkAttachmentSpec]
 
 
 async def connect(call: Call) -> web.Response:
@@ -33,9 +31,7 @@ async def connect(call: Call) -> web.Response:
         )
     network = await call.client.get(Network, call.part("id"))
     body = as_object(await call.body(), "body")
-    attachment = replace(
-        host_config.endpoint(network.spec.name, body.get("EndpointConfig")), target=network.id
-    )
+    attachment = host_config.endpoint(network.spec.name, body.get("EndpointConfig"))
     subnets = [ip_network(pool.subnet) for pool in network.pools]
     for text in attachment.addresses:
         if not is_ip(text):
@@ -61,9 +57,13 @@ async def connect(call: Call) -> web.Response:
         )
     endpoint = {network.spec.name: body.get("EndpointConfig") or {}}
     links = await linked(call.client, host_config.links_of(endpoint))
-    response = await _attach(
-        call, container, network, lambda old: (*_without(old, network), attachment), endpoint, links
-    )
+
+    def connected(spec: ServiceSpec) -> ServiceSpec:
+        spec = attachments.attach(spec, network, attachment)
+        spec = with_container(spec, links=tuple(dict.fromkeys((*spec.task.container.links, *links))))
+        return replace(spec, asked=extra_fields.with_endpoint(spec.asked, endpoint))
+
+    response = await _change_networks(call, container, connected)
     if container.running:
         publish_network_event(call, network, "connect", container)
     return response
@@ -74,51 +74,24 @@ async def disconnect(call: Call) -> web.Response:
     body = as_object(await call.body(), "body")
     container = await find(call.client, as_text(body.get("Container"), "Container"))
 
-    def remaining(old: Attachments) -> Attachments:
-        kept = _without(old, network)
-        if len(kept) == len(old):
+    def disconnected(spec: ServiceSpec) -> ServiceSpec:
+        if not attachments.is_attached(spec, network):
             raise NotFound(f"container {container.id} is not connected to network {network.spec.name}")
-        return kept
+        return attachments.detach(spec, network)
 
-    response = await _attach(call, container, network, remaining)
+    response = await _change_networks(call, container, disconnected)
     if container.running:
         publish_network_event(call, network, "disconnect", container)
     return response
 
 
-def _without(old: Attachments, network: Network) -> Attachments:
-    return tuple(each for each in old if each.target != network.id)
-
-
-async def _attach(
-    call: Call,
-    container: Container,
-    network: Network,
-    edit: Callable[[Attachments], Attachments],
-    endpoint: Json | None = None,
-    links: Sequence[str] = (),
+async def _change_networks(
+    call: Call, container: Container, change: Callable[[ServiceSpec], ServiceSpec]
 ) -> web.Response:
     service = changeable(
         container, "use `docker service update --network-add` or `--network-rm` to change its networks"
     )
-
-    def changed(spec: ServiceSpec) -> ServiceSpec:
-        networks = tuple(edit(spec.task.networks))
-        mode = spec.task.container.network_mode if networks else "none"
-        container_spec = spec.task.container
-        inner = replace(
-            container_spec,
-            network_mode="" if networks and mode == "none" else mode,
-            links=tuple(dict.fromkeys((*container_spec.links, *links))),
-        )
-        extra = extra_fields.with_endpoint(spec.asked, endpoint or {})
-        if not networks and mode != container_spec.network_mode:
-            # Unlike a container that was created with `--network none`, a disconnected one can be connected again.
-            default_mode = network_mode(container, (network.spec.name,))
-            extra = extra_fields.updated(extra, {"NetworkMode": default_mode}, {})
-        return replace(spec, asked=extra, task=replace(spec.task, networks=networks, container=inner))
-
-    now = await call.client.amend(service, changed)
+    now = await call.client.amend(service, change)
     if container.running:
         networks = tuple(attachment.target for attachment in now.spec.task.networks)
         question = AwaitNetworks(container=container.id, networks=networks)

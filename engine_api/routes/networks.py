@@ -11,11 +11,13 @@ from typing import Any
 from aiohttp import web
 
 from engine_api import structs
+from engine_api.containers.attachments import detach_stopped
 from engine_api.containers.host_config import DEFAULT_NETWORK
 from engine_api.containers.view import Container, containers, endpoints
 from engine_api.http.request import Call, Pairs, Route, done, json_response
 from engine_api.routes.swarm import NOT_IN_SWARM, has_left
 from engine_api.structs.fields import as_object
+from pyswarm.client import Client
 from pyswarm.docker.filters import by_key, met
 from pyswarm.docker.names import part_of
 from pyswarm.docker.pruning import chosen
@@ -135,7 +137,7 @@ async def remove(call: Call) -> web.Response:
     if name in PREDEFINED:
         raise PermissionDenied(f"{name} is a pre-defined network and cannot be removed")
     try:
-        await call.client.remove("network", name)
+        await _remove_network(call.client, name)
     except InUse as error:
         found = await call.client.get(Network, name)
         members = _members(found, containers(await call.client.services(), await call.client.tasks()))
@@ -146,6 +148,15 @@ async def remove(call: Call) -> web.Response:
             f"error while removing network: network {found.spec.name} has active endpoints ({names or error})"
         ) from None
     return done(204)
+
+
+async def _remove_network(client: Client, ref: str) -> None:
+    """Remove a network, even if stopped containers are on it. Raises InUse."""
+    try:
+        await client.remove("network", ref)
+    except InUse:
+        await detach_stopped(client, await client.get(Network, ref))
+        await client.remove("network", ref)
 
 
 async def prune(call: Call) -> web.Response:

@@ -127,3 +127,31 @@ c ps -aq
 docker network ls -q --filter label=com.docker.compose.project=day
 docker volume ls -q --filter label=com.docker.compose.project=day
 docker images -q day-web
+
+part "A service as build context, replicas on a range of ports, and a one-off container that outlasts its network"
+cat > compose.yml <<END
+services:
+  base:
+    build: {context: web, dockerfile_inline: "FROM busybox\nENV FROM_BASE=inherited\nRUN echo built > /file"}
+  app:
+    build:
+      context: web
+      dockerfile_inline: "FROM localhost/base\nCOPY --from=localhost/base /file /copy"
+      additional_contexts: {localhost/base: "service:base"}
+    command: sleep 1000
+    scale: 2
+    ports: ["127.0.0.1:$PORT-$((PORT + 1)):80"]
+    networks: {default: {interface_name: lan0}}
+    stop_grace_period: 0s
+END
+DOCKER_BUILDKIT=1 docker compose build app 2>&1 | grep -o 'naming to .*day-app' | sort -u
+progress up -d app
+progress up -d --force-recreate app
+docker compose ps --format '{{.Ports}}' app | sort -u | wc -l
+c run --name leftover -T app sh -c 'echo $FROM_BASE; cat /copy; ls -d /sys/class/net/lan0' | grep '^[^#]'
+c down
+docker network ls -q --filter label=com.docker.compose.project=day
+docker start leftover 2>&1 | grep -c 'network .* not found'
+docker inspect leftover --format '{{.State.Status}}'
+docker logs leftover | wc -l
+c down --remove-orphans --rmi local
