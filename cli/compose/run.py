@@ -181,7 +181,7 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     tty = not options["no_tty"] and not options["detach"] and terminals()
     if options["want_tty"] and not options["detach"] and not terminals():
         note("-t is ignored, because standard input or output is not a terminal")
-    stdin = not options["detach"] and bool(options["interactive"]) and (tty or has_input())
+    stdin = bool(options["interactive"] and (options["detach"] or has_input()))
     spec = local.one_off(base, project.name, _overrides(scope, project, service, argv, options, tty, stdin))
     if not options["no_deps"]:
         spec = replace(spec, depends_on=base.depends_on)
