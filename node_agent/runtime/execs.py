@@ -29,8 +29,9 @@ from node_agent.runtime.console_socket import ConsoleSocket
 from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS
 from node_agent.runtime.processes import kill_and_reap
 from pyswarm.api import FOLLOWED
-from pyswarm.concurrency import first_result, run_concurrently, writable
+from pyswarm.concurrency import first_result, run_concurrently, within, writable
 from pyswarm.docker.container_state import not_started
+from pyswarm.docker.time_parsing import duration_text
 from pyswarm.errors import Invalid
 from pyswarm.host.descriptors import closing_fd
 from pyswarm.status.codes import CHECK_TIMED_OUT
@@ -42,7 +43,9 @@ _MAX_QUEUED = 32
 """Output chunks that may be queued for the reader before the exec's streams are paused."""
 
 _START_POLL_INTERVAL = 0.01
-"""Seconds between checks of whether a detached command has started."""
+"""Seconds between checks of whether a command has started."""
+_CHECK_START_TIMEOUT = 30.0
+"""Seconds that the runtime may take to start a health check. As in Docker, they do not count towards its timeout."""
 _REAP_ROUNDS, _REAP_PAUSE = 50, 0.02
 """How often, and for how many seconds, the processes of a command that timed out may reap their killed children."""
 
@@ -234,6 +237,11 @@ class Exec:
         self._wakeup.clear()
         await self._wakeup.wait()
 
+    async def _wait_for_start(self) -> None:
+        """Wait until the runtime has started the command, or has exited."""
+        while not self._ended and not self._command.pidfile.exists():
+            await within(_START_POLL_INTERVAL, self._next())
+
     # ------------------------------------------------------------------------------------ the consumer's side
 
     async def events(self, source: AsyncIterator[ExecInput]) -> AsyncGenerator[ExecEvent, None]:
@@ -255,8 +263,7 @@ class Exec:
                     if self._ended and not self._open:
                         break
                     await self._next()
-            while self.runs_detached and not self._command.pidfile.exists():
-                await first_result(self._next(), asyncio.sleep(_START_POLL_INTERVAL))
+            await self._wait_for_start()
             if self._followed:
                 if not self.runs_detached:
                     await self._end()
@@ -289,10 +296,11 @@ class Exec:
             await self._next()
 
     async def output(self, limit: int, timeout: float) -> tuple[int, bytes]:
-        """Return the exit code and the first `limit` bytes of output. After `timeout` seconds, kill the command and
-        return 124 with Docker's timeout message followed by the output so far."""
+        """Return the exit code and the first `limit` bytes of output. Once the command has run for `timeout` seconds,
+        kill it and return 124 with Docker's timeout message followed by the output so far."""
         kept = bytearray()
         try:
+            await within(_CHECK_START_TIMEOUT, self._wait_for_start())
             async with asyncio.timeout(timeout):
                 while not (self._ended and not self._open and not self._queue):
                     while self._queue:
@@ -302,9 +310,10 @@ class Exec:
                         await self._next()
             return self.code(), bytes(kept)
         except TimeoutError:
+            kept += b"".join(data for _, data in self._queue)
             await self._kill_children_first()
-            notice = f"Health check exceeded timeout ({timeout:g}s)".encode()
-            return CHECK_TIMED_OUT, b": ".join(filter(None, (notice, bytes(kept))))
+            notice = f"Health check exceeded timeout ({duration_text(round(timeout * 1e9))})".encode()
+            return CHECK_TIMED_OUT, b": ".join(filter(None, (notice, bytes(kept[:limit]))))
         finally:
             self.kill()
             self.close()

@@ -297,21 +297,20 @@ async def test_probe(runtime: Conmon, make: Make) -> None:
 async def test_probe_that_takes_too_long(
     runtime: Conmon, make: Make, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Its time is up as soon as its output has arrived."""
+    """Its time begins once its output has arrived."""
     task_id = await run(runtime, make())
     before = inside(runtime, make, task_id)
-    limit, timeout, wait = asyncio.timeout(DEADLINE), asyncio.timeout, execs.Exec._next
+    wait_for_start = execs.Exec._wait_for_start
 
-    async def expire_after_output(running: execs.Exec) -> None:
-        await wait(running)
-        if running._queue and not limit.expired():
-            limit.reschedule(0)
+    async def wait_for_output(running: execs.Exec) -> None:
+        await wait_for_start(running)
+        while not running._queue:
+            await running._next()
 
-    monkeypatch.setattr(asyncio, "timeout", lambda seconds: limit if seconds == 0.5 else timeout(seconds))
-    monkeypatch.setattr(execs.Exec, "_next", expire_after_output)
+    monkeypatch.setattr(execs.Exec, "_wait_for_start", wait_for_output)
     script = "sleep 1000 & sleep 1000 & echo begun; wait"
-    code, text = await runtime.probe(task_id, ("/bin/sh", "-c", script), 0.5)
-    assert (code, text) == (124, "Health check exceeded timeout (0.5s): begun\n")
+    code, text = await runtime.probe(task_id, ("/bin/sh", "-c", script), 0.05)
+    assert (code, text) == (124, "Health check exceeded timeout (50ms): begun\n")
     await only_init(runtime, make, task_id, before)
 
 
