@@ -1,17 +1,19 @@
 """Locates the files of a running or stopped container.
 
 The files of a running container, including its mounts, are accessed through its init process (`/proc/PID/root`). A
-stopped standalone container (as from `docker run`) keeps its files; its root and volumes are mounted for the duration
-of a request.
+stopped standalone container (as from `docker run`) keeps its files; its root and volumes are mounted while any
+request uses them.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
+from weakref import WeakValueDictionary
 
 from node_agent.interfaces import BindMount, ImagePort, Paths, StoragePort
 from node_agent.storage import mounts
@@ -19,6 +21,7 @@ from node_agent.task_storage.layers import DOCKERENV, MTAB
 from node_agent.threads import in_thread
 from node_agent.worker import Worker
 from pyswarm.api.node_commands import FilesRequest
+from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Task
 from pyswarm.remote.node_client import unpacked
@@ -69,6 +72,15 @@ def target(request: FilesRequest[Any]) -> Target:
     return Target(task=request.task)
 
 
+@dataclass(eq=False)
+class _SharedRoot:
+    """The mounts of a stopped container, which overlapping requests share."""
+
+    users: int = 0
+    changing: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Held while they are mounted or unmounted."""
+
+
 class ContainerFiles:
     """The files of the containers on this node."""
 
@@ -77,6 +89,7 @@ class ContainerFiles:
         self._worker = worker
         self._images = images
         self._storage = storage
+        self._shared_roots: WeakValueDictionary[str, _SharedRoot] = WeakValueDictionary()
 
     @asynccontextmanager
     async def files(self, reference: Target) -> AsyncGenerator[RootPaths]:
@@ -119,8 +132,12 @@ class ContainerFiles:
         )
         bare = replace(spec, mounts=persistent, secrets=(), configs=(), ipc_mode="")
         task = replace(container, spec=replace(container.spec, container=bare))
+        shared = self._shared_roots.setdefault(container.id, _SharedRoot())
+        shared.users += 1
         try:
-            root, binds = await self._storage.prepare(task, image, lower, {}, {}, {})
+            # Threads do the mounting, and would outlast the lock if a cancelled request did not wait for them.
+            async with shared.changing:
+                root, binds = await unbroken(self._storage.prepare(task, image, lower, {}, {}, {}))
             yield RootPaths(
                 root=root,
                 layered=root,
@@ -130,7 +147,13 @@ class ContainerFiles:
                 mounts=binds,
             )
         finally:
-            await self._storage.release(container.id, keep_layer=True)
+            await unbroken(self._release(container.id, shared))
+
+    async def _release(self, container_id: str, shared: _SharedRoot) -> None:
+        async with shared.changing:
+            shared.users -= 1
+            if not shared.users:
+                await self._storage.release(container_id, keep_layer=True)
 
 
 def mount_points(pid: int) -> frozenset[str]:
