@@ -1,7 +1,7 @@
 """Prepares a container's mounts: volumes, bind mounts and tmpfs.
 
-Mounts are made with mount(2), without a subprocess. An empty volume is first filled with the image's files, unless the
-mount sets `nocopy` or `subpath`."""
+Mounts are made with mount(2), without a subprocess. An empty volume or `subpath` is first filled with the image's
+files, unless the mount sets `nocopy`."""
 
 from __future__ import annotations
 
@@ -32,6 +32,15 @@ _MODE_MASK = 0o7777
 _DOCKERS_DATA = Path("/var/lib/docker")
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Fill:
+    """A volume, or a subpath of it, that gets the image's files at `target` if it is empty."""
+
+    volume: str
+    subpath: str
+    target: str
+
+
 @dataclass(slots=True)
 class _MountPlan:
     """The inputs and results of preparing one task's mounts."""
@@ -44,8 +53,7 @@ class _MountPlan:
     used: list[str] = field(default_factory=list[str])
     written: list[str] = field(default_factory=list[str])
     """The volumes in `used` that the task may write to."""
-    fill: list[tuple[str, str]] = field(default_factory=list[tuple[str, str]])
-    """The volumes to fill with the image's content, each with its path in the image."""
+    fills: list[_Fill] = field(default_factory=list[_Fill])
 
     @property
     def owner(self) -> str:
@@ -66,7 +74,7 @@ class TaskMounts:
         self._uses = uses
         self._copies = copies
         self._clock = clock
-        self._filling = SingleFlight[str, None]()
+        self._filling = SingleFlight[tuple[str, str], None]()
 
     async def make(
         self, task: Task, image: ImageConfig, lower: Path, volumes: Mapping[str, Volume]
@@ -78,8 +86,9 @@ class TaskMounts:
             await asyncio.to_thread(self._volume_mounts, work)
         elif image.volumes or task.spec.container.mounts:
             await in_thread(self._volume_mounts, work)
-        for name, target in work.fill:
-            await self._fill_once(name, lower, target)
+        # A whole volume comes first, because its files may include a subpath.
+        for fill in sorted(work.fills, key=lambda fill: fill.subpath):
+            await self._fill_once(fill, lower)
         if work.mounts:
             await in_thread(self._subpaths, work)
         if task.spec.container.ipc_mode == "shareable":
@@ -209,8 +218,8 @@ class TaskMounts:
         work.used.append(volume.name)
         if mount.bundle or not (mount.read_only or volume.anonymous):
             work.written.append(volume.name)
-        if not mount.volume_no_copy and not mount.volume_subpath and self._volumes.needs_filling(volume.name):
-            work.fill.append((volume.name, target))
+        if not mount.volume_no_copy and (mount.volume_subpath or self._volumes.needs_filling(volume.name)):
+            work.fills.append(_Fill(volume=volume.name, subpath=mount.volume_subpath, target=target))
         options = ("rbind", "rprivate", "rro") if mount.read_only else ("rbind", "rprivate")
         return BindMount(source=str(data), target=target, options=options)
 
@@ -256,21 +265,23 @@ class TaskMounts:
             task_id=work.owner,
         )
 
-    async def _fill_once(self, name: str, lower: Path, target: str) -> None:
-        """Copy the image's files at `target` into a new volume. Concurrent callers share one copy operation.
+    async def _fill_once(self, fill: _Fill, lower: Path) -> None:
+        """Copy the image's files into an empty volume or subpath. Concurrent callers share one copy operation.
 
         Cancelling a caller leaves the copy running, because other callers may need it and a thread cannot be stopped.
         """
 
-        def fill() -> None:
-            if self._volumes.needs_filling(name):
-                self._volumes.fill(name, lower, target)
+        def copy() -> None:
+            if fill.subpath:
+                self._volumes.fill_subpath(fill.volume, fill.subpath, lower, fill.target)
+            elif self._volumes.needs_filling(fill.volume):
+                self._volumes.fill(fill.volume, lower, fill.target)
 
         try:
-            await self._filling.do(name, lambda: asyncio.to_thread(fill))
+            await self._filling.do((fill.volume, fill.subpath), lambda: asyncio.to_thread(copy))
         except OSError as error:
             raise Invalid(
-                f"volume {name}: cannot copy the image's {target}: {error.strerror} ({error.filename})"
+                f"volume {fill.volume}: cannot copy the image's {fill.target}: {error.strerror} ({error.filename})"
             ) from error
 
     def _subpaths(self, work: _MountPlan) -> None:

@@ -205,14 +205,24 @@ class VolumeStore:
         try:
             with confined.path_in_root(lower, target, directory=True) as source:
                 durable.write(marker, b"")
-                copy_tree(source, data)
-                durable.sync_each(partial(confined.sync, data), (name for name, _ in confined.walk(data)))
-                durable.sync(data)
+                _copy_durably(source, data)
                 durable.remove(marker)  # if it came back, the next start would empty the volume
                 with suppress(FileNotFoundError):
                     os.utime(home / _ORIGIN)
         except (FileNotFoundError, NotADirectoryError):
             durable.remove(marker)
+
+    def fill_subpath(self, name: str, subpath: str, lower: Path, target: str) -> None:
+        """Populate a directory of a volume like `fill`, if it exists and is empty.
+
+        An interrupted copy does not start over, because that would delete files from a volume that is in use."""
+        with (
+            suppress(FileNotFoundError, NotADirectoryError),
+            confined.path_in_root(self.data(name), subpath, directory=True) as directory,
+            confined.path_in_root(lower, target, directory=True) as source,
+        ):
+            if is_empty(directory):
+                _copy_durably(source, directory)
 
     def note_origin(self, name: str, origin: str) -> None:
         """Record which task mounts a new anonymous volume, and where, for example `web.1:/data`. If the volume is later
@@ -361,6 +371,12 @@ def _with_address(name: str, device: str, options: str) -> str:
 
 
 # ----------------------------------------------------------------------------------------- deleting
+
+
+def _copy_durably(source: Path, target: Path) -> None:
+    copy_tree(source, target)
+    durable.sync_each(partial(confined.sync, target), (name for name, _ in confined.walk(target)))
+    durable.sync(target)
 
 
 def is_empty(path: Path) -> bool:

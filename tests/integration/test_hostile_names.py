@@ -204,6 +204,15 @@ def test_filling_a_volume(node: Node) -> None:
             node.store.fill("data", image, "/")
 
 
+def test_filling_a_subpath_stays_in_its_volume(node: Node) -> None:
+    image = populate(node.directory / "image", b"seed")
+    elsewhere = node.directory / "elsewhere"
+    elsewhere.mkdir()
+    (node.data / "part").symlink_to(elsewhere)
+    node.store.fill_subpath("data", "part", image, "/")
+    assert not any(elsewhere.iterdir())
+
+
 def test_filling_leaves_a_name_that_a_container_took_first(node: Node) -> None:
     image = populate(node.directory / "image", b"seed")
     (image / "file").write_text("seed")

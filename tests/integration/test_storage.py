@@ -13,10 +13,11 @@ import threading
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from node_agent.archive.container_rootfs import mount_points
+from node_agent.archive.container_rootfs import ContainerFiles, Target, mount_points
 from node_agent.docker_socket.engine_socket import renew
 from node_agent.interfaces import BindMount, ImageConfig, Paths
 from node_agent.storage import mounts
@@ -439,6 +440,39 @@ async def test_a_target_twice(storage: Storage, lower: Path) -> None:
     with pytest.raises(Invalid, match="duplicate mount point: /x"):
         await prepare(storage, lower, wanted)
     await storage.forget("t1")
+
+
+async def test_a_stopped_container_stays_mounted_for_its_last_request(
+    lab: Lab, storage: Storage, lower: Path
+) -> None:
+    worker, images = Mock(), AsyncMock()
+    worker.controls.run_of.return_value = ""
+    images.ensure.return_value, images.mount.return_value = IMAGE, lower
+    containers = ContainerFiles(lab.paths, worker, images, storage)
+    stopped = Target(container=replace(task("c1"), layer="c1"))
+    async with containers.files(stopped) as paths:
+        async with containers.files(stopped):
+            pass
+        assert (paths.root / "data/file").read_text() == "content"
+    assert not mounts.is_mount(paths.root)
+    await storage.forget("c1")
+
+
+@pytest.mark.parametrize(
+    ("existing", "no_copy", "expected"),
+    [([], False, ["group", "passwd"]), ([], True, []), (["own"], False, ["own"])],
+)
+async def test_an_empty_subpath_is_filled_from_the_image(
+    storage: Storage, lower: Path, existing: list[str], no_copy: bool, expected: list[str]
+) -> None:
+    data = Path(storage.uses.create(LocalVolume(name="v")).mountpoint)
+    (data / "part").mkdir()
+    for name in existing:
+        (data / "part" / name).touch()
+    mount = Mount(source="v", target="/etc", volume_subpath="part", volume_no_copy=no_copy)
+    await prepare(storage, lower, task(mounts=(mount,)))
+    await storage.forget("t1")
+    assert (names(str(data)), names(str(data / "part"))) == (["part"], expected)
 
 
 async def test_a_subpath_cannot_escape_its_volume(lab: Lab, storage: Storage, lower: Path) -> None:
