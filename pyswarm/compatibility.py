@@ -191,6 +191,7 @@ class Feature:
     REQUESTED_BACKUPS = _by_version(
         "0.8.0", "a requested backup prunes nothing, but later counts as scheduled"
     )
+    ATTACH_WITH_RESTARTS = _by_version("0.8.0", "a container with a restart policy waits for no client")
     DURABLE_VOLUME_REMOVAL = _by_version("0.8.0", "a node that misses a `volume rm` keeps the data")
     PRE_START = _by_version(
         "0.8.0", "a node gets no task with `pre_start`; with such a manager, it is refused"

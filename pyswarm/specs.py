@@ -285,7 +285,8 @@ class ContainerSpec(Message):
     links: tuple[str, ...] = ()
     attach_first: bool = False
     """Start the process only once a client has attached to its streams (`ExecStart.attach`), so that no output is
-    missed. The task fails if no client attaches within a minute."""
+    missed. The task fails if no client attaches within a minute. With a restart policy, it starts after ten seconds
+    instead, and its restarts do not wait."""
     stdin_once: bool | None = None
     """Whether to close the process's stdin when an attached client disconnects. With None, it is closed only if
     `attach_first` is set."""

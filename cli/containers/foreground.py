@@ -37,14 +37,15 @@ async def run_attached(
     """Start the container unless it runs, and return its exit code, or 0 if the user detaches. Raises NotStarted."""
     forwarded = _FORWARDED if sig_proxy else ()
     one_off = service.spec.standalone == "remove" and not container.running
+    # On an older node, a container with a restart policy does not wait for a client, so only its log has all output.
+    from_log = not (container.running or stdin or container.spec.restart.condition == "none")
 
     async def start() -> None:
         if not container.running:
-            await lifecycle.start_stopped(client, container, service, attaching=True)
+            await lifecycle.start_stopped(client, container, service, attaching=not from_log)
 
     async def stream() -> None:
-        # A container with a restart policy does not wait for a client, so only its log has all of its output.
-        if not (container.running or stdin or container.spec.restart.condition == "none"):
+        if from_log:
             task = await started(client, service, container.task)
             async with _forwarding(client, task, forwarded):
                 await _follow_log(client, task)

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from aiohttp import web
 
-from engine_api.containers.logs_stats import find, followed, live
+from engine_api.containers.logs_stats import find, followed, live, log_fragments
 from engine_api.containers.view import Container
 from engine_api.containers.watch import changes, follows
 from engine_api.events.local_events import publish_container_event
@@ -89,20 +89,32 @@ async def _attachable(call: Call, *, stream: bool) -> Container:
 
 
 async def _join(call: Call, container: Container, peer: TerminalUser, *, stream: bool) -> None:
-    if call.flag("logs"):
-        await _replay_logs(call.client, container, peer)
     publish_container_event(call, container, "attach")
-    if not stream:
-        return
+    logs = call.flag("logs")
+    stdin = call.flag("stdin") and container.spec.container.open_stdin
+    if stream and logs and container.running and container.has_log and not stdin:
+        # A switch from the log to the process's streams would lose the output in between.
+        await _follow_logs(call.client, container, peer)
+    elif stream:
+        await _join_process(call, container, peer, logs=logs, stdin=stdin)
+    elif logs:
+        await _replay_logs(call.client, container, peer)
+
+
+async def _join_process(
+    call: Call, container: Container, peer: TerminalUser, *, logs: bool, stdin: bool
+) -> None:
     spec, session = container.spec.container, Session()
     keys = Keys(call.text("detachKeys") or DETACH_KEYS) if spec.tty else None
     attached = call.request.app[KEY]
+    # The client has its response and may send `start`, which must find this session: await nothing before this line.
     attached.add(container.id, session)
-    attached_client, since = CountingClient(peer), call.backend.clock.now()
     try:
+        if logs and container.task is not None:
+            await _replay_logs(call.client, container, peer)
+        attached_client, since = CountingClient(peer), call.backend.clock.now()
         task = live(container) if container.running else await wait_for_start(call.client, container)
         if task is not None:
-            stdin = call.flag("stdin") and spec.open_stdin
             request = ExecStart(task=task.id, attach=True, stdin=stdin, tty=spec.tty)
             with suppress(PyswarmError):  # it exited before we could attach: `start` and `wait` report how
                 try:
@@ -179,12 +191,27 @@ async def _replay_logs(client: Client, container: Container, peer: TerminalUser)
             await peer.write(message.stream, message.data)
 
 
+async def _follow_logs(client: Client, container: Container, peer: TerminalUser) -> None:
+    """Send the client the container's stored and new output, until its process exits."""
+    async with aclosing(log_fragments(client, container, _logs_of(container), or_restart=True)) as messages:
+        async for message in messages:
+            await peer.write(message.stream, message.data)
+
+
 async def wait_for_start(client: Client, container: Container) -> Task | None:
     """Wait for the container's next task to become attachable and return it, or None if it never does."""
+    known = container.task
+    # A start or restart may be under way already.
+    pending = known if known and not (known.status.started_at or terminal(known.status.state)) else None
     async with aclosing(changes(client, "task", "service", container.id)) as events:
         async for event in events:
             task = event.object.task
-            if task is None or not follows(task, container.task):
+            if task is None:
+                continue
+            goes_ahead = (
+                pending is not None and task.id == pending.id and task.desired_state <= TaskState.RUNNING
+            )
+            if not (goes_ahead or follows(task, known)):
                 continue
             if event.action == "remove" or terminal(task.status.state):
                 return None

@@ -12,9 +12,12 @@ from engine_api.containers.logs_stats import find_current, image_of
 from engine_api.http import versions
 from engine_api.http.request import Call, Route, json_response
 from pyswarm.api.node_commands import Health, Sizes
+from pyswarm.client import Client
 from pyswarm.concurrency import both
 from pyswarm.errors import PyswarmError
+from pyswarm.objects import terminal
 from pyswarm.remote import node_client
+from pyswarm.rules.tasks import last_made
 
 
 async def inspect(call: Call) -> web.Response:
@@ -40,7 +43,17 @@ async def inspect(call: Call) -> web.Response:
             shown["State"]["Health"] |= await node_client.ask(
                 call.client, Health(task=container.task.id), node=container.node
             )
+    if container.service is not None and container.task is not None and not container.status.started_at:
+        shown["State"] |= await _previous_run_times(call.client, container)
     return json_response(shown)
+
+
+async def _previous_run_times(client: Client, container: view.Container) -> dict[str, str]:
+    """Return the times of a standalone container that is between two runs. Docker Compose reads the log from
+    `StartedAt`, and would repeat all earlier runs without it."""
+    runs = await client.tasks([("service", container.id)])
+    previous = last_made([run for run in runs if run.status.started_at and terminal(run.status.state)])
+    return view.run_times(previous.status) if previous is not None else {}
 
 
 ROUTES = (Route("GET", "/containers/{id}/json", inspect),)

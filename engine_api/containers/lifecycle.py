@@ -52,6 +52,7 @@ from pyswarm.api.node_commands import (
     UpdateContainer,
 )
 from pyswarm.client import Client
+from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker.container_state import LIVE, began, is_lost
 from pyswarm.docker.labels import ANONYMOUS
@@ -106,11 +107,10 @@ async def start_stopped(client: Client, container: Container, service: Service, 
     """Start a stopped container. Raises NotStarted if it cannot start; it is then left stopped, or removed if it is an
     auto-remove (`--rm`) container.
 
-    If a client is waiting to attach and the container has no restart policy, the client is attached before the
-    container writes any output."""
+    With `attaching`, the process waits for a client to attach, so that the client misses no output."""
     _refuse_if_lost(container)
     service = await attachments.rejoin_removed(client, service)
-    first = attaching and service.spec.task.restart.condition == "none"
+    first = attaching and await _can_wait_for_client(client, container)
 
     def starting(spec: ServiceSpec) -> ServiceSpec:
         spec = free_ports.avoid_taken_ports(spec)
@@ -127,6 +127,14 @@ async def start_stopped(client: Client, container: Container, service: Service, 
             else:
                 await client.amend(changed, _stopped)
         raise
+
+
+async def _can_wait_for_client(client: Client, container: Container) -> bool:
+    if container.spec.restart.condition == "none":
+        return True
+    # An older agent would wait at every restart too, and fail it.
+    nodes = await client.nodes()
+    return any(node.id == container.node and supports(node, Feature.ATTACH_WITH_RESTARTS) for node in nodes)
 
 
 def _refuse_if_lost(container: Container) -> None:

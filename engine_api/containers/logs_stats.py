@@ -181,8 +181,7 @@ async def show_logs(call: Call) -> web.StreamResponse:
     """Respond with a container's logs, from all its runs. With `follow`, stream until
     it exits."""
     container = await find(call.client, call.part("id"))
-    driver = container.spec.log_driver
-    if driver is not None and driver.name == "none":
+    if not container.has_log:
         return error_response(501, "configured logging driver does not support reading")
     with following(call, container.id) if call.flag("follow") else nullcontext():
         return await _logs(call, container)
@@ -214,19 +213,20 @@ async def _logs(call: Call, container: Container) -> web.StreamResponse:
 
 async def followed(client: Client, container: Container, request: LogsRequest) -> AsyncGenerator[LogMessage]:
     """Yield the existing and new log lines until the container exits, including its final output."""
-    async with aclosing(_fragments(client, container, request)) as pieces:
+    async with aclosing(log_fragments(client, container, request)) as pieces:
         async for line in whole_lines(pieces):
             yield line
 
 
-async def _fragments(
-    client: Client, container: Container, request: LogsRequest
+async def log_fragments(
+    client: Client, container: Container, request: LogsRequest, *, or_restart: bool = False
 ) -> AsyncGenerator[LogMessage]:
     """Yield a container's existing and new log output until the container exits. The output comes in fragments that are
-    not yet joined into lines, so that a last line without a newline is not lost."""
+    not yet joined into lines, so that a last line without a newline is not lost. `or_restart` is as in
+    `wait_for_exit`."""
     read = partial(resuming.log_lines, client, whole=False, position=Position(request))
     parts = (
-        [_lines_until_exit(client, container, read(replace(request, follow=True)))]
+        [_lines_until_exit(client, container, read(replace(request, follow=True)), or_restart=or_restart)]
         if container.running
         else []
     )
@@ -238,9 +238,10 @@ async def _fragments(
 
 
 async def _lines_until_exit(
-    client: Client, container: Container, lines: AsyncGenerator[LogMessage]
+    client: Client, container: Container, lines: AsyncGenerator[LogMessage], *, or_restart: bool
 ) -> AsyncGenerator[LogMessage]:
-    async with run_concurrently(wait_for_exit(client, container)) as (ended,), aclosing(lines):
+    exited = wait_for_exit(client, container, or_restart=or_restart)
+    async with run_concurrently(exited) as (ended,), aclosing(lines):
         while True:
             async with run_concurrently(anext(lines, None)) as (following,):
                 await until_first(following, ended)

@@ -105,6 +105,10 @@ class Container:
         return self.task.status if self.task is not None else TaskStatus()
 
     @property
+    def has_log(self) -> bool:
+        return self.spec.log_driver is None or self.spec.log_driver.name != "none"
+
+    @property
     def auto_remove(self) -> bool:
         if isinstance(record := self._record, Task):
             return REMOVE_ON_EXIT_LABEL in record.service_labels
@@ -519,7 +523,7 @@ def _legacy_network_fields(attached: Mapping[str, Mapping[str, Any]]) -> dict[st
 
 def _state(container: Container) -> dict[str, Any]:
     status, state = container.status, container.state
-    health, finished_at = container_state.health(status), container_state.finished_at(status)
+    health = container_state.health(status)
     error = "" if container_state.began(status) else status.err
     return {
         "Status": state,
@@ -531,9 +535,17 @@ def _state(container: Container) -> dict[str, Any]:
         "Pid": status.pid if container.running else 0,
         "ExitCode": exit_code(status),
         "Error": "its node is down" if container_state.is_lost(status) else error,
+        **run_times(status),
+        **({"Health": {"Status": health, "FailingStreak": 0, "Log": []}} if health else {}),
+    }
+
+
+def run_times(status: TaskStatus) -> dict[str, str]:
+    """Return the fields of `State` that say when a run started and ended."""
+    finished_at = container_state.finished_at(status)
+    return {
         "StartedAt": rfc3339(status.started_at) if status.started_at else NO_TIME,
         "FinishedAt": rfc3339(finished_at) if finished_at else NO_TIME,
-        **({"Health": {"Status": health, "FailingStreak": 0, "Log": []}} if health else {}),
     }
 
 

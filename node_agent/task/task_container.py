@@ -29,6 +29,8 @@ _log = logging.getLogger(__name__)
 
 _SLOW_PULL = 0.3
 """Seconds after which a task that is waiting for its image reports the pull in its status."""
+_OPTIONAL_CLIENT_WAIT = 10.0
+"""Seconds after which a container with a restart policy starts without the client that was to attach."""
 
 
 class Started(NamedTuple):
@@ -188,9 +190,7 @@ class TaskContainer:
             pid = await self._create()
             # Start the container without releasing the start semaphore; otherwise the task would queue behind
             # the creation of all the other containers.
-            started_at = (
-                None if self._assigned.task.spec.container.attach_first else await self._start_process()
-            )
+            started_at = None if self._expects_client else await self._start_process()
         if started_at is None:
             await self._wait_for_attach()
             started_at = await self._start_process()
@@ -225,10 +225,19 @@ class TaskContainer:
         spec = self._assigned.task.spec.container
         return await self._runtime.create(self._preparation.with_shared_namespaces(self._launch, spec))
 
+    @property
+    def _expects_client(self) -> bool:
+        """Whether a client is about to attach. None is when the restart policy has started the task."""
+        task = self._assigned.task
+        return task.spec.container.attach_first and not task.restarts
+
     async def _wait_for_attach(self) -> None:
         """Wait for the client to attach to the container."""
         timeout = self._context.options.attach_timeout
-        if not await within(timeout, self._runtime.attached(self._id)):
+        if self._assigned.task.spec.restart.condition != "none":
+            # It is meant to run unattended, and its client may be long gone, as after its node's outage.
+            await within(min(timeout, _OPTIONAL_CLIENT_WAIT), self._runtime.attached(self._id))
+        elif not await within(timeout, self._runtime.attached(self._id)):
             raise Unavailable(
                 f"the container was not started, because no client attached to it within {timeout:.0f} seconds"
             )

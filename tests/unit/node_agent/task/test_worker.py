@@ -116,10 +116,28 @@ async def test_a_container_that_awaits_a_client_starts_when_the_client_attaches(
         await bench.reaches("t1", S.RUNNING)
 
 
+def awaiting_client(restart: RestartPolicy) -> Task:
+    waiting = task(attach_first=True)
+    return replace(waiting, spec=replace(waiting.spec, restart=restart))
+
+
+async def test_a_container_with_a_restart_policy_starts_without_its_client(bench: Bench) -> None:
+    bench.options = replace(bench.options, attach_timeout=0.02)
+    async with bench.agent() as worker:
+        await worker.apply(full(awaiting_client(RestartPolicy(condition="any"))))
+        await bench.reaches("t1", S.RUNNING)
+
+
+async def test_a_restart_awaits_no_client(bench: Bench) -> None:
+    async with bench.agent() as worker, asyncio.timeout(5):  # virtual time
+        await worker.apply(full(replace(awaiting_client(RestartPolicy(condition="any")), restarts=1)))
+        await bench.reaches("t1", S.RUNNING)
+
+
 async def test_a_container_whose_client_never_attaches_fails(bench: Bench) -> None:
     bench.options = replace(bench.options, attach_timeout=0.02)
     async with bench.agent() as worker:
-        await worker.apply(full(task(attach_first=True)))
+        await worker.apply(full(awaiting_client(RestartPolicy(condition="none"))))
         status = await bench.reaches("t1", S.FAILED)
         assert "no client attached to it" in status.err
         assert not bench.happened("start t1")
