@@ -167,7 +167,7 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
         if (
             task.desired_state >= TaskState.REMOVE
             or (not wanted(task) and task.status.state < TaskState.ASSIGNED)
-            or (task is not newest and _is_replaced_container(view, task))
+            or _is_replaced_container(view, task, newest)
         ):
             plan.delete(task)
         elif not alive(task.status.state) and not _proves_completion(task, tasks):
@@ -182,9 +182,11 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
         plan.delete(task)
 
 
-def _is_replaced_container(view: View, task: Task) -> bool:
+def _is_replaced_container(view: View, task: Task, newest: Task | None) -> bool:
     """Return whether the task is an ended run of a project's container that has been recreated. As history, it would
     keep that container's writable layer and image on the node."""
+    if newest is not None and newest.replica_container == task.replica_container:
+        return False
     service = view.get(Service, task.service_id) if task.replica_container else None
     return service is not None and not alive(task.status.state) and not up_to_date(service, task)
 

@@ -451,8 +451,17 @@ def _replica_container(context: ServiceContext, slot: Slot) -> str:
     if not keeps_replica_containers(service.spec):
         return ""
     runs = [task for task in slot.tasks if task.replica_container and up_to_date(service, task)]
+    if not runs and not slot.runs:  # as under Docker, a stopped container can move to a replaced network
+        runs = [
+            task for task in slot.tasks if task.replica_container and _fits_but_for_networks(service, task)
+        ]
     would_overlap = slot.runs and context.starts_first  # two processes must not share a writable layer
     return runs[-1].replica_container if runs and not would_overlap else hexadecimal(context.view.new_id())
+
+
+def _fits_but_for_networks(service: Service, task: Task) -> bool:
+    reconnected = replace(task, spec=replace(task.spec, networks=service.spec.task.networks))
+    return up_to_date(service, reconnected)
 
 
 def create_without_start(context: ServiceContext, slot: Slot) -> None:

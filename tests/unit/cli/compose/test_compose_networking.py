@@ -33,6 +33,7 @@ def test_a_changed_network_is_replaced_once_all_its_services_are_selected(shop):
     (db,) = tasks(shop, "db").values()
     assert network.spec.ipam[0].subnet == "10.72.0.0/24"
     assert db.networks[0].addresses[0].startswith("10.72.0.")
+    assert [db.replica_container] == [task.replica_container for task in before.values()]
     assert db.spec.container.mounts == mounts
     assert tasks(shop, "web").keys() == bystanders.keys()
 
