@@ -13,8 +13,7 @@ from engine_api.events.object_cache import ObjectCache
 from pyswarm.api import EventMessage, ObjectBox
 from pyswarm.objects import Cluster, Task, TaskState, TaskStatus
 from tests.unit import docker_engine
-from tests.unit.cli.compose.test_compose_lifecycle import shop as shop
-from tests.unit.cli.compose.test_compose_lifecycle import tasks, write_services
+from tests.unit.cli.compose.shop_project import tasks, write_services
 from tests.unit.cli_manager import CliManager
 from tests.unit.timing import DEADLINE
 

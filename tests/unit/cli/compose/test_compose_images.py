@@ -6,8 +6,7 @@ from pathlib import Path
 import pytest
 
 from pyswarm.errors import NotFound
-from tests.unit.cli.compose.test_compose_lifecycle import shop as shop
-from tests.unit.cli.compose.test_compose_lifecycle import tasks, write_services
+from tests.unit.cli.compose.shop_project import tasks, write_services
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.timeout(DEADLINE)

@@ -1,77 +1,18 @@
 """Compose commands change only what they select, in order, and with the current inputs."""
 
-import threading
-import time
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
-from pyswarm.objects import Cluster, Node, TaskState, TaskStatus, alive
-from pyswarm.rules.tasks import live
+from pyswarm.objects import TaskState
 from pyswarm.specs import Placement
 from tests.unit import docker_engine
-from tests.unit.cli_manager import CliManager
+from tests.unit.cli.compose.shop_project import COMPOSE, container_spec, tasks, write_services
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.timeout(DEADLINE)
-
-COMPOSE = """
-name: shop
-services:
-  db: {image: db, volumes: [/data], environment: [A=old]}
-  web: {image: web, depends_on: [db], scale: 2, secrets: [key]}
-  tool: {image: tool, profiles: [tools]}
-  built: {image: registry.invalid/app, build: ., profiles: [built]}
-secrets: {key: {file: key}}
-"""
-
-
-def act_as_agent(manager, done):
-    while not done.wait(0.02):
-        tasks = manager.objects(lambda view: [task for task in view.tasks() if alive(task.status.state)])
-        manager.stopping.append({t.service_name for t in tasks if t.desired_state > TaskState.RUNNING})
-        for task in tasks:
-            state = min(task.desired_state, TaskState.SHUTDOWN)
-            if task.node_id and state > task.status.state:
-                now, command = time.time(), task.spec.container.args
-                status = TaskStatus(state=state, container_id=task.id, started_at=now, timestamp=now)
-                if command and state == TaskState.RUNNING:
-                    code = manager.exit_code or int(command[-1])
-                    status = replace(
-                        status, state=TaskState.FAILED if code else TaskState.COMPLETE, exit_code=code
-                    )
-                manager.report(task, status)
-
-
-@pytest.fixture
-def shop(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
-    Path("compose.yml").write_text(COMPOSE)
-    Path("key").write_text("old")
-    objects = [Cluster(id="c" * 25), *(node for node in docker_engine.world(0.0) if isinstance(node, Node))]
-    with CliManager(tmp_path, live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
-        manager.played.answers |= {
-            "image.inspect": {"Id": "sha256:a", "Config": {}},
-            "task.stopping": {},
-            "task.restart": {},
-        }
-        manager.stopping, done = [], threading.Event()
-        manager.exit_code = None
-        agent = threading.Thread(target=act_as_agent, args=(manager, done))
-        agent.start()
-        try:
-            manager("compose", "--profile", "tools", "up", "-d")
-            yield manager
-        finally:
-            done.set()
-            agent.join()
-
-
-def tasks(shop, name):
-    return shop.objects(lambda view: {t.id: t for t in view.tasks() if name in t.service_name and live(t)})
 
 
 def test_renewing_volumes_spares_dependencies(shop):
@@ -135,16 +76,6 @@ def test_an_edited_secret_takes_effect(shop, command, name):
 def test_pull_always_includes_an_image_that_can_be_built(shop):
     shop("compose", "--profile", "built", "create", "--pull", "always", "built")
     assert "image.pull" in dict(shop.played.asked)
-
-
-def write_services(*services):
-    Path("compose.yml").write_text("\n  ".join(("name: shop\nservices:", *services)))
-
-
-def container_spec(shop, name):
-    return shop.objects(
-        lambda view: next(s for s in view.services() if name in s.spec.name)
-    ).spec.task.container
 
 
 @pytest.mark.parametrize(("image", "flag"), [("new", "-d"), ("old", "-d"), ("old", "--wait")])

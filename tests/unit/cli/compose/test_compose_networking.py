@@ -3,8 +3,7 @@
 import pytest
 
 from pyswarm.objects import Network
-from tests.unit.cli.compose.test_compose_lifecycle import container_spec, tasks, write_services
-from tests.unit.cli.compose.test_compose_lifecycle import shop as shop
+from tests.unit.cli.compose.shop_project import container_spec, tasks, write_services
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.timeout(DEADLINE)

@@ -9,8 +9,7 @@ import pytest
 from engine_api.containers.view import Container
 from manager.orchestrator.reaper import TaskReaper
 from pyswarm.objects import TaskState, TaskStatus
-from tests.unit.cli.compose.test_compose_lifecycle import container_spec, tasks, write_services
-from tests.unit.cli.compose.test_compose_lifecycle import shop as shop
+from tests.unit.cli.compose.shop_project import container_spec, tasks, write_services
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.timeout(DEADLINE)

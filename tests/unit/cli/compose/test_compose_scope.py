@@ -4,8 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.compose.test_compose_lifecycle import COMPOSE, tasks
-from tests.unit.cli.compose.test_compose_lifecycle import shop as shop
+from tests.unit.cli.compose.shop_project import COMPOSE, tasks
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.timeout(DEADLINE)
