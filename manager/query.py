@@ -95,7 +95,7 @@ def find(view: View, kind: Kind, ref: str, visible: Callable[[Object], bool] = l
             [o for o in everything if display_name(o) == ref or (isinstance(o, Task) and o.name == ref)]
         ),
         [o for o in everything if kind != "volume" and o.id.startswith(ref)],  # users never see volume ids
-        [o for o in everything if isinstance(o, Task) and o.replica_container.startswith(ref)],
+        [o for o in everything if _is_run_of(o, ref)],
     ):
         live = _prefer_last_run(_prefer_live(matches))
         if len(live) == 1:
@@ -109,6 +109,10 @@ def _prefer_up(same_name: list[Object]) -> list[Object]:
     """Narrow nodes with the same name down to those that are up. A machine that has left and joined again has two
     records with one name."""
     return [o for o in same_name if not isinstance(o, Node) or o.status.state != NodeState.DOWN] or same_name
+
+
+def _is_run_of(obj: Object, container_prefix: str) -> bool:
+    return isinstance(obj, Task) and obj.replica_container.startswith(container_prefix)
 
 
 def _prefer_last_run(matches: list[Object]) -> list[Object]:
