@@ -186,7 +186,7 @@ def test_a_one_off_has_the_terminal(shared: Cluster, project: Path) -> None:
 def test_the_foreground_ends_with_ctrl_c(shared: Cluster, project: Path) -> None:
     typist = TerminalProcess(shared, project, "compose", "up", "-t", "3")
     try:
-        typist.expect("serving")
+        typist.expect("| \x1b[0mserving")  # the build prints the word too
         assert "\x1b[36mdb-1   | \x1b[0mdb is up" in typist.text
         assert "\x1b[33mweb-1  | \x1b[0mserving" in typist.text
         typist.type("\x03")
