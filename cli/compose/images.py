@@ -10,8 +10,14 @@ import click
 
 from cli.app import warn
 from cli.compose.files import PROGRESS_FORMS, settings
-from cli.compose.local import checked, closure, select_services
-from cli.compose.service_images import ServiceImage, declared_service, reason_to_skip_pull, service_images
+from cli.compose.local import IMAGE_ID_LABEL, checked, closure, select_services
+from cli.compose.service_images import (
+    ServiceImage,
+    declared_service,
+    mounted_images,
+    reason_to_skip_pull,
+    service_images,
+)
 from cli.compose.session import ComposeCommand, Scope, in_project, note, refuse, report_step, specs_of
 from cli.compose.state import containers
 from cli.lazy import ignored_option
@@ -117,9 +123,12 @@ async def prepare(
         if image.build is None:
             policy = image.pull_policy if pull in ("policy", "build") else pull
             await _pull_if_needed(scope, image, policy, quiet_pull)
+    mounted = mounted_images(specs)
+    for image in mounted:
+        await _pull_if_needed(scope, image, "never" if pull == "never" else image.pull_policy, quiet_pull)
     if settings().dry_run:
         return {}
-    ids = {image.reference: await image_id(scope, image.reference) for image in needed}
+    ids = {image.reference: await image_id(scope, image.reference) for image in (*needed, *mounted)}
     return {reference: identifier for reference, identifier in ids.items() if identifier}
 
 
@@ -308,8 +317,8 @@ async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...])
             found = await node_client.ask(
                 scope.client, InspectImage(name=reference), node=container.task.node_id
             )
-        except NotFound:
-            continue
+        except NotFound:  # the image was removed after the container was created
+            found = {"Id": container.task.spec.container.labels.get(IMAGE_ID_LABEL, "")}
         name, _, tag = reference.partition("@")[0].rpartition(":")
         identifier = str(found.get("Id", "")).removeprefix("sha256:")
         shown.append(
@@ -317,10 +326,14 @@ async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...])
                 ContainerName=container.name,
                 Repository=name,
                 Tag=tag,
-                Platform=f"{found.get('Os', 'linux')}/{found.get('Architecture', '')}",
+                Platform=f"{found.get('Os', 'linux')}/{found['Architecture']}"
+                if "Architecture" in found
+                else "",
                 ID=human.short(identifier),
                 Size=human.decimal_size(found.get("Size", 0)),
-                CreatedSince=human.ago(_creation_time(found.get("Created")), scope.app.now()),
+                CreatedSince=human.ago(_creation_time(found.get("Created")), scope.app.now())
+                if "Created" in found
+                else "N/A",
             )
         )
     if quiet:

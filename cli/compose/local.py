@@ -12,13 +12,18 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
 from cli.compose.errors import UnknownService
-from pyswarm.docker.labels import CONTAINER_NAME_LABEL
+from pyswarm import __version__
+from pyswarm.docker.labels import CONFIG_HASH_LABEL, CONTAINER_NAME_LABEL, VERSION_LABEL
+from pyswarm.docker.labels import DIRECTORY_LABEL as DIRECTORY_LABEL
+from pyswarm.docker.labels import FILES_LABEL as FILES_LABEL
 from pyswarm.docker.labels import ONEOFF_LABEL as ONEOFF_LABEL
 from pyswarm.errors import Invalid
+from pyswarm.images.references import tagged
 from pyswarm.specs import (
     PROJECT_LABEL,
     Healthcheck,
     Mount,
+    NetworkSpec,
     Placement,
     PortConfig,
     RestartPolicy,
@@ -36,12 +41,13 @@ if TYPE_CHECKING:
     from compose.project import Project
 
 SERVICE_LABEL = "com.docker.compose.service"
-FILES_LABEL = "com.docker.compose.project.config_files"
-DIRECTORY_LABEL = "com.docker.compose.project.working_dir"
+NETWORK_LABEL = "com.docker.compose.network"
 IMAGE_ID_LABEL = "com.docker.compose.image"
 """Docker Compose's label for the id of a container's image. Because the label is part of the spec, a new
 image recreates the container.
 """
+MOUNTED_IMAGES_LABEL = "pyswarm.mounted-images"
+"""Does the same for the images that the container mounts as volumes."""
 
 
 # ------------------------------------------------------------------------------------------- which services
@@ -112,7 +118,15 @@ def localized(
     `images` maps the name of each image on that node to the image's id.
     """
     services = tuple(_local(each, specs.stack, project, node_id, images or {}) for each in specs.services)
-    return replace(specs, services=services)
+    networks = tuple(_labelled_network(network, specs.stack, project) for network in specs.networks)
+    return replace(specs, services=services, networks=networks)
+
+
+def _labelled_network(spec: NetworkSpec, stack: str, project: Project) -> NetworkSpec:
+    keys = {network.name: key for key, network in project.networks.items()}
+    key = keys.get(spec.name) or member_key(stack, spec.name)
+    labels = {PROJECT_LABEL: stack, NETWORK_LABEL: key, VERSION_LABEL: __version__}
+    return replace(spec, labels={**spec.labels, **labels})
 
 
 def _local(
@@ -123,6 +137,8 @@ def _local(
     container, labels = spec.task.container, _labels(stack, name, False)
     if container.image in images:
         labels[IMAGE_ID_LABEL] = images[container.image]
+    if mounted := [tagged(mount.source) for mount in container.mounts if mount.type == "image"]:
+        labels[MOUNTED_IMAGES_LABEL] = ",".join(images.get(reference, "") for reference in mounted)
     is_named = service.container_name and spec.cron is None
     order = spec.update.order if spec.update is not None else "stop-first"
     ports = tuple(replace(port, publish_mode="host") for port in spec.endpoint.ports)
@@ -134,6 +150,7 @@ def _local(
             **({CONTAINER_NAME_LABEL: service.container_name} if is_named else {}),
             FILES_LABEL: ",".join(project.files),
             DIRECTORY_LABEL: project.directory,
+            **({} if spec.cron else {CONFIG_HASH_LABEL: project.hash(name), VERSION_LABEL: __version__}),
         },
         task=replace(
             spec.task,

@@ -71,6 +71,13 @@ def service_images(project: Project, specs: StackSpecs, *, with_hooks: bool = Fa
     return list(images.values())
 
 
+def mounted_images(specs: StackSpecs) -> list[ServiceImage]:
+    """Return each image that the services mount as a volume once."""
+    mounts = (mount for spec in specs.services for mount in spec.task.container.mounts)
+    names = sorted({mount.source for mount in mounts if mount.type == "image"})
+    return [ServiceImage(name=name, pull_policy="missing", platform="") for name in names]
+
+
 def reason_to_skip_pull(
     image: ServiceImage, policy: str, *, is_present: bool, ignore_buildable: bool
 ) -> str | None:

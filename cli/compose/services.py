@@ -198,7 +198,9 @@ _PROGRESS_VERBS = {"create": "Created", "update": "Recreated", "remove": "Remove
 
 
 def _report(action: DeployAction) -> None:
-    if action.action != "unchanged":
+    if (action.kind, action.action) == ("network", "update"):  # only its labels have changed
+        report_step("Network", action.name, "Updated")
+    elif action.action != "unchanged":
         report_step(action.kind.capitalize(), action.name, _PROGRESS_VERBS[action.action])
 
 

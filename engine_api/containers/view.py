@@ -19,7 +19,7 @@ from pyswarm.container_ids import container_id
 from pyswarm.docker import container_state, human
 from pyswarm.docker.container_filters import Traits, meshed
 from pyswarm.docker.container_state import State
-from pyswarm.docker.labels import of_container
+from pyswarm.docker.labels import inspect_only, of_container
 from pyswarm.docker.replica_names import listed_name
 from pyswarm.objects import (
     ContainerStats,
@@ -458,7 +458,8 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
             **config,
             "Hostname": spec.hostname
             or (container.task.default_hostname if container.task else container.id[:12]),
-            "Labels": _labels_with_image(container, image),
+            "Labels": _labels_with_image(container, image)
+            | (inspect_only(container.task) if container.task else {}),
         },
         "NetworkSettings": {
             "Bridge": "",

@@ -23,6 +23,11 @@ CONTAINER_NAME_LABEL = "pyswarm.container-name"
 """Service label that holds Compose's `container_name`. As a container label, setting it would restart tasks."""
 ONEOFF_LABEL = "com.docker.compose.oneoff"
 NUMBER_LABEL = "com.docker.compose.container-number"
+FILES_LABEL = "com.docker.compose.project.config_files"
+DIRECTORY_LABEL = "com.docker.compose.project.working_dir"
+VERSION_LABEL = "com.docker.compose.version"
+CONFIG_HASH_LABEL = "pyswarm.config-hash"
+"""Service label that holds the result of `compose config --hash`."""
 
 
 def is_compose_run(labels: Mapping[str, str]) -> bool:
@@ -42,6 +47,18 @@ def carries(labels: Mapping[str, str], wanted: str) -> bool:
     """Return whether the labels match a filter's `key` or `key=value`."""
     key, equals, value = wanted.partition("=")
     return key in labels and (not equals or labels[key] == value)
+
+
+def inspect_only(task: Task) -> dict[str, str]:
+    """Return the labels that `inspect` adds for a project's container.
+
+    They are stored on the service, so that a change restarts nothing. Lists must not have them, because Docker Compose
+    replaces and removes the containers that it finds by its `config-hash` label."""
+    stored = task.service_labels
+    shown = {key: stored[key] for key in (FILES_LABEL, DIRECTORY_LABEL, VERSION_LABEL) if key in stored}
+    if CONFIG_HASH_LABEL in stored:
+        shown["com.docker.compose.config-hash"] = stored[CONFIG_HASH_LABEL]
+    return shown
 
 
 def of_container(task: Task) -> dict[str, str]:

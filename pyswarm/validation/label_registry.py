@@ -71,6 +71,7 @@ LABELS: Mapping[str, Label] = {
         Setter.OPERATOR,
         {
             "com.docker.stack.image": "Holds the image as the Compose file names it",
+            "pyswarm.config-hash": "Holds the result of `compose config --hash`",
             "pyswarm.defaults": "Selects the rules of a Compose-style stack",
             "pyswarm.implicit-restart": "Marks the restart policy as a default",
             "pyswarm.remove-on-exit": "Holds the `--rm` of `compose run -d`",
@@ -80,6 +81,10 @@ LABELS: Mapping[str, Label] = {
             "pyswarm.bind.shared": "Holds `shared_binds: true`",
         },
     ),
+    "com.docker.compose.network": Label(("network",), Setter.OPERATOR, "Holds its key in the Compose file"),
+    "com.docker.compose.version": Label(
+        ("service", "container", "network"), Setter.OPERATOR, "Holds the version of `pyswarm compose`"
+    ),
     "pyswarm.migrated": Label(("service", "secret"), Setter.OPERATOR, "Marks it as handled by `migrate`"),
     **_labels(
         ("service", "container"),
@@ -88,6 +93,8 @@ LABELS: Mapping[str, Label] = {
             "com.docker.compose.service": "Names its service in the project",
             "com.docker.compose.oneoff": "Marks a container of `compose run`",
             "com.docker.compose.image": "Holds the image's id",
+            "pyswarm.mounted-images": "Holds the ids of the images that it mounts",
+            "com.docker.compose.config-hash": "Shows `pyswarm.config-hash` in `inspect`",
             "com.docker.compose.container-number": "Gives `migrate` the replica's number",
             "com.docker.compose.depends_on": "Gives `migrate` the dependencies",
             "com.docker.compose.project.config_files": "Lists the project's Compose files",

@@ -118,3 +118,16 @@ def test_no_deps_names_a_missing_container_that_is_shared(shop):
     )
     assert "container missing" in shop("compose", "up", "-d", "--no-deps", "net", code=1).stderr
     assert "anonymous volumes of a" in shop("compose", "up", "-d", "--no-deps", "data").stderr
+
+
+def test_inspect_shows_the_labels_of_compose(shop):
+    def label(kind, name, key):
+        field = ".Config.Labels" if kind == "container" else ".Labels"
+        template = f'{{{{index {field} "com.docker.compose.{key}"}}}}'
+        return shop(kind, "inspect", "-f", template, name).stdout.strip()
+
+    _, config_hash = shop("compose", "config", "--hash", "db").stdout.split()
+    assert label("container", "shop-db-1", "config-hash") == config_hash
+    assert label("container", "shop-db-1", "project.working_dir") == str(Path.cwd())
+    assert label("network", "shop_default", "network") == "default"
+    assert not shop("ps", "-q", "-f", "label=com.docker.compose.config-hash").stdout

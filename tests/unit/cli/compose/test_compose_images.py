@@ -129,3 +129,17 @@ def test_pull_includes_the_images_of_pre_start(shop):
     write_services("db: {image: db, pre_start: [{image: seed}, {image: db, command: a}, {command: b}]}")
     shop("compose", "pull")
     assert asked(shop, "image.pull", "reference") == ["db:latest", "seed:latest"]
+
+
+def test_a_container_is_listed_after_its_image_was_removed(shop):
+    shop.played.answers["image.inspect"] = NotFound("unknown")
+    assert "shop-db-1" in shop("compose", "images").stdout
+    assert shop("compose", "images", "-q").stdout == "a\n"
+
+
+def test_the_spec_holds_the_id_of_a_mounted_image_so_that_a_new_one_recreates(shop):
+    write_services("db: {image: db, volumes: [{type: image, source: seed, target: /seed}]}")
+    shop("compose", "up", "-d")
+    (db,) = tasks(shop, "db").values()
+    assert db.spec.container.labels["pyswarm.mounted-images"] == "sha256:a"
+    assert "Recreate" not in shop("compose", "up", "-d").stderr
