@@ -7,6 +7,8 @@ import asyncio
 import math
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import click
@@ -17,7 +19,8 @@ from cli.compose.session import ComposeCommand, Scope, coloured, in_project
 from cli.compose.state import colour, containers, is_one_off, short_name, slots
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.clock import rfc3339_nanos
-from pyswarm.errors import NoSuchObject
+from pyswarm.concurrency import end, first_result, until_first
+from pyswarm.errors import NoSuchObject, Unavailable
 from pyswarm.logs.position import Position
 from pyswarm.logs.time_options import with_times
 from pyswarm.objects import Service
@@ -55,12 +58,14 @@ class Printer:
         self._names: dict[str, str] = {}
         self._colour: dict[str, str] = {}
         self._width = 0
-        for index, service in enumerate(services):
-            self._names[service.id] = (
-                service.spec.name if is_one_off(service) else f"{short_name(service)}-%d"
-            )
-            self._colour[service.id] = colour(index)
-            self._width = max(self._width, len(self._name(service.id, slots(service))))
+        for service in services:
+            self.add(service)
+
+    def add(self, service: Service) -> None:
+        """Give a service its prefix and the next color."""
+        self._names[service.id] = service.spec.name if is_one_off(service) else f"{short_name(service)}-%d"
+        self._colour[service.id] = colour(len(self._colour))
+        self._width = max(self._width, len(self._name(service.id, slots(service))))
 
     def _name(self, service_id: str, slot: int) -> str:
         return self._names.get(service_id, service_id).replace("%d", str(slot or 1))
@@ -107,6 +112,36 @@ class LogFollower:
             await asyncio.sleep(QUIET)
             if self._lines == before:
                 return
+
+
+async def _print_lines(client: Client, request: LogsRequest, printer: Printer) -> None:
+    async for message in log_lines(client, request):
+        printer.write(message)
+
+
+async def follow_project(scope: Scope, names: Sequence[str], request: LogsRequest, printer: Printer) -> None:
+    """Print the requested logs until they end, and those of the selected services that are created meanwhile."""
+    followed = set(request.services)
+    first = asyncio.create_task(_print_lines(scope.client, request, printer))
+    readers = {first}
+    try:
+        while not first.done():
+            with suppress(Unavailable):  # the log streams decide when to give up
+                await first_result(scope.wait_for_change(), until_first(*readers))
+                await scope.refresh()
+            for ended in [reader for reader in readers if reader.done()]:
+                readers.remove(ended)
+                with suppress(NoSuchObject):  # a new service may be gone before its log is opened
+                    ended.result()
+            for service in scope.chosen((), one_offs=not names):
+                if service.id not in followed and (not names or short_name(service) in names):
+                    followed.add(service.id)
+                    printer.add(service)
+                    whole_log = replace(request, services=(service.id,), tail=-1)
+                    readers.add(asyncio.create_task(_print_lines(scope.client, whole_log, printer)))
+        first.result()
+    finally:
+        await end(*readers)
 
 
 @click.command(cls=ComposeCommand)
@@ -157,5 +192,7 @@ async def logs(
     printer = Printer(
         services, prefix=not no_log_prefix, colours=coloured() and not no_color, timestamps=timestamps
     )
-    async for message in log_lines(scope.client, request):
-        printer.write(message)
+    if follow and not index:
+        await follow_project(scope, names, request, printer)
+    else:
+        await _print_lines(scope.client, request, printer)

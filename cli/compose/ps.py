@@ -302,6 +302,18 @@ def event_action(before: Task | None, now: Task) -> str:
     return actions[state]
 
 
+def record_change(known: dict[str, Task], run: Task, *, removed: bool) -> str:
+    """Update `known`, the tasks by id, and return the event action of the run's container, or "" if there is none.
+
+    A container is created with its first run and destroyed with its last."""
+    before = known.pop(run.id, None)
+    has_other_runs = any(other.layer_owner == run.layer_owner for other in known.values())
+    if not removed:
+        known[run.id] = run
+    action = "destroy" if removed else event_action(before, run)
+    return "" if has_other_runs and action in ("create", "destroy") else action
+
+
 @click.command(cls=ComposeCommand)
 @click.option("--json", "as_json", is_flag=True, help="Output events as a stream of json objects.")
 @click.option(
@@ -331,9 +343,7 @@ async def events(scope: Scope, as_json: bool, since: str, until: str, names: tup
             found = event.object.task
             if found is None or found.service_id not in services:
                 continue
-            before, known[found.id] = known.get(found.id), found
-            action = "destroy" if event.action == "remove" else event_action(before, found)
-            if action:
+            if action := record_change(known, found, removed=event.action == "remove"):
                 _show_event(container_of(services[found.service_id], found), action, event.time, as_json)
 
 

@@ -94,6 +94,11 @@ def rules(project: Project, names: Sequence[str] = ()) -> list[Rule]:
                 raise Invalid(f"{field_path}: rebuild needs a build section in service {name}")
             if each.action == "sync+exec" and (each.exec is None or not each.exec.command):
                 raise Invalid(f"{field_path}: sync+exec needs exec.command")
+            has_old_initial_sync = each.extensions.get("x-initialSync") is True
+            if has_old_initial_sync:
+                note(
+                    f"{field_path}: x-initialSync is DEPRECATED, please use the official `initial_sync` attribute"
+                )
             path = os.path.normpath(Path(project.directory) / each.path)
             found.append(
                 Rule(
@@ -104,7 +109,7 @@ def rules(project: Project, names: Sequence[str] = ()) -> list[Rule]:
                     ignore=(*_docker_ignore(context, path), *ignored_by(each.ignore)),
                     include=ignored_by(each.include),
                     command=tuple(each.exec.command or ()) if each.exec is not None else (),
-                    initial=each.initial_sync,
+                    initial=each.initial_sync or has_old_initial_sync,
                 )
             )
     if not found:
