@@ -4,11 +4,30 @@ from __future__ import annotations
 
 import click
 
+from cli.compose import state
 from cli.compose.files import settings
 from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step
-from cli.compose.state import containers
 from cli.containers.copy import Copier, parse
 from engine_api.containers.view import Container
+from pyswarm.errors import NotFound
+from pyswarm.objects import Task, TaskState
+
+
+def _with_files(scope: Scope, service: str, index: int, *, one_offs: bool) -> list[state.Container]:
+    """Return the service's containers that have files, running ones first. Raises NotFound if there is none."""
+    members = state.containers(scope.chosen([service], one_offs=one_offs and not index), scope.tasks)
+    selected = [container for container in members if index in (0, container.task.slot)]
+    running = [container for container in selected if container.is_running]
+    stopped = [container for container in selected if _has_kept_files(container.task)]
+    try:
+        return running + stopped or [scope.running(service, index)]
+    except NotFound as error:
+        raise NotFound(f"{error}: start it first") from None
+
+
+def _has_kept_files(task: Task) -> bool:
+    is_kept = bool(task.replica_container) and task.desired_state < TaskState.REMOVE
+    return is_kept and state.stage(task) == "exited"
 
 
 @click.command(cls=ComposeCommand)
@@ -24,10 +43,9 @@ async def cp(
 ) -> None:
     """Copy files/folders between a service container and the local filesystem."""
     service, container_path, local_path, into = parse(source, target)
-    targets = [scope.running(service, index)]
-    if into and not index:
-        members = containers(scope.chosen([service], one_offs=everything), scope.tasks)
-        targets = [container for container in members if container.is_running] or targets
+    targets = _with_files(scope, service, index, one_offs=everything and into)
+    if index or not into:
+        targets = targets[:1]
     if local_path == "-" and len(targets) > 1:
         note(f"standard input can be read only once, so only {targets[0].name} gets it: choose with --index")
         targets = targets[:1]

@@ -25,6 +25,7 @@ from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Task
 from pyswarm.remote.node_client import unpacked
+from pyswarm.validation.templating import named_mounts
 
 KERNELS = ("/proc", "/dev", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf")
 """The paths that are mount points in every container."""
@@ -95,10 +96,14 @@ class ContainerFiles:
     async def files(self, reference: Target) -> AsyncGenerator[RootPaths]:
         """Make a container's file system accessible for the duration of the block.
 
-        Raises NotFound unless the container is running on this node or is a standalone container.
+        Raises NotFound unless the container is running on this node or keeps its files when it stops.
         """
-        container = reference.container
-        task = self._worker.controls.run_of(container.layer) if container is not None else reference.task
+        container = reference.container or self._worker.controls.ended_run(reference.task)
+        task = (
+            self._worker.controls.run_of(container.kept_container)
+            if container is not None
+            else reference.task
+        )
         if task:
             yield self._running_paths(task)
         elif container is not None:
@@ -120,14 +125,14 @@ class ContainerFiles:
 
     @asynccontextmanager
     async def _stopped_paths(self, container: Task) -> AsyncGenerator[RootPaths]:
-        known = await in_thread(self._storage.layer_image, container.layer)
+        known = await in_thread(self._storage.layer_image, container.kept_container)
         spec = container.spec.container
         image = await self._images.ensure(f"sha256:{known}" if known else spec.image, "never", "")
         lower = await self._images.mount(image)
         # A project volume is mounted as it is, without applying its bundle.
         persistent = tuple(
             replace(mount, project_path="", bundle="")
-            for mount in spec.mounts
+            for mount in (named_mounts(container) if container.replica_container else spec.mounts)
             if mount.type in ("bind", "volume")
         )
         bare = replace(spec, mounts=persistent, secrets=(), configs=(), ipc_mode="")
@@ -141,19 +146,20 @@ class ContainerFiles:
             yield RootPaths(
                 root=root,
                 layered=root,
-                upper=self._paths.task_state(container.layer) / "upper",
+                upper=self._paths.task_state(container.kept_container) / "upper",
                 image_id=image.id,
                 mounted={DOCKERENV, MTAB, *KERNELS, *(mount.target for mount in spec.mounts)},
                 mounts=binds,
             )
         finally:
-            await unbroken(self._release(container.id, shared))
+            await unbroken(self._release(container, shared))
 
-    async def _release(self, container_id: str, shared: _SharedRoot) -> None:
+    async def _release(self, container: Task, shared: _SharedRoot) -> None:
         async with shared.changing:
             shared.users -= 1
             if not shared.users:
-                await self._storage.release(container_id, keep_layer=True)
+                # A project's run gives up its volumes again. The layer stays, since it is the container's.
+                await self._storage.release(container.id, keep_layer=not container.replica_container)
 
 
 def mount_points(pid: int) -> frozenset[str]:

@@ -11,9 +11,7 @@ from node_agent.task.supervisor import Supervisor
 from pyswarm.concurrency import first_result
 from pyswarm.container_ids import task_reference
 from pyswarm.errors import Invalid, NotFound, Unavailable
-from pyswarm.objects import (
-    Task,
-)
+from pyswarm.objects import Task, terminal
 from pyswarm.specs import Hook
 from pyswarm.workloads import RUN, workload_of
 
@@ -36,6 +34,13 @@ class TaskControls:
         if supervisor is None or supervisor.container.state != "started" or not supervisor.status.pid:
             raise NotFound(f"task {task_id} does not run on this node")
         return supervisor
+
+    def ended_run(self, task_id: str) -> Task | None:
+        """Return the task if it is an ended run of a project's container, which keeps its files."""
+        supervisor = self._supervisors.get(task_id)
+        if supervisor is None or not supervisor.task.replica_container:
+            return None
+        return supervisor.task if terminal(supervisor.status.state) else None
 
     def run_of(self, container: str) -> str:
         """Return the id of the task for the current run of a standalone (`docker run`) container, or "" if it is not

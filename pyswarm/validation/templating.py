@@ -80,6 +80,11 @@ def _expander(task: Task, node: Node, functions: Functions | None = None) -> Exp
     return expand
 
 
+def named_mounts(task: Task) -> tuple[Mount, ...]:
+    """Return the task's mounts, with the real names of per-slot and inherited volumes."""
+    return tuple(replace(mount, source=volume_name(task, mount) or mount.source) for mount in mounts_of(task))
+
+
 def expand_container(task: Task, node: Node) -> ContainerSpec:
     """Return the task's container spec with the templates in `hostname`, `env` and `mounts` expanded as in Swarm.
     Per-slot volumes get the names for this task's slot, such as `data.2`, and inherited volumes get theirs.
@@ -90,8 +95,7 @@ def expand_container(task: Task, node: Node) -> ContainerSpec:
     `.Service`, `.Node` or `.Task`."""
     spec = task.spec.container
     if task.slot_volumes or task.inherited_volumes or task.shared_mounts:
-        mounts = [replace(m, source=volume_name(task, m) or m.source) for m in mounts_of(task)]
-        spec = replace(spec, mounts=tuple(mounts))
+        spec = replace(spec, mounts=named_mounts(task))
     if not EXPANDS_TEMPLATES.holds(task) or not any("{{" in text for text in _templates(spec)):
         return spec
     expand = _expander(task, node)

@@ -11,6 +11,7 @@ import pytest
 
 from engine_api.events.object_cache import ObjectCache
 from pyswarm.api import EventMessage, ObjectBox
+from pyswarm.api.node_commands import StatFile, WriteFiles
 from pyswarm.objects import Cluster, Task, TaskState, TaskStatus
 from tests.unit import docker_engine
 from tests.unit.cli.compose.shop_project import tasks, write_services
@@ -131,3 +132,12 @@ def test_inspect_shows_the_labels_of_compose(shop):
     assert label("container", "shop-db-1", "project.working_dir") == str(Path.cwd())
     assert label("network", "shop_default", "network") == "default"
     assert not shop("ps", "-q", "-f", "label=com.docker.compose.config-hash").stdout
+
+
+def test_cp_reaches_a_stopped_container_and_explains_a_created_one(shop):
+    shop.played.answers |= {StatFile.verb: {"linkTarget": "", "mode": 0o644}, WriteFiles.verb: {}}
+    shop("compose", "stop", "web")
+    assert shop("compose", "cp", "key", "web:/key").stderr.count("Copied") == 2
+    write_services("app: {image: app}")
+    shop("compose", "create")
+    assert "start it first" in shop("compose", "cp", "key", "app:/key", code=1).stderr
