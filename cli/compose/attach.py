@@ -45,7 +45,10 @@ class Foreground:
         abort: Literal["", "exit", "failure"] = "",
         code_from: str = "",
         grace: float | None = None,
+        named: Sequence[str] = (),
     ) -> None:
+        self._named = named
+        """The services on the command line. If there are any, Ctrl-C leaves their dependencies running."""
         self._scope = scope
         self._ids = frozenset(ids)
         self._shown = frozenset(shown)
@@ -81,11 +84,14 @@ class Foreground:
         request = LogsRequest(services=tuple(each.id for each in shown), follow=True, since=self._since)
         log = LogFollower(self._scope.client, request, self._printer.write)
         with handling(INTERRUPTS, lambda _: self._interrupt()):
-            if shown:
-                names = (f"{short_name(each)}-{slot}" for each in shown for slot in range(1, slots(each) + 1))
-                click.echo(f"Attaching to {', '.join(names)}")
             following = [log.follow()] if shown else []
             async with run_concurrently(*following, *work) as running:
+                await asyncio.sleep(0)  # lets the file watcher begin, since scripts wait for the next line
+                if shown:
+                    names = (
+                        f"{short_name(each)}-{slot}" for each in shown for slot in range(1, slots(each) + 1)
+                    )
+                    click.echo(f"Attaching to {', '.join(names)}")
                 await self._watch(running, keep_running=bool(work))
                 if shown:
                     await log.drain(1.2)
@@ -101,7 +107,7 @@ class Foreground:
     async def _watch(self, running: Sequence[asyncio.Future[None]], *, keep_running: bool) -> None:
         """Report container exits until `compose up` should end.
 
-        On Ctrl-C, or when a container's exit triggers an option such as --abort-on-container-exit, stop all services
+        On Ctrl-C, or when a container's exit triggers an option such as --abort-on-container-exit, stop the services
         and return. Unless `keep_running` is set, also return once every container has exited and none will be
         restarted.
         """
@@ -110,7 +116,7 @@ class Foreground:
             await self._scope.refresh()
             if self._interrupts:
                 click.echo("\nGracefully stopping... (press Ctrl+C again to force)", err=True)
-                await self._stop()
+                await self._stop(self._named)
                 return
             placement.check()
             self._print_hook_output()
@@ -181,9 +187,9 @@ class Foreground:
             return False  # an unattached dependency, such as a migration
         return self._abort == "exit" or (self._abort == "failure" and exit_code(container.task) != 0)
 
-    async def _stop(self) -> None:
-        """Stop all services, and kill them if Ctrl-C is pressed again."""
-        services = self._services()
+    async def _stop(self, names: Sequence[str] = ()) -> None:
+        """Stop these services, or all, and kill them if Ctrl-C is pressed again."""
+        services = [service for service in self._services() if not names or short_name(service) in names]
         exited = [
             container for container in containers(services, self._scope.tasks) if container.has_finished
         ]
@@ -196,7 +202,7 @@ class Foreground:
                 if self._interrupts > before:
                     before = self._interrupts
                     click.echo("Killing...", err=True)
-                    await self._kill()
+                    await self._kill([service.id for service in services])
             failures = stopping.result()
         for container in exited:
             report_step("Container", container.name, "Stopped")
@@ -204,9 +210,9 @@ class Foreground:
         for failure in failures:
             note(failure)
 
-    async def _kill(self) -> None:
+    async def _kill(self, ids: Sequence[str]) -> None:
         tasks = await self._scope.client.tasks(self._scope.label)
-        live_tasks = [task for task in tasks if task.service_id in self._ids and alive(task.status.state)]
+        live_tasks = [task for task in tasks if task.service_id in ids and alive(task.status.state)]
         self._codes |= dict.fromkeys((each.id for each in live_tasks), 137)
         await signal_tasks(self._scope, live_tasks, "SIGKILL")
 

@@ -137,6 +137,7 @@ async def _up(scope: Scope, names: tuple[str, ...], options: Mapping[str, Any]) 
         abort="exit" if aborts else "failure" if options["abort_on_container_failure"] else "",
         code_from=str(options["exit_code_from"]),
         grace=options["timeout"],
+        named=names,
     )
     if not options["then_watch"]:
         return await view.run()

@@ -30,6 +30,7 @@ from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_o
 from cli.compose.state import containers, desired_count, short_name, stage
 from cli.compose.wait import wait_until_started
 from cli.exec_streams import output
+from pyswarm.concurrency import within
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.generated_values import refuse_placeholders
 from pyswarm.images.dockerignore import Pattern, excluded, ignored_by
@@ -43,6 +44,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 _ACTIONS = ("sync", "rebuild", "restart", "sync+restart", "sync+exec")
+_START_TIMEOUT = 30.0
 Patterns = Sequence[tuple[Pattern, bool]]
 
 
@@ -207,9 +209,7 @@ class Watcher:
         """Perform the first sync for rules with `initial_sync`, once their containers are running."""
         names = sorted({rule.service for rule in self._rules if rule.initial})
         await self._scope.refresh()
-        while any(self._is_starting(name) for name in names):
-            await self._scope.wait_for_change()
-            await self._scope.refresh()
+        await self._wait_for_start(names)
         paths = [
             str(Path(folder) / name)
             for rule in self._rules
@@ -220,6 +220,11 @@ class Watcher:
         for work in plan([rule for rule in self._rules if rule.initial], paths):
             await self._copy(work)
 
+    async def _wait_for_start(self, names: Sequence[str]) -> None:
+        while any(self._is_starting(name) for name in names):
+            await self._scope.wait_for_change()
+            await self._scope.refresh()
+
     async def _act(self, work: PendingActions) -> None:
         if settings().dry_run:
             click.echo(f"DRY-RUN MODE - {work}", err=True)
@@ -229,6 +234,8 @@ class Watcher:
         if work.rebuild:
             await self._rebuild(work.service)
             return
+        # A starting container would miss the change. One that cannot start must not hold up later changes.
+        await within(_START_TIMEOUT, self._wait_for_start([work.service]))
         await self._copy(work)
         for command in work.commands:
             for task in self._tasks(work.service):

@@ -1,17 +1,17 @@
-"""What `compose logs -f`, `events` and `watch` follow."""
+"""What `compose logs -f`, `events`, an attached `up` and `watch` follow."""
 
 import asyncio
 from types import SimpleNamespace
 
 import pytest
 
-from cli.compose import logs, ps, watch
+from cli.compose import attach, logs, ps, watch
 from cli.compose.files import Sources
 from cli.compose.session import Scope
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.objects import Service, Task
+from pyswarm.objects import Service, Task, TaskState, TaskStatus
 from pyswarm.specs import ServiceSpec
-from tests.unit.cli.compose.shop_project import write_services
+from tests.unit.cli.compose.shop_project import tasks, write_services
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.timeout(DEADLINE)
@@ -52,3 +52,35 @@ def test_watch_accepts_the_old_name_of_initial_sync(tmp_path, monkeypatch, capsy
     )
     (rule,) = watch.rules(Sources().project())
     assert rule.initial and "x-initialSync is DEPRECATED" in capsys.readouterr().err
+
+
+def test_watch_holds_a_change_until_the_container_has_started(monkeypatch):
+    states, reached = [TaskState.RUNNING, TaskState.PREPARING], []
+
+    async def read_tasks(_):
+        return [Task(id="t", service_id="a", slot=1, status=TaskStatus(state=states.pop()))]
+
+    async def execute(client, task, command):
+        reached.append(task)
+        return 0, b"", b""
+
+    monkeypatch.setattr(watch, "output", execute)
+    monkeypatch.setattr(watch, "settings", lambda: SimpleNamespace(dry_run=False))
+    monkeypatch.setattr(Scope, "refuse_stack", lambda _: None)
+    client = SimpleNamespace(
+        wait_for_change=lambda _: asyncio.sleep(0),
+        services=lambda _: asyncio.sleep(0, [Service(id="a", spec=ServiceSpec(name="a"))]),
+        tasks=read_tasks,
+    )
+    watcher = watch.Watcher(Scope(client, None, "shop"), None, (), quiet=True)
+    asyncio.run(watcher._act(watch.PendingActions(service="a", commands=(("true",),))))
+    assert reached == ["t"]
+
+
+def test_ctrl_c_leaves_the_dependencies_of_named_services_running(shop, monkeypatch):
+    async def press_ctrl_c(foreground):
+        foreground._interrupt()
+
+    monkeypatch.setattr(attach.Foreground, "_tick", press_ctrl_c)
+    shop("compose", "up", "web", code=attach.INTERRUPTED)
+    assert tasks(shop, "db") and not tasks(shop, "web")
