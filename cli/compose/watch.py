@@ -98,9 +98,7 @@ def rules(project: Project, names: Sequence[str] = ()) -> list[Rule]:
                 raise Invalid(f"{field_path}: sync+exec needs exec.command")
             has_old_initial_sync = each.extensions.get("x-initialSync") is True
             if has_old_initial_sync:
-                note(
-                    f"{field_path}: x-initialSync is DEPRECATED, please use the official `initial_sync` attribute"
-                )
+                note(f"{field_path}: `x-initialSync` is deprecated: rename it to `initial_sync`")
             path = os.path.normpath(Path(project.directory) / each.path)
             found.append(
                 Rule(

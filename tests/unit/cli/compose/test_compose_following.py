@@ -51,7 +51,7 @@ def test_watch_accepts_the_old_name_of_initial_sync(tmp_path, monkeypatch, capsy
         "a: {image: a, develop: {watch: [{action: sync, path: ., target: /a, x-initialSync: true}]}}"
     )
     (rule,) = watch.rules(Sources().project())
-    assert rule.initial and "x-initialSync is DEPRECATED" in capsys.readouterr().err
+    assert rule.initial and "rename it to `initial_sync`" in capsys.readouterr().err
 
 
 def test_watch_holds_a_change_until_the_container_has_started(monkeypatch):
