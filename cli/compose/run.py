@@ -21,13 +21,14 @@ import click
 from cli.app import warn
 from cli.compose import local as local
 from cli.compose.anonymous_volumes import with_shared
+from cli.compose.convergence import UpOptions, bring_up, handle_orphans
 from cli.compose.files import settings
 from cli.compose.images import prepare
 from cli.compose.placement import PlacementWatch, Unschedulable
 from cli.compose.provider import providers, with_provider_variables
 from cli.compose.provider import run as provide
 from cli.compose.secret_versions import deploy_resources
-from cli.compose.services import UpOptions, bring_up, handle_orphans, with_dependencies
+from cli.compose.services import with_dependencies
 from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
 from cli.compose.stack_guard import allow_stack_option, stack_services
 from cli.compose.state import containers, exit_code, stage

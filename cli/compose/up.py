@@ -9,12 +9,11 @@ import click
 
 from cli.compose import local as local
 from cli.compose.attach import Foreground
+from cli.compose.convergence import UpOptions, bring_up
 from cli.compose.files import settings
 from cli.compose.placement import removing_unscheduled
 from cli.compose.provider import providers
 from cli.compose.services import (
-    UpOptions,
-    bring_up,
     restart_in_order,
     start_services,
     with_dependencies,

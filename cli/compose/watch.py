@@ -24,8 +24,9 @@ import click
 
 from cli.compose import local as local
 from cli.compose.changed_files import is_temporary, new_tree
+from cli.compose.convergence import UpOptions, bring_up
 from cli.compose.files import settings
-from cli.compose.services import UpOptions, bring_up, restarted
+from cli.compose.services import restarted
 from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_of
 from cli.compose.state import containers, desired_count, short_name, stage
 from cli.compose.wait import wait_until_started
