@@ -312,24 +312,14 @@ def socket(static: Static, node: Node) -> Reason | None:
     return None
 
 
-def inherited_volumes(static: Static, node: Node) -> Reason | None:
-    """Keep a task off nodes that would give it empty volumes in place of those that it inherits."""
-    if static.inherited_volumes and not supports(node, Feature.INHERITED_VOLUMES):
-        return _refusal(Code.INHERITED_VOLUMES_UNSUPPORTED)
-    return None
-
-
-def project_files(static: Static, node: Node) -> Reason | None:
-    """Require an agent that can mount bundles and project volumes, if the task has any."""
+def agent_features(static: Static, node: Node) -> Reason | None:
+    """Keep a task off older agents, which would start it without its project files, hooks or inherited volumes."""
     if static.project_files and not supports(node, Feature.PROJECT_FILES):
         return _refusal(Code.PROJECT_FILES_UNSUPPORTED)
-    return None
-
-
-def pre_start(static: Static, node: Node) -> Reason | None:
-    """Keep a task off nodes that would start it without its `pre_start` hooks."""
     if static.pre_start and not supports(node, Feature.PRE_START):
         return _refusal(Code.PRE_START_UNSUPPORTED)
+    if static.inherited_volumes and not supports(node, Feature.INHERITED_VOLUMES):
+        return _refusal(Code.INHERITED_VOLUMES_UNSUPPORTED)
     return None
 
 
@@ -352,9 +342,7 @@ STATIC: tuple[Callable[[Static, Node], Reason | None], ...] = (
     wireguard,
     devices,
     socket,
-    project_files,
-    pre_start,
-    inherited_volumes,
+    agent_features,
 )
 
 

@@ -95,7 +95,7 @@ class _Lazy:
         rank: Callable[[str], Rank],
     ) -> None:
         self._special = dict.fromkeys(special)
-        self._ranked = _Ranked((id for id in self._special if id in eligible), rank)
+        self._ranked = _Ranked(self._special.keys() & eligible.keys(), rank)
         self._fresh = (id for _, id in order if id in eligible and id not in self._special)
 
     def pop(self) -> str | None:
