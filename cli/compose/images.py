@@ -330,7 +330,7 @@ async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...])
                 if "Architecture" in found
                 else "",
                 ID=human.short(identifier),
-                Size=human.decimal_size(found.get("Size", 0)),
+                Size=human.decimal_size(int(found.get("Size", 0))),
                 CreatedSince=human.ago(_creation_time(found.get("Created")), scope.app.now())
                 if "Created" in found
                 else "N/A",
