@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 import socket
 from collections.abc import AsyncIterator
+from contextlib import aclosing
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from engine_api import resumable_streams
+from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently
 from pyswarm.objects import Service, Task
 from tests.unit.rest_client import Rest, rest_over
@@ -33,9 +35,14 @@ async def create(rest: Rest, name: str, endpoint: dict[str, Any] | None = None, 
 
 
 async def start(rest: Rest, name: str) -> Task:
-    """Request a start, and return the task that it creates. No node runs it."""
-    async with run_concurrently(rest.http.post(f"/containers/{name}/start")):
-        return await asyncio.to_thread(rest.manager.wait_for, lambda view: next(iter(view.tasks()), None))
+    """Request a start, and return the task that it creates. No node can run it, so it is removed at once."""
+    async with (
+        Client.local(rest.manager.run_dir / "pyswarm.sock") as client,
+        aclosing(resumable_streams.objects(client, [("type", "service"), ("type", "task")])) as events,
+    ):
+        await anext(events)  # the container's service: the watch has begun
+        async with run_concurrently(rest.http.post(f"/containers/{name}/start")):
+            return await anext(event.object.task async for event in events if event.object.task)
 
 
 async def test_a_removed_network_is_rejoined_by_name(rest: Rest) -> None:
