@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from node_agent.archive.container_rootfs import ContainerFiles, Target
-from node_agent.images.builds.builder import Builder, Commit
+from node_agent.images.builds.commits import Commit, Commits
 from node_agent.interfaces import ImagePort
 from node_agent.network import namespaces
 from node_agent.runtime import users
@@ -49,7 +49,7 @@ class Containers:
     _worker: Worker
     _runtime: Conmon
     _images: ImagePort
-    _builder: Builder
+    _commits: Commits
 
     async def pause(self, task: str, paused: bool) -> None:
         """Pause or unpause the container. Raises NotFound or Conflict."""
@@ -148,7 +148,7 @@ class Containers:
                 instructions=image.instructions,
             )
             async with self._while_paused(paths.task if image.pause else ""):
-                return await self._builder.commit(paths.image_id, request)
+                return await self._commits.commit(paths.image_id, request)
 
     @asynccontextmanager
     async def _while_paused(self, task: str) -> AsyncGenerator[None]:

@@ -56,7 +56,7 @@ def node_commands(
     library, archives = images.store.library, images.transfer.archives
     docker_volumes = DockerVolumes(paths.state / "volumes", moves, storage.uses)
     container_files = ContainerFiles(paths, worker, images.for_tasks, storage)
-    containers = Containers(container_files, worker, runtime, images.for_tasks, images.builds.builder)
+    containers = Containers(container_files, worker, runtime, images.for_tasks, images.builds.commits)
     handlers = (
         image_handlers(images, paths, direct_images, network.host_address, worker.tasks_per_image),
         SandboxedBuilds(

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.builder import Builder
+from node_agent.images.builds.commits import Commits
 from node_agent.images.builds.mirrors import Mirrors
 from node_agent.images.collection.cache_directories import CacheDirectories
 from node_agent.images.collection.clean import Cleaner
@@ -51,6 +52,7 @@ class Builds:
         self.node = node
         self.builder = Builder(library, node)
         self.mirrors = Mirrors(paths.state / "build-contexts", library.clock)
+        self.commits = Commits(library, self.builder)
 
 
 class GarbageCollection:

@@ -19,7 +19,7 @@ import pytest
 
 from deployer.builds import context_archive
 from node_agent.images.assembly import Images
-from node_agent.images.builds.builder import Commit
+from node_agent.images.builds.commits import Commit
 from node_agent.sandbox.limits import Limits
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
 from pyswarm.errors import Invalid
@@ -174,7 +174,7 @@ async def test_an_images_triggers_do_not_run_when_it_is_mounted(lab: Lab, images
     assert [(image.id, image.containers) for image in await images.store.listing.list()] == [(image_id, 1)]
     (upper := lab.directory / "upper").mkdir()
     commit = Commit(upper=upper, mounted=(), container="c", instructions=("ONBUILD RUN true",))
-    committed = await images.store.listing.inspect(await images.builds.builder.commit(image_id, commit))
+    committed = await images.store.listing.inspect(await images.builds.commits.commit(image_id, commit))
     assert committed["Config"]["OnBuild"] == ["COPY /etc/os-release /copied", "RUN false", "RUN true"]
 
 

@@ -16,7 +16,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from node_agent.images.assembly import Images
-from node_agent.images.builds.builder import ImageMetadata
+from node_agent.images.builds.commits import ImageMetadata
 from node_agent.images.store.program import Buildah
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import RED, BuildImage, BuildSecret
@@ -585,17 +585,17 @@ async def test_import(lab: Lab, images: Images) -> None:
         link.type, link.linkname = tarfile.SYMTYPE, "busybox"
         archive.addfile(link)
     instructions = ("ENV A=1", 'CMD ["/bin/sh"]')
-    image_id = await images.builds.builder.take(
+    image_id = await images.builds.commits.take(
         root, ImageMetadata(name="root:1", comment="from a file", instructions=instructions)
     )
     config = await images.for_tasks.ensure("root:1", "never", "")
     assert (config.id, config.cmd, "A=1" in config.env) == (image_id, ("/bin/sh",), True)
     assert (await images.for_tasks.mount(config) / "bin" / "sh").readlink() == Path("busybox")
     assert (await images.store.listing.history("root:1"))[0]["Comment"] == "from a file"
-    bare = await images.builds.builder.take(root, ImageMetadata())
+    bare = await images.builds.commits.take(root, ImageMetadata())
     assert (await images.store.listing.inspect(bare))["RepoTags"] == []
     with pytest.raises(Invalid, match="not an archive of files"):
-        await images.builds.builder.take(lab.context / "Dockerfile", ImageMetadata())
+        await images.builds.commits.take(lab.context / "Dockerfile", ImageMetadata())
 
 
 async def test_no_terminal_is_left_open_when_buildah_does_not_start(

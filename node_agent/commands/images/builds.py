@@ -11,7 +11,8 @@ from pathlib import Path
 
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.commands.images.scratch import temporary_directory
-from node_agent.images.builds.builder import Builder, ImageMetadata
+from node_agent.images.builds.builder import Builder
+from node_agent.images.builds.commits import Commits, ImageMetadata
 from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.builds.flags import with_host_gateway
 from node_agent.images.builds.mirrors import Mirrors
@@ -32,6 +33,7 @@ from pyswarm.images.dockerfiles import PACKED
 class BuildCommands:
     _library: Library
     _builder: Builder
+    _commits: Commits
     _mirrors: Mirrors
     _budget: DiskBudget
     _scratch: Path
@@ -118,7 +120,7 @@ class BuildCommands:
                 instructions=request.changes,
                 platform=request.platform,
             )
-            return {"id": await self._builder.take(work / "files.tar", metadata)}
+            return {"id": await self._commits.take(work / "files.tar", metadata)}
 
 
 def _with_context_root(request: ask.BuildImage, root: Path) -> ask.BuildImage:

@@ -40,7 +40,14 @@ def image_handlers(
         ),
         RegistryCommands(library, transfer.lookups, transfer.pulls, transfer.pushes, images.store.holders),
         BuildCommands(
-            library, builds.builder, builds.mirrors, collection.budget, scratch, paths.netns, host_address
+            library,
+            builds.builder,
+            builds.commits,
+            builds.mirrors,
+            collection.budget,
+            scratch,
+            paths.netns,
+            host_address,
         ),
         TransferCommands(
             library, transfer.pulls, transfer.copies, direct, transfer.archives, collection.budget, scratch

@@ -64,7 +64,7 @@ def layer_archive(layer: Layer) -> Generator[bytes]:
                 path = f"{real_directory(directory)}/{base}"
                 if not path.startswith(root) or not stat.S_ISREG(os.lstat(path).st_mode):
                     raise ValueError(f"{name} is not a regular file inside the image layer")
-                yield from _contents(path, entry["size"])
+                yield from file_contents(path, entry["size"])
 
 
 def entry_name(entry: Mapping[str, str]) -> str:
@@ -72,7 +72,7 @@ def entry_name(entry: Mapping[str, str]) -> str:
     return entry.get("name") or os.fsdecode(base64.b64decode(entry.get("name_raw", "")))
 
 
-def _contents(path: str, size: int) -> Iterator[bytes]:
+def file_contents(path: str, size: int) -> Iterator[bytes]:
     """Yield the contents of a file of known size in chunks. This uses `os.read` with the exact size, because for small
     files Python's `open` and a read of _READ_SIZE bytes would take twice as long.
     """
