@@ -16,6 +16,7 @@ from pathlib import Path
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.builder import Builder
 from node_agent.images.builds.commits import Commits
+from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.mirrors import Mirrors
 from node_agent.images.collection.cache_directories import CacheDirectories
 from node_agent.images.collection.clean import Cleaner
@@ -50,6 +51,7 @@ class Store:
 class Builds:
     def __init__(self, paths: Paths, library: Library, node: BuildNode) -> None:
         self.node = node
+        self.cache = LayerCache(paths.state / "build-cache", library.buildah.tmp, library.clock)
         self.builder = Builder(library, node)
         self.mirrors = Mirrors(paths.state / "build-contexts", library.clock)
         self.commits = Commits(library, self.builder)

@@ -10,8 +10,8 @@ import ctypes
 import errno
 import os
 import stat
-from collections.abc import Generator, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Generator, Sequence
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from pyswarm.errors import Fatal
@@ -188,17 +188,42 @@ def overlay_escape(path: Path) -> str:
     return text
 
 
-def mount_overlay(lower: Sequence[Path], upper: Path, work: Path, target: Path) -> None:
+def with_short_paths(directories: Sequence[Path], use: Callable[[Sequence[Path]], None]) -> None:
+    """Call `use` with a relative path of a few characters for each directory. mount(2) reads only 4 KiB of options.
+
+    The paths are numbers of descriptors. `use` runs in a short-lived thread with its own working directory."""
+    from concurrent.futures import ThreadPoolExecutor  # slow to import, and every `cp` loads this module
+
+    def call() -> None:
+        with ExitStack() as stack:
+            descriptors = [stack.enter_context(closing_fd(os.open(path, os.O_PATH))) for path in directories]
+            _checked(_libc.unshare(_CLONE_FS))
+            os.chdir("/proc/self/fd")
+            use([Path(str(descriptor)) for descriptor in descriptors])
+
+    with ThreadPoolExecutor(1, "mount") as thread:
+        thread.submit(call).result()
+
+
+def _lowerdir(lower: Sequence[Path]) -> str:
+    return f"lowerdir={':'.join(overlay_escape(path) for path in lower)}"
+
+
+def mount_read_only_overlay(lower: Sequence[Path], target: Path, options: str) -> None:
+    """Mount an overlayfs of at least two directories. The first is the topmost layer."""
+    mount("overlay", target, "overlay", MS_RDONLY, f"{_lowerdir(lower)},{options}")
+
+
+def mount_overlay(lower: Sequence[Path], upper: Path, work: Path, target: Path, options: str = "") -> None:
     """Mount a writable overlayfs at `target`. The first entry of `lower` is the topmost layer.
 
     The mount uses overlayfs's `volatile` option: syncs do not wait for the disk, and unmounting does not sync the whole
     file system that holds `upper`. In return, if the machine goes down while the overlay is mounted, the kernel refuses
     to mount it again until the directory `work` is removed. The caller decides whether to remove it.
     """
-    data = (
-        f"lowerdir={':'.join(overlay_escape(path) for path in lower)},"
-        f"upperdir={overlay_escape(upper)},workdir={overlay_escape(work)}"
-    )
+    data = f"{_lowerdir(lower)},upperdir={overlay_escape(upper)},workdir={overlay_escape(work)}"
+    if options:
+        data += f",{options}"
     try:
         mount("overlay", target, "overlay", 0, data + ",volatile")
     except OSError as error:
