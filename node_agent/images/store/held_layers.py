@@ -45,10 +45,11 @@ async def image_of(library: Library, layers: Sequence[Layer | Blob], files: Path
         return await library.buildah.make_image("pull", "--policy=always", f"dir:{work}")
 
 
-async def hold(library: Library, layers: Sequence[Blob], files: Path) -> None:
-    """Import the lowest layers of an image from the directory of its transfer."""
+async def hold(library: Library, layers: Sequence[Blob], files: Path) -> str:
+    """Import the lowest layers of an image from a directory of archives, and return the hidden image's id."""
     image_id = await image_of(library, layers, files)
     await library.buildah.run("tag", image_id, f"{VARIANT}{image_id}")
+    return image_id
 
 
 def layer_images(library: Library) -> list[StoredImage]:

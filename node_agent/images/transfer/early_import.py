@@ -22,7 +22,7 @@ class EarlyImport:
         self._library = library
         self._directory = directory
         self._background = Background()
-        self._importing: asyncio.Task[None] | None = None
+        self._importing: asyncio.Task[str] | None = None
         self.layers: Sequence[Blob] = ()
         """The image's layers, which the sender lists before it sends them in order."""
 

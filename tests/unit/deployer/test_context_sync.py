@@ -35,7 +35,7 @@ class Node:
         self.mirrors = Mirrors(directory / "mirrors", SystemClock())
         self.link = NodeLink(
             BuildCommands(
-                self, self, self.mirrors, EndlessBudget(), directory / "scratch", Path, str
+                self, self, None, self.mirrors, EndlessBudget(), directory / "scratch", Path, str
             ).handlers()
         )
         self.seen: list[dict[str, Entry]] = []

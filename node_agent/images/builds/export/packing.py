@@ -14,6 +14,7 @@ import threading
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from node_agent.images.builds.layers.overlay import attribute_prefix
 from node_agent.images.store.image_files import file_contents
 from node_agent.images.store.manifests import Blob
 
@@ -83,19 +84,24 @@ def _members(root: str) -> Iterator[tarfile.TarInfo]:
             if first_name != name:
                 member.type, member.linkname, member.size = tarfile.LNKTYPE, first_name, 0
         yield member
-        if member.isdir() and _is_opaque(attributes):
+        if member.isdir() and attributes.get(f"{attribute_prefix()}opaque") == b"y":
             yield tarfile.TarInfo(f"{name}/{_OPAQUE}")
 
 
 def _walk(root: str) -> Iterator[tuple[str, os.stat_result]]:
     """Yield the paths below `root` in sorted order, each directory before its contents."""
-    pending = sorted(os.listdir(root), reverse=True)
+    pending = _names_descending(root)
     while pending:
         name = pending.pop()
         status = os.lstat(f"{root}/{name}")
         yield name, status
         if stat.S_ISDIR(status.st_mode):
-            pending += (f"{name}/{child}" for child in sorted(os.listdir(f"{root}/{name}"), reverse=True))
+            pending += (f"{name}/{child}" for child in _names_descending(f"{root}/{name}"))
+
+
+def _names_descending(directory: str) -> list[str]:
+    with os.scandir(directory) as entries:
+        return sorted((entry.name for entry in entries), reverse=True)
 
 
 def _describe(
@@ -113,7 +119,7 @@ def _describe(
     if member.isreg():
         member.size = status.st_size
     elif member.issym():
-        member.linkname = os.readlink(path)
+        member.linkname = os.readlink(path)  # noqa: PTH115 - Path would normalize the target
     elif member.isdev():
         member.devmajor, member.devminor = os.major(status.st_rdev), os.minor(status.st_rdev)
     return member
@@ -129,8 +135,3 @@ def _is_shipped(attribute: str) -> bool:
     return attribute == _CAPABILITIES or (
         attribute.startswith("user.") and not attribute.startswith("user.overlay.")
     )
-
-
-def _is_opaque(attributes: Mapping[str, bytes]) -> bool:
-    """Return whether a directory hides the contents that it has in lower layers. A sandbox uses the second name."""
-    return b"y" in (attributes.get("trusted.overlay.opaque"), attributes.get("user.overlay.opaque"))

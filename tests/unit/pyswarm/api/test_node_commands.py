@@ -121,7 +121,7 @@ def test_each_command_has_exactly_one_handler() -> None:
     handlers = (
         StoreCommands(*[nothing] * 6),
         RegistryCommands(*[nothing] * 5),
-        BuildCommands(*[nothing] * 7),
+        BuildCommands(*[nothing] * 8),
         BackupCommands(*[nothing] * 5),
         TransferCommands(*[nothing] * 7),
         SandboxedBuilds(config, *[nothing] * 9),

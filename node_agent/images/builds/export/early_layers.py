@@ -1,0 +1,60 @@
+"""Stores and reports the layers that a running build has finished, so that nodes fetch them while later steps run."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import asynccontextmanager, suppress
+
+from node_agent.images.builds.export.exporter import Exporter
+from node_agent.images.builds.layers.snapshot import Layer
+from node_agent.images.store.image_store import StoredImage
+from node_agent.images.store.program import Progress
+from pyswarm.concurrency import run_concurrently, within
+from pyswarm.errors import PyswarmError
+
+PERIOD = 0.5
+"""Seconds between two checks for new layers. A shorter build reports none."""
+
+
+class EarlyLayers:
+    """Belongs to one build."""
+
+    def __init__(self, exporter: Exporter) -> None:
+        self._exporter = exporter
+        self._base: StoredImage | None = None
+        self._layers: Sequence[Layer] = ()
+        self._ended = asyncio.Event()
+
+    def note(self, base: StoredImage | None, layers: Sequence[Layer]) -> None:
+        """Take the base of the build's result, and all of its layers that are finished so far."""
+        self._base, self._layers = base, layers
+
+    @asynccontextmanager
+    async def reporting(self, on_layers: Progress | None) -> AsyncGenerator[None]:
+        """While the block runs steps, give `on_layers` the ids of images that have the finished layers."""
+        if on_layers is None:
+            yield
+            return
+        async with run_concurrently(self._report(on_layers)) as (reporting,):
+            yield
+            self._ended.set()
+            await reporting  # the export would have to repeat an interrupted import
+
+    async def _report(self, on_layers: Progress) -> None:
+        seen: Sequence[Layer] = ()
+        settled: Sequence[Layer] = ()
+        handled, reported = None, None
+        while not await within(PERIOD, self._ended.wait()):
+            # An import costs more than a short step, so layers wait for a step that takes a whole period.
+            if self._layers == seen:
+                settled = seen
+            seen = self._layers
+            if (self._base, settled) == handled:
+                continue
+            handled = (self._base, settled)
+            with suppress(PyswarmError, OSError):  # the export tries again, and reports the error
+                image_id = await self._exporter.hold(self._base, settled)
+                if image_id not in (None, reported):
+                    reported = image_id
+                    on_layers(f"sha256:{image_id}")

@@ -1,0 +1,105 @@
+"""Imports the results of builds into the image store. Only the layers that the store lacks are packed."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from pathlib import Path
+from weakref import WeakValueDictionary
+
+from node_agent.images.builds.export import packing
+from node_agent.images.builds.export.configuration import BuiltImage, image_configuration
+from node_agent.images.builds.layers.cache import LayerCache
+from node_agent.images.builds.layers.snapshot import Layer, Packed
+from node_agent.images.store import held_layers
+from node_agent.images.store.image_store import StoredImage
+from node_agent.images.store.importing import import_image
+from node_agent.images.store.library import Library
+from node_agent.images.store.manifests import Blob
+from node_agent.threads import in_thread
+from pyswarm.concurrency import run_concurrently
+from pyswarm.images.references import parse
+
+
+class Exporter:
+    """Shared by all builds of a node."""
+
+    def __init__(self, library: Library, cache: LayerCache) -> None:
+        self._library = library
+        self._store = library.store
+        self._cache = cache
+        self._locks = WeakValueDictionary[str, asyncio.Lock]()
+
+    async def export(self, image: BuiltImage, tags: Sequence[str]) -> str:
+        """Store and name an image, record its provenance, and return its id."""
+        stored = self._library.get(f"sha256:{await self._import(image)}")
+        await self._library.provenance.record_made(stored)
+        for tag in tags:
+            await self._library.names.give(stored.id, parse(tag).made_name)
+        await held_layers.release(self._library, stored)
+        return stored.id
+
+    async def hold(self, base: StoredImage | None, layers: Sequence[Layer]) -> str | None:
+        """Store the lowest layers of an unfinished image. Return the id of an image with just these, if there are any."""
+        async with self.packed(layers) as (directory, archives):
+            blobs = [*self._blobs_of(base), *archives.values()]
+            if not blobs:
+                return None
+            for image in (*filter(None, [base]), *held_layers.layer_images(self._library)):
+                if self._blobs_of(image) == blobs:
+                    return image.id
+            return await held_layers.hold(self._library, blobs, directory)
+
+    @asynccontextmanager
+    async def packed(self, layers: Sequence[Layer]) -> AsyncGenerator[tuple[Path, Mapping[Layer, Blob]]]:
+        """Yield a directory with the archives that the store lacks, and the archive of each layer that is not empty.
+
+        The block should import them. Builds that need one of the same archives wait for it, instead of packing too."""
+        async with self._library.buildah.scratch("export") as directory, AsyncExitStack() as locks:
+            archives = await self._stored_archives(layers)
+            missing = [layer for layer in layers if layer not in archives]
+            for layer_id in sorted({layer.id for layer in missing}):  # in one order, to avoid deadlocks
+                await locks.enter_async_context(self._locks.setdefault(layer_id, asyncio.Lock()))
+            archives |= await self._stored_archives(missing)
+            if archives.keys() >= set(missing):  # another build has imported them
+                await locks.aclose()
+            for layer in missing:
+                if layer not in archives:
+                    archives[layer] = await self._pack(layer, directory)
+            yield directory, {layer: archives[layer] for layer in layers if archives[layer] != packing.EMPTY}
+
+    async def _import(self, image: BuiltImage) -> str:
+        inherited = self._store.raw_config(image.base) if image.base else {}
+        if image.base and not image.history and image.stage.config == inherited.get("config"):
+            return image.base.id
+        async with self.packed(image.layers) as (directory, archives):
+            blobs = [*self._blobs_of(image.base), *archives.values()]
+            config = image_configuration(image, inherited, list(archives), [blob.digest for blob in blobs])
+            return await import_image(self._library, config, blobs, directory)
+
+    def _blobs_of(self, image: StoredImage | None) -> list[Blob]:
+        return [Blob(layer.digest, layer.size) for layer in self._store.layers_of(image)] if image else []
+
+    async def _stored_archives(self, layers: Sequence[Layer]) -> dict[Layer, Blob]:
+        """Return the archives of those layers that need no packing."""
+        stored = {packing.EMPTY.digest, *self._store.layer_digests()}
+        archives: dict[Layer, Blob] = {}
+        for layer in layers:
+            packed = await self._cache.packed(layer)
+            if packed and packed.digest in stored:
+                archives[layer] = Blob(packed.digest, packed.size)
+        return archives
+
+    async def _pack(self, layer: Layer, directory: Path) -> Blob:
+        cancelled = threading.Event()
+        async with run_concurrently(in_thread(packing.pack, layer.directory, directory, cancelled)) as (
+            thread,
+        ):
+            try:
+                archive = await asyncio.shield(thread)
+            finally:
+                cancelled.set()
+        await self._cache.note_packed(layer, Packed(*archive))
+        return archive
