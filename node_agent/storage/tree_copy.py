@@ -7,7 +7,7 @@ import fcntl
 import os
 import posixpath
 import stat
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
@@ -19,13 +19,15 @@ _FICLONE = 0x40049409
 """See ioctl_ficlone(2)."""
 
 
-def copy_tree(source: Path, target: Path, *, overlay_attributes: bool = False) -> None:
+def copy_tree(
+    source: Path, target: Path, *, overlay_attributes: bool = False, only: Container[str] | None = None
+) -> None:
     """Copy a directory's content and attributes into an existing directory. Blocks, and raises OSError.
 
     Symlinks, hard links and holes are preserved, devices and pipes are recreated, and sockets are left out. So is a
     name that a container removes from the source, or takes in the target. overlayfs's own extended attributes are
-    copied only with `overlay_attributes`."""
-    _TreeCopy(source, target, overlay_attributes=overlay_attributes).run()
+    copied only with `overlay_attributes`. `only` limits the copy to these relative paths."""
+    _TreeCopy(source, target, overlay_attributes=overlay_attributes, only=only).run()
 
 
 def copy_into(source: Path, root: Path, name: str) -> None:
@@ -48,11 +50,20 @@ def link_tree(source: Path, target: Path) -> None:
 
 
 class _TreeCopy:
-    def __init__(self, source: Path, target: Path, *, overlay_attributes: bool, link: bool = False) -> None:
+    def __init__(
+        self,
+        source: Path,
+        target: Path,
+        *,
+        overlay_attributes: bool,
+        link: bool = False,
+        only: Container[str] | None = None,
+    ) -> None:
         self._source = source
         self._target = target
         self._overlay_attributes = overlay_attributes
         self._link = link
+        self._only = only
         self._directories = ["."]
         self._first_names: dict[tuple[int, int], str] = {}
         """The name of the first copy of each file with several hard links, by device and inode."""
@@ -61,7 +72,9 @@ class _TreeCopy:
         for name, original, copy in self._pin_directories(self._directories):  # the list grows meanwhile
             with os.scandir(original) as children:
                 for child in children:
-                    self._copy_child(f"{name}/{child.name}", child, copy)
+                    child_name = f"{name}/{child.name}"
+                    if self._only is None or child_name.removeprefix("./") in self._only:
+                        self._copy_child(child_name, child, copy)
         # Last, because creating an entry changes its directory's times.
         for _, original, copy in self._pin_directories(reversed(self._directories)):
             self._copy_attributes(original, original.stat(), copy)

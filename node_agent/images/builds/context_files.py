@@ -20,6 +20,10 @@ class ContextFiles:
         self.root = root
         self._listing = listing
 
+    def content_digest(self, path: str) -> str | None:
+        entry = (self._listing or {}).get(path.removeprefix(f"{self.root}/"))
+        return entry.digest if entry else None
+
     def folder_of(self, location: str) -> str | None:
         """Return the path `location` relative to the root; None if it is outside the root."""
         path = Path(os.path.normpath(location))

@@ -11,9 +11,12 @@ import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from email.utils import parsedate_to_datetime
 from functools import partial
 from http.client import HTTPException
 from pathlib import Path
+from threading import Event
 
 from node_agent.threads import in_thread
 from pyswarm.errors import Invalid, Unavailable
@@ -24,6 +27,7 @@ from pyswarm.images.registry_http import USER_AGENT, proxy_handler
 
 DOWNLOAD_TIMEOUT = 60.0
 """A download fails after this many seconds without data."""
+_CHUNK = 1 << 18
 _HTTP = ("http://", "https://")
 _GIT = ("git://", "git@", "ssh://", "github.com/")
 
@@ -58,8 +62,8 @@ async def fetch_context(url: str, work: Path, access: RegistryAccess) -> Path:
     return target
 
 
-def download(url: str, target: Path, access: RegistryAccess) -> None:
-    """Save the file behind an HTTP URL. Blocking. Raises Unavailable."""
+def download(url: str, target: Path, access: RegistryAccess, stop: Event | None = None) -> None:
+    """Save the file behind an HTTP URL, with its modification time, unless `stop` is set. Blocking. Raises Unavailable."""
     try:
         with (
             urllib.request.build_opener(proxy_handler(access)).open(
@@ -67,7 +71,16 @@ def download(url: str, target: Path, access: RegistryAccess) -> None:
             ) as response,
             target.open("wb") as file,
         ):
-            shutil.copyfileobj(response, file)
+            while chunk := response.read1(_CHUNK):
+                if stop is not None and stop.is_set():
+                    raise Unavailable(f"the download of {url} was cancelled")
+                file.write(chunk)
+            announced = response.headers.get("Content-Length", "")
+            if announced.isdecimal() and file.tell() < int(announced):
+                raise Unavailable(f"cannot download {url}: got only {file.tell()} of {announced} bytes")
+        with suppress(ValueError):  # the header is missing or malformed
+            modified = parsedate_to_datetime(response.headers.get("Last-Modified", "")).timestamp()
+            os.utime(target, (modified, modified))
     except (OSError, HTTPException) as error:
         if isinstance(error, urllib.error.HTTPError):
             error.close()
@@ -88,7 +101,7 @@ def _request(url: str) -> urllib.request.Request:
 def unpack_context(archive: Path, target: Path) -> None:
     """Unpack a build context. Blocking. Raises Invalid for a member outside of `target`.
 
-    Links may point anywhere, as in any context: buildah resolves them within the context."""
+    Links may point anywhere, as in any context: steps resolve them within the context."""
     try:
         with tarfile.open(archive) as tar:
             unpack(tar, target, modes=True)
