@@ -27,6 +27,8 @@ class BuiltImage:
     history: Sequence[HistoryEntry]
     """All steps since `base`, including those of the stages that `stage` is based on."""
     stage: Stage
+    platform: str | None
+    """The platform that the build request names."""
 
     @property
     def layers(self) -> Sequence[Layer]:
@@ -53,7 +55,7 @@ def image_configuration(
         "parent": image.base and f"sha256:{image.base.id}",
     }
     configuration = {
-        **_platform(image.stage, base),
+        **_platform(image, base),
         **{key: value for key, value in optional.items() if value},
         "created": created,
         "config": image.stage.config,
@@ -63,8 +65,11 @@ def image_configuration(
     return json.dumps(configuration, sort_keys=True, separators=(",", ":")).encode()
 
 
-def _platform(stage: Stage, base: Config) -> Config:
+def _platform(image: BuiltImage, base: Config) -> Config:
+    """As in BuildKit, the requested platform wins, even after `FROM --platform=$BUILDPLATFORM`."""
     keys = ("os", "architecture", "variant")
-    if base.get("architecture"):
-        return {key: base[key] for key in keys if key in base}
-    return dict(zip(keys, stage.platform.split("/"), strict=False))
+    inherited = {key: base[key] for key in keys if base.get(key)}
+    wanted = dict(zip(keys, (image.platform or image.stage.platform).split("/"), strict=False))
+    if "architecture" in inherited and (image.platform is None or wanted.items() <= inherited.items()):
+        return inherited
+    return wanted

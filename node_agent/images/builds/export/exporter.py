@@ -42,7 +42,7 @@ class Exporter:
         return stored.id
 
     async def hold(self, base: StoredImage | None, layers: Sequence[Layer]) -> str | None:
-        """Store the lowest layers of an unfinished image. Return the id of an image with just these, if there are any."""
+        """Store the lowest layers of an unfinished image. Return the id of an image with just these, if any."""
         async with self.packed(layers) as (directory, archives):
             blobs = [*self._blobs_of(base), *archives.values()]
             if not blobs:
