@@ -10,7 +10,7 @@ from itertools import takewhile
 
 from pyswarm.images.budget import Budget
 from pyswarm.images.expansion import expand
-from pyswarm.images.instructions import Instruction, instructions
+from pyswarm.images.instructions import Instruction, instructions, naming_line
 
 _MOUNT = re.compile(r"--mount=([^\s\\]+)")
 _SYNONYMS = {"dst": "target", "destination": "target", "src": "source", "readwrite": "rw", "readonly": "ro"}
@@ -23,14 +23,21 @@ refers to each of them by its path in the archive, such as `.pyswarm-contexts/0`
 
 
 def global_arguments(
-    dockerfile: Sequence[Instruction], given: Mapping[str, str], budget: Budget | None = None
+    dockerfile: Sequence[Instruction],
+    given: Mapping[str, str],
+    budget: Budget | None = None,
+    predefined: Mapping[str, str] | None = None,
 ) -> Mapping[str, str]:
-    """Return the values of the arguments that are declared before the first FROM, and of all `given` ones."""
-    values, budget = dict(given), budget or Budget()
+    """Return the values of the arguments that are declared before the first FROM, and of all `given` ones.
+
+    A default in the Dockerfile overrides a `predefined` value, but not a `given` one.
+    """
+    values, budget = {**(predefined or {}), **given}, budget or Budget()
     for each in takewhile(lambda each: each.keyword == "ARG", dockerfile):
         for name, equals, default in (word.partition("=") for word in each.words):
             if equals and name not in given:
-                values[name] = expand(default, values, each.escape, budget)
+                with naming_line(each.line):
+                    values[name] = expand(default, values, each.escape, budget)
     return values
 
 
@@ -70,7 +77,8 @@ def _mounts(dockerfile: str, kind: str) -> Sequence[Mapping[str, str]]:
 def secrets(dockerfile: str) -> Sequence[str]:
     """Return the names of the secrets that the Dockerfile's steps mount."""
     names = (
-        each.get("id") or each.get("target", "").rpartition("/")[2] for each in _mounts(dockerfile, "secret")
+        each.get("id") or each.get("source") or each.get("target", "").rpartition("/")[2]
+        for each in _mounts(dockerfile, "secret")
     )
     return [name for name in dict.fromkeys(names) if name]
 

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
 from pyswarm.errors import Invalid
 
 MAX_DOCKERFILE = 1024 * 1024
 """The most characters in a Dockerfile."""
-_FLAG = re.compile(r"\s*(--\S+)")
+_FLAG = re.compile(r"""\s*(--(?:"[^"]*"|'[^']*'|\S)+)""")
 _HALF_PAIR = re.compile("[\ud800-\udc7f\udd00-\udfff]")
 """The surrogates that do not stand for a byte of a file which is not UTF-8."""
 _LINE = re.compile(r"[^\n]*\n|[^\n]+")
@@ -23,7 +23,7 @@ _KEYWORDS = (
     *("ADD", "ARG", "CMD", "COPY", "ENTRYPOINT", "ENV", "EXPOSE", "FROM", "HEALTHCHECK", "LABEL"),
     *("MAINTAINER", "ONBUILD", "RUN", "SHELL", "STOPSIGNAL", "USER", "VOLUME", "WORKDIR"),
 )
-HEREDOC = re.compile(r"""\d*<<(-?)(?:"([^"<]+)"|'([^'<]+)'|([^<"']+))\Z""")
+HEREDOC = re.compile(r"""\d*<<(-?)\s*+(?:"([^"<]+)"|'([^'<]+)'|\\?([^<"']+))\Z""")
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +46,8 @@ class Instruction:
     onbuild: bool = False
     escape: str = "\\"
     """The Dockerfile's escape character."""
+    line: int = 1
+    """The line on which the instruction begins."""
 
     @property
     def text(self) -> str:
@@ -89,8 +91,18 @@ def instructions(text: str) -> Iterator[Instruction]:
             raise Invalid(f"dockerfile parse error on line {number}: unknown instruction: {keyword}")
         rest = joined[start.end() :].strip()
         words = _words(rest, "\\") if keyword in ("RUN", "COPY", "ADD") else ()
-        documents = [_document(found, following) for found in map(HEREDOC.match, words) if found]
-        yield Instruction(keyword, rest, documents, bool(start[1]), escape)
+        with naming_line(number):
+            documents = [_document(found, following) for found in map(HEREDOC.match, words) if found]
+        yield Instruction(keyword, rest, documents, bool(start[1]), escape, number)
+
+
+@contextmanager
+def naming_line(line: int) -> Generator[None]:
+    """Put a line of the Dockerfile before the message of an Invalid that the block raises."""
+    try:
+        yield
+    except Invalid as error:
+        raise Invalid(f"Dockerfile line {line}: {error}") from error
 
 
 def _joined(line: str, following: Iterator[str], escape: str) -> str:
@@ -104,7 +116,9 @@ def _joined(line: str, following: Iterator[str], escape: str) -> str:
 
 def _words(text: str, escape: str) -> list[str]:
     e = re.escape(escape)
-    return re.findall(rf"""(?:[^\s"'{e}]|{e}.|"(?:[^"{e}]|{e}.)*"|'[^']*'|\S)+""", text)
+    # `<< EOF` is one word, but in shell arithmetic such as `$((1 << n))` it is a shift.
+    heredoc_start = "" if "((" in text else r"(?:\d*<<-?\s+(?=\D))?"
+    return re.findall(rf"""{heredoc_start}(?:[^\s"'{e}]|{e}.|"(?:[^"{e}]|{e}.)*"|'[^']*'|\S)+""", text)
 
 
 def _document(start: re.Match[str], lines: Iterator[str]) -> Document:
@@ -115,7 +129,7 @@ def _document(start: re.Match[str], lines: Iterator[str]) -> Document:
         if line.rstrip("\r\n") == name:
             return Document(name, text, bool(start[4]))
         text += line.replace("\r\n", "\n")
-    raise Invalid(f"the Dockerfile's here-document {name} has no end: add a line that contains only {name}")
+    raise Invalid(f"the here-document {name} has no end: add a line that contains only {name}")
 
 
 def _split_flags(rest: str) -> tuple[list[str], str]:

@@ -48,7 +48,7 @@ Origin = FromStage | FromImage | FromContext | Scratch
 
 @dataclass(frozen=True, slots=True)
 class InlineFile:
-    """A here-document. Its name has no slash, and its text is encoded with `surrogateescape`."""
+    """A here-document. Its name is a valid file name, and its text is encoded with `surrogateescape`."""
 
     name: str
     text: str
