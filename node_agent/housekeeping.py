@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from node_agent.docker_socket import engine_socket
+from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.collection.collector import Collector
 from node_agent.images.collection.disk_budget import DOWNLOAD, DiskBudget
 from node_agent.interfaces import Paths
@@ -29,11 +30,13 @@ IDLE_PERIOD = 5.0
 """Seconds between log rotation checks on a node without tasks, instead of ROTATE_PERIOD."""
 COLLECT_PERIOD = 300.0
 TRASH_PERIOD = 5.0
+SYNC_DELAY = 30.0
+"""Seconds until new build cache is synced. The kernel has then written most of it, and a short deploy is over."""
 
 
 @dataclass(frozen=True)
 class Housekeeping:
-    """Each coroutine runs until it is cancelled."""
+    """Each loop runs until it is cancelled."""
 
     paths: Paths
     worker: Worker
@@ -42,6 +45,7 @@ class Housekeeping:
     storage: Storage
     logs: Logs
     forwarder: Forwarder
+    build_cache: LayerCache
 
     async def sweep_trash(self) -> None:
         """Periodically delete old data from the trash (where removed volumes are kept for a while), to keep the trash
@@ -77,6 +81,18 @@ class Housekeeping:
                 await self.disk_budget.make(DOWNLOAD)
             except (PyswarmError, OSError) as error:
                 log.warning("cannot free disk space: %s", error)
+
+    async def keep_build_cache_synced(self) -> None:
+        while True:
+            await self.sync_build_cache()  # at first, what the previous agent left
+            await self.build_cache.grown.wait()
+            await asyncio.sleep(SYNC_DELAY)
+
+    async def sync_build_cache(self) -> None:
+        try:
+            await self.build_cache.sync()
+        except OSError as error:
+            log.warning("cannot write the build cache to the disk: %s", error)
 
     async def rotate_logs(self) -> None:
         """Periodically rotate container logs, start log forwarding, and refresh mounts of the Engine API socket."""

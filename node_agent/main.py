@@ -207,6 +207,7 @@ class Agent:
             self._storage,
             self._logs,
             forwarder,
+            self._images.builds.cache,
         )
         self._reserve = Reserve(self._paths, self._worker, lambda: self._config.role)
         self._oom_ranking = OomRanking(self._runtime, self._worker.tasks)
@@ -292,6 +293,7 @@ class Agent:
                     if await asyncio.to_thread(self._power.is_shutting_down):
                         log.info("the machine is shutting down: stopping its containers")
                         await shutdown.stop_containers(self._worker, session, self._proxy)
+                        await self._housekeeping.sync_build_cache()
                     else:
                         await session.announce_restart()
                     for task in work:
@@ -396,6 +398,7 @@ class Agent:
             self._cluster_settings.follow_managers,
             lambda: address_change.follow_address(self._settings),
             self._housekeeping.collect_images,
+            self._housekeeping.keep_build_cache_synced,
             self._housekeeping.collect_bundles,
             self._housekeeping.sweep_trash,
             self._description.renew_wireguard_key,

@@ -19,6 +19,7 @@ from node_agent.images.builds.commits import Commits
 from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.mirrors import Mirrors
 from node_agent.images.collection.cache_directories import CacheDirectories
+from node_agent.images.collection.cached_layers import CachedLayers
 from node_agent.images.collection.clean import Cleaner
 from node_agent.images.collection.collector import Collector, ImageUsers
 from node_agent.images.collection.disk_budget import DiskBudget
@@ -58,11 +59,16 @@ class Builds:
 
 
 class GarbageCollection:
-    def __init__(self, paths: Paths, store: Store, mirrors: Mirrors, users: ImageUsers) -> None:
+    def __init__(self, paths: Paths, store: Store, builds: Builds, users: ImageUsers) -> None:
         self.users = users
-        self.directories = CacheDirectories(store.library, mirrors, paths.state / "sandboxes")
-        self.cleaner = Cleaner(store.library, store.holders, self.directories)
-        self.collector = Collector(store.library, store.holders, self.cleaner, self.directories, users)
+        self.directories = CacheDirectories(
+            store.library, builds.mirrors, builds.cache.cache_mounts.directory, paths.state / "sandboxes"
+        )
+        self.layers = CachedLayers(builds.cache, store.library.ownership)
+        self.cleaner = Cleaner(store.library, store.holders, self.directories, self.layers)
+        self.collector = Collector(
+            store.library, store.holders, self.cleaner, self.directories, self.layers, users
+        )
         self.budget = DiskBudget(store.library, self.collector)
 
 
@@ -110,7 +116,7 @@ class Images:
     ) -> None:
         self.store = Store(paths, access, clock)
         self.builds = Builds(paths, self.store.library, build_node)
-        self.collection = GarbageCollection(paths, self.store, self.builds.mirrors, users)
+        self.collection = GarbageCollection(paths, self.store, self.builds, users)
         self.transfer = Transfer(self.store.library, self.collection.budget, fetch)
         self.for_tasks = TaskImages(self.transfer.pulls, self.store.holders)
 
@@ -134,8 +140,8 @@ class Images:
         await holders.end()
         with suppress(PyswarmError):
             await holders.release(())
-        await in_thread(mounts.unmount_below, buildah.root)
-        await in_thread(mounts.unmount_below, buildah.runroot)
+        for directory in (buildah.tmp, buildah.root, buildah.runroot):
+            await in_thread(mounts.unmount_below, directory)
         if remove:
             for directory in (
                 buildah.root,
@@ -144,5 +150,6 @@ class Images:
                 buildah.tmp,
                 library.auth_dir,
                 self.builds.mirrors.directory,
+                self.builds.cache.directory,
             ):
                 await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)

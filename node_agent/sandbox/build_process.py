@@ -55,7 +55,7 @@ async def _build(request: BuildInSandbox, access: RegistryAccess, apparmor_profi
     store = Store(paths, access, SystemClock())
     # The sandbox's cgroup limits the whole build.
     builds = Builds(paths, store.library, BuildNode(memory_limit=0, apparmor_profile=apparmor_profile))
-    collector = GarbageCollection(paths, store, builds.mirrors, _NO_TASKS).collector
+    collector = GarbageCollection(paths, store, builds, _NO_TASKS).collector
     archives = Archives(store.library)
     await collector.remove_leftovers()
     if (WORK / BASES).exists():
@@ -68,6 +68,7 @@ async def _build(request: BuildInSandbox, access: RegistryAccess, apparmor_profi
         _unpacked(request) if sent else request, _print_progress, own_context=sent
     )
     await collector.remove_superseded_stages(results=True)
+    await builds.cache.sync()
     await archives.save([image_id], STORE / RESULT)
 
 

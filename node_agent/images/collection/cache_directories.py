@@ -1,4 +1,4 @@
-"""The build cache outside the image store: cache mounts, copies of build contexts, and sandboxes."""
+"""The parts of the build cache that builds change: cache mounts, copies of build contexts, and sandboxes."""
 
 from __future__ import annotations
 
@@ -13,14 +13,12 @@ from node_agent.volumes.disk import usage
 from node_agent.volumes.store import remove_tree
 from pyswarm.concurrency import unbroken
 
-CACHE_MOUNTS = "buildah-cache*"
-"""Where buildah keeps cache mounts in its temporary directory. Newer versions append the user's id."""
-
 
 class CacheDirectories:
-    def __init__(self, library: Library, mirrors: Mirrors, sandboxes: Path) -> None:
+    def __init__(self, library: Library, mirrors: Mirrors, cache_mounts: Path, sandboxes: Path) -> None:
         self._library = library
         self._mirrors = mirrors
+        self._cache_mounts = cache_mounts
         self._sandboxes = sandboxes
         self._locks = WeakValueDictionary[Path, asyncio.Lock]()
 
@@ -29,16 +27,15 @@ class CacheDirectories:
         return self._locks.setdefault(directory, asyncio.Lock())
 
     async def last_used(self) -> dict[Path, float]:
-        """Return each directory with the Unix time of its last use. Any build counts as a use of the cache mounts."""
-        last_build = max(self._library.cache_use.last_used().values(), default=0.0)
-        return await asyncio.to_thread(self._scan, last_build)
+        """Return each directory with the Unix time of its last use."""
+        return await asyncio.to_thread(self._scan)
 
-    def _scan(self, last_build: float) -> dict[Path, float]:
-        mounts = [*self._library.buildah.tmp.glob(CACHE_MOUNTS)]
+    def _scan(self) -> dict[Path, float]:
         times: dict[Path, float] = {}
-        for path in (*mounts, *self._mirrors.directory.glob("*"), *self._sandboxes.glob("*")):
-            with suppress(FileNotFoundError):
-                times[path] = max(path.stat().st_mtime, last_build if path in mounts else 0.0)
+        for parent in (self._cache_mounts, self._mirrors.directory, self._sandboxes):
+            for path in parent.glob("*"):
+                with suppress(FileNotFoundError):
+                    times[path] = path.stat().st_mtime
         return times
 
     async def sizes(self) -> list[int]:

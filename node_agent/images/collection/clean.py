@@ -6,6 +6,7 @@ import math
 from collections.abc import Collection, Sequence
 
 from node_agent.images.collection.cache_directories import CacheDirectories
+from node_agent.images.collection.cached_layers import CachedLayers
 from node_agent.images.store.image_store import StoredImage
 from node_agent.images.store.library import Library
 from node_agent.images.store.mounts import Holders
@@ -20,7 +21,10 @@ MIN_AGE = 3600.0
 class Cleaner:
     """Removes images from a node's image store."""
 
-    def __init__(self, library: Library, holders: Holders, directories: CacheDirectories) -> None:
+    def __init__(
+        self, library: Library, holders: Holders, directories: CacheDirectories, layers: CachedLayers
+    ) -> None:
+        self._layers = layers
         self._directories = directories
         self._library = library
         self._holders = holders
@@ -116,9 +120,8 @@ class Cleaner:
         gone = [image.id for image in candidates if await self._prune_image(image, used)]
         freed = max(0, size - self._library.disk_use())
         if not labels:
-            freed += await self._directories.prune(
-                min(math.inf if all_images else old, math.inf if before is None else before)
-            )
+            unused_since = min(math.inf if all_images else old, math.inf if before is None else before)
+            freed += await self._directories.prune(unused_since) + await self._layers.prune(unused_since)
         return gone, freed
 
     async def _prune_image(self, image: StoredImage, keep: Collection[str]) -> bool:
@@ -128,7 +131,7 @@ class Cleaner:
 
     async def cache_size(self) -> tuple[int, int]:
         """Return the build cache's number of entries and its bytes, without the layers that other images have."""
-        sizes = await self._directories.sizes()
+        sizes = await self._directories.sizes() + await self._layers.sizes()
         steps = len(self._library.store.images()) - len(self._final_images())
         return steps + len(sizes), self._library.disk_use() - self.images_size() + sum(sizes)
 

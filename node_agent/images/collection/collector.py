@@ -14,6 +14,7 @@ from enum import IntEnum, auto
 from pathlib import Path
 
 from node_agent.images.collection.cache_directories import CacheDirectories
+from node_agent.images.collection.cached_layers import CachedLayers, LayerGroup, Relevance
 from node_agent.images.collection.clean import MIN_AGE, Cleaner
 from node_agent.images.collection.leftovers import remove_leftovers
 from node_agent.images.collection.space import GIB, Space, measure
@@ -35,6 +36,9 @@ CACHE_SHARE, MIN_CACHE_LIMIT = 0.2, GIB
 """The build cache may take this fraction of the disk or this many bytes, whichever is more."""
 _RECENT = 86_400.0
 
+Target = str | Path | LayerGroup
+"""An image id, a cache directory or cached layers."""
+
 
 class Loss(IntEnum):
     """What a removal costs, cheapest first."""
@@ -53,8 +57,7 @@ class Loss(IntEnum):
 class _Candidate:
     loss: Loss
     last_used: float
-    target: str | Path = field(compare=False)
-    """An image id or a cache directory."""
+    target: Target = field(compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +77,7 @@ class Collector:
         holders: Holders,
         cleaner: Cleaner,
         directories: CacheDirectories,
+        layers: CachedLayers,
         users: ImageUsers,
     ) -> None:
         self._library = library
@@ -81,6 +85,7 @@ class Collector:
         self._holders = holders
         self._cleaner = cleaner
         self._directories = directories
+        self._layers = layers
         self._users = users
         self._needs_file = library.buildah.conf / "needs.json"
         saved = json_records.read(self._needs_file, dict[str, list[str]]) or {}
@@ -94,7 +99,7 @@ class Collector:
         self._listed: set[str] = set()
         """The images that earlier requests listed. A recent pull among them is not waiting for its deploy."""
         self._has_leftovers = True
-        self._measured_cache: Mapping[Path, float] = {}
+        self._measured_cache: Mapping[Target, float] = {}
         self._evicting = asyncio.Lock()
 
     def expect_leftovers(self) -> None:
@@ -132,13 +137,14 @@ class Collector:
 
     async def remove_superseded_stages(self, *, results: bool = False) -> None:
         """Remove the stages that no recent build used. With `results`, also final images that have lost their name."""
+        await self._layers.remove_superseded()
         use = self._library.cache_use
         for id in (use.last_used().keys() - use.current()) & self._spare_leaves():
             image = self._store.find(f"sha256:{id}")
             if image and (image.cache or (results and not image.names)) and id not in use.current():
                 await self._remove_image(id)
 
-    async def collect(self, full: Callable[[], float] | None = None) -> Sequence[str | Path]:
+    async def collect(self, full: Callable[[], float] | None = None) -> Sequence[Target]:
         """Apply the build cache's limits. Then, if the disk is nearly full, remove and return the cache and pulled
         images that have been unused for an hour. `full` returns the used fraction of the disk."""
 
@@ -172,27 +178,29 @@ class Collector:
             return size <= max(CACHE_SHARE * disk.total.size, MIN_CACHE_LIMIT)
 
         await self._directories.prune(self._clock.now() - CACHE_LIFETIME)
-        directories = await self._directories.last_used()
-        if directories and directories == self._measured_cache:  # no build since, and measuring is slow
+        await self._layers.prune(self._clock.now() - CACHE_LIFETIME)
+        cache = {candidate.target: candidate.last_used for candidate in await self._cache_candidates()}
+        if cache and cache == self._measured_cache:  # no build since, and measuring is slow
             return
         if await fits():
-            self._measured_cache = directories
+            self._measured_cache = cache
         else:
             await self._evict(fits, (Loss.IDLE_CACHE, Loss.RECENT_CACHE))
 
     async def _evict(
         self, is_enough: Callable[[], Awaitable[bool]], losses: Collection[Loss], min_age: float = 0.0
-    ) -> Sequence[str | Path]:
-        tried: set[str | Path] = set()
-        removed: list[str | Path] = []
+    ) -> Sequence[Target]:
+        tried: set[Target] = set()
+        removed: list[Target] = []
         async with self._evicting:
             await self._users.unmount_unused()
+            await self._layers.remove_superseded()
             tried.update(await self._holders.used(), self._ids(self._users.references()))
             while not await is_enough():
                 # Choose anew each time: a removal exposes the image's parent, and the cluster's needs change.
                 candidates = [
                     candidate
-                    for candidate in self._candidates(await self._directories.last_used())
+                    for candidate in (*await self._cache_candidates(), *self._image_candidates())
                     if candidate.loss in losses
                     and candidate.target not in tried
                     and (not min_age or candidate.last_used < self._clock.now() - min_age)
@@ -201,19 +209,34 @@ class Collector:
                     break
                 cheapest = min(candidates)
                 tried.add(target := cheapest.target)
-                if await (
-                    self._remove_image(target)
-                    if isinstance(target, str)
-                    else self._directories.remove(target)
-                ):
+                if await self._remove(target):
                     log.info("removed %s (%s) to free disk space", target, cheapest.loss.name.lower())
                     removed.append(target)
         return removed
 
-    def _candidates(self, directories: Mapping[Path, float]) -> Iterator[_Candidate]:
+    async def _remove(self, target: Target) -> bool:
+        match target:
+            case str():
+                return await self._remove_image(target)
+            case Path():
+                return await self._directories.remove(target)
+            case LayerGroup():
+                return await self._layers.remove(target)
+
+    async def _cache_candidates(self) -> list[_Candidate]:
         recent = self._clock.now() - _RECENT
-        for directory, used in directories.items():
-            yield _Candidate(Loss.RECENT_CACHE if used > recent else Loss.IDLE_CACHE, used, directory)
+        candidates = [
+            _Candidate(Loss.RECENT_CACHE if used > recent else Loss.IDLE_CACHE, used, directory)
+            for directory, used in (await self._directories.last_used()).items()
+        ]
+        for group in await self._layers.groups():
+            is_useful = group.last_used > recent and group.relevance is Relevance.LATEST_BUILD
+            loss = Loss.RECENT_CACHE if is_useful else Loss.IDLE_CACHE
+            candidates.append(_Candidate(loss, group.last_used, group))
+        return candidates
+
+    def _image_candidates(self) -> Iterator[_Candidate]:
+        recent = self._clock.now() - _RECENT
         leaves, use = self._spare_leaves(), self._library.cache_use
         last_used, newest = use.last_used(), use.current(builds=1)
         essential = self._ids([*set(self._needs.keep).difference(self._needs.expendable)])

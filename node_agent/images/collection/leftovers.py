@@ -6,7 +6,6 @@ import asyncio
 import json
 from pathlib import Path
 
-from node_agent.images.collection.cache_directories import CACHE_MOUNTS
 from node_agent.images.store import held_layers
 from node_agent.images.store.image_store import HOLDER, complete_layers
 from node_agent.images.store.library import Library
@@ -15,6 +14,8 @@ from node_agent.volumes.store import remove_tree
 from pyswarm.concurrency import within
 
 _COMMAND_TIMEOUT = 5.0
+_OLD_STEP_INDEX = "steps.*"
+"""The index of the build cache of releases up to 0.7.0. Their cache mounts are among the temporary files."""
 
 
 async def remove_leftovers(library: Library) -> bool:
@@ -31,7 +32,7 @@ async def remove_leftovers(library: Library) -> bool:
 
 async def _remove_files(library: Library) -> bool:
     buildah = library.buildah
-    paths = await asyncio.to_thread(lambda: {*buildah.tmp.glob("*")} - {*buildah.tmp.glob(CACHE_MOUNTS)})
+    paths = await asyncio.to_thread(lambda: {*buildah.tmp.glob("*"), *buildah.conf.glob(_OLD_STEP_INDEX)})
     # A running command, such as a push, may own some of these files.
     if paths and not await within(_COMMAND_TIMEOUT, buildah.commands.idle.wait()):
         return False

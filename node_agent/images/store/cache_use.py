@@ -1,13 +1,12 @@
-"""Records which images recent builds used, to tell useful build cache from superseded build cache."""
+"""Records which images or layers recent builds used, to tell useful build cache from superseded build cache."""
 
 from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from pathlib import Path
 
-from node_agent.images.store.image_store import ImageStore
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import Clock
 from pyswarm.concurrency import unbroken
@@ -21,34 +20,34 @@ KEPT_BUILDS = 3
 
 
 class CacheUse:
-    def __init__(self, file: Path, store: ImageStore, clock: Clock) -> None:
+    def __init__(self, file: Path, list_ids: Callable[[], Awaitable[Collection[str]]], clock: Clock) -> None:
+        """`list_ids` returns the ids that still exist. The others are forgotten."""
         self._file = file
         self._series = json_records.read(file, dict[str, dict[str, float]]) or {}
-        """The time of the last use, by repository and image id."""
-        self._store = store
+        """The time of the last use, by repository and id."""
+        self._list_ids = list_ids
         self._clock = clock
         self._writing = asyncio.Lock()
 
-    async def record(self, request: BuildImage, stage_ids: Iterable[str]) -> None:
-        """Note that a build has just made or reused these images."""
+    async def record(self, request: BuildImage, ids: Iterable[str]) -> None:
+        """Note that a build has just made or reused these images or layers."""
         repository = parse(request.tags[0]).repository if request.tags else ""
-        series = self._series.setdefault(repository, {})
-        series.update(dict.fromkeys(stage_ids, self._clock.now()))
-        existing = {image.id for image in self._store.images()}
-        for name, times in list(self._series.items()):
-            self._series[name] = {id: used for id, used in times.items() if id in existing}
-            if not self._series[name]:
-                del self._series[name]
         async with self._writing:
+            existing = await self._list_ids()
+            self._series.setdefault(repository, {}).update(dict.fromkeys(ids, self._clock.now()))
+            for name, times in list(self._series.items()):
+                self._series[name] = {id: used for id, used in times.items() if id in existing}
+                if not self._series[name]:
+                    del self._series[name]
             await unbroken(asyncio.to_thread(durable.write, self._file, json.dumps(self._series).encode()))
 
     def last_used(self) -> dict[str, float]:
-        """Return the Unix time of each recorded image's last use."""
+        """Return the Unix time of each recorded id's last use."""
         uses = (use for times in self._series.values() for use in times.items())
         return dict(sorted(uses, key=lambda use: use[1]))
 
     def current(self, builds: int = KEPT_BUILDS) -> set[str]:
-        """Return the images that the last `builds` builds of a repository used, unless they have expired."""
+        """Return the ids that the last `builds` builds of a repository used, unless they have expired."""
         ids: set[str] = set()
         for times in filter(None, self._series.values()):
             since = max(sorted(set(times.values()))[-builds:][0], self._clock.now() - CACHE_LIFETIME)

@@ -42,8 +42,11 @@ class Library:
         self.provenance = Provenance(
             self.buildah.conf / "provenance.json", self.store, lambda: self.pull_times
         )
-        self.cache_use = CacheUse(self.buildah.conf / "cache-use.json", self.store, clock)
+        self.cache_use = CacheUse(self.buildah.conf / "cache-use.json", self._image_ids, clock)
         self.ownership = Ownership(self.buildah.conf / "owners.json", self.store, clock)
+
+    async def _image_ids(self) -> set[str]:
+        return {image.id for image in self.store.images()}
 
     async def note_pull(self, reference: str) -> None:
         """Record that an image has just come from a registry, which allows its garbage collection."""

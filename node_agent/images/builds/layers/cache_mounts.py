@@ -8,21 +8,35 @@ import itertools
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
 from pathlib import Path
 from weakref import WeakValueDictionary
 
 from node_agent.images.builds.layers.staging import FILES, staged
+from node_agent.images.store.operation_counter import OperationCounter
 from node_agent.threads import in_thread
 
 Initialize = Callable[[Path], Awaitable[None]]
 """Gives a new, empty cache its owner, mode and first files."""
 
 
+@dataclass
+class _Access:
+    """Admits either one step or any number of sharing steps to a cache."""
+
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+    sharers: OperationCounter = field(default_factory=OperationCounter)
+
+    @property
+    def busy(self) -> bool:
+        return self.lock.locked() or not self.sharers.idle.is_set()
+
+
 class CacheMounts:
     def __init__(self, directory: Path, scratch: Path) -> None:
         self.directory = directory
         self._scratch = scratch
-        self._locks = WeakValueDictionary[Path, asyncio.Lock]()
+        self._accesses = WeakValueDictionary[Path, _Access]()
 
     @asynccontextmanager
     async def use(self, name: str, sharing: str, initialize: Initialize) -> AsyncGenerator[Path]:
@@ -33,17 +47,20 @@ class CacheMounts:
         digest = hashlib.sha256(os.fsencode(name)).hexdigest()
         instances = (self.directory / f"{digest}-{number}" for number in itertools.count())
         entry = next(instances)
-        while sharing == "private" and self._lock(entry).locked():
+        while sharing == "private" and self._access(entry).busy:
             entry = next(instances)
-        async with self._lock(entry):
+        access = self._access(entry)
+        async with access.lock:
             if not await in_thread(entry.exists):
                 async with staged(entry, self._scratch) as files:
                     await initialize(files)
             await in_thread(os.utime, entry)  # tells garbage collection of the use
             if sharing != "shared":
+                await access.sharers.idle.wait()
                 yield entry / FILES
                 return
-        yield entry / FILES
+        with access.sharers:
+            yield entry / FILES
 
-    def _lock(self, entry: Path) -> asyncio.Lock:
-        return self._locks.setdefault(entry, asyncio.Lock())
+    def _access(self, entry: Path) -> _Access:
+        return self._accesses.setdefault(entry, _Access())
