@@ -162,6 +162,9 @@ class Agent:
                 memory_limit=memory.build_limit(self._runtime.layout, self._runtime.oom_scale.memory),
                 apparmor_profile=self._runtime.apparmor_profile,
                 missing_controllers=self._runtime.layout.missing,
+                cgroup_parent=self._paths.cgroup_parent,
+                uses_systemd=self._runtime.uses_systemd,
+                uses_crun=self._runtime.uses_crun,
             ),
         )
         self._storage = Storage(self._paths, node, self._clock)

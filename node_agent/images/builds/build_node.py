@@ -25,6 +25,10 @@ class BuildNode:
     """The containers' default profile, or "" if they get none. In an unconfined step, the host's profiles would attach
     to the image's programs by path."""
     missing_controllers: tuple[str, ...] = ()
+    cgroup_parent: str = "/"
+    uses_systemd: bool = False
+    """Whether systemd creates the cgroups."""
+    uses_crun: bool = False
 
     def warnings(self, request: BuildImage) -> Sequence[str]:
         """Return a warning for each of the request's limits that this node ignores."""

@@ -1,0 +1,1 @@
+"""Executes the RUN steps of a build in containers."""

@@ -1,0 +1,115 @@
+"""Runs a step's container in the foreground. Unlike a task's, it has no monitor and must not outlive the agent."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import shutil
+from asyncio.subprocess import DEVNULL, PIPE
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+
+from node_agent.images.store.program import Progress
+from node_agent.runtime import host
+from node_agent.runtime.conmon import runtime_error_message
+from pyswarm.clock import RandomIds
+from pyswarm.concurrency import both, end, unbroken, within
+from pyswarm.errors import Invalid
+from pyswarm.host.subprocesses import spawn
+
+_MAX_LINE = 1 << 16
+"""A longer line of output is passed on in pieces."""
+_KILL_INTERVAL = 0.1
+_STOP_TIMEOUT = 30.0
+_WATCHDOG = 'bundle=$1; shift; read -r _; sleep 1; "$@"; rm -rf "$bundle"'
+"""A shell script: when its input ends, lets a starting container appear, runs a command and removes the bundle."""
+
+
+class StepContainer:
+    def __init__(self, bundles: Path, runtime: str, *, systemd: bool) -> None:
+        """`bundles` is a directory on a tmpfs. Raises MissingProgram."""
+        self._id = f"build-{RandomIds().new_id()}"
+        self.bundle = bundles / self._id
+        self._log = self.bundle / "runtime.log"
+        self._state = self.bundle / "state"
+        program = host.program(runtime, runtime, "pyswarm needs it to run the steps of this build")
+        self._runtime = (program, f"--root={self._state}", *(["--systemd-cgroup"] if systemd else ()))
+        # The runtime would act on other variables of the agent, such as NOTIFY_SOCKET.
+        self._environment = {"PATH": os.environ.get("PATH", os.defpath)}
+
+    @asynccontextmanager
+    async def create_bundle(self) -> AsyncGenerator[Path]:
+        """Yield the bundle's empty directory. If the agent dies, a watchdog removes the container and its secrets."""
+        delete = (*self._runtime, "delete", "--force", self._id)
+        watchdog = ("sh", "-c", _WATCHDOG, "sh", str(self.bundle), *delete)
+        async with spawn(
+            *watchdog, stdin=PIPE, stdout=DEVNULL, stderr=DEVNULL, env=self._environment, group=True
+        ):
+            self.bundle.mkdir(0o700, parents=True)
+            try:
+                yield self.bundle
+            finally:
+                shutil.rmtree(self.bundle)
+
+    async def run(self, on_output: Progress, on_error_output: Progress) -> None:
+        """Run the container until it exits. Raises Invalid if it fails. Cancelling kills it, and waits for that."""
+        running = asyncio.ensure_future(self._run(on_output, on_error_output))
+        try:
+            code = await asyncio.shield(running)
+        finally:
+            await unbroken(self._stop(running))
+        if code < 0:
+            raise Invalid(f"the OCI runtime was killed by signal {-code}")
+        if code:
+            raise Invalid(self._start_error() or f"exit status {code}")
+
+    async def _run(self, on_output: Progress, on_error_output: Progress) -> int:
+        command = (*self._runtime, f"--log={self._log}", "--log-format=json", "run", self._id)
+        async with spawn(
+            *command, cwd=self.bundle, env=self._environment, umask=0o022, group=True
+        ) as process:
+            assert process.stdout is not None and process.stderr is not None
+            await both(
+                _forward_lines(process.stdout, on_output), _forward_lines(process.stderr, on_error_output)
+            )
+            return await process.wait()
+
+    async def _stop(self, running: asyncio.Future[int]) -> None:
+        await within(_STOP_TIMEOUT, self._kill(running))
+        await end(running)
+        if (self._state / self._id).exists():  # the runtime was killed before it could clean up
+            await self._call_runtime("delete", "--force", self._id)
+
+    async def _kill(self, running: asyncio.Future[int]) -> None:
+        # Killing the runtime instead could leave a half-made cgroup. `kill` fails until the container exists.
+        while not running.done():
+            await self._call_runtime("kill", self._id, "KILL")
+            await asyncio.wait({running}, timeout=_KILL_INTERVAL)
+
+    async def _call_runtime(self, *arguments: str) -> None:
+        async with spawn(*self._runtime, *arguments, env=self._environment) as process:
+            await within(_STOP_TIMEOUT, process.communicate())
+
+    def _start_error(self) -> str | None:
+        """Return the runtime's reason if it could not start the step's command."""
+        with suppress(OSError, ValueError):
+            for entry in map(json.loads, reversed(self._log.read_bytes().splitlines())):
+                if entry["level"] == "error":
+                    return runtime_error_message(entry["msg"])
+        return None
+
+
+async def _forward_lines(stream: asyncio.StreamReader, progress: Progress) -> None:
+    """Pass on each line that is not empty. A carriage return, as in a progress bar, also ends a line."""
+    rest = b""
+    while chunk := await stream.read(_MAX_LINE):
+        *lines, rest = (rest + chunk).replace(b"\r", b"\n").split(b"\n")
+        if len(rest) >= _MAX_LINE:
+            lines.append(rest)
+            rest = b""
+        for line in filter(None, lines):
+            progress(line.decode(errors="replace"))
+    if rest:
+        progress(rest.decode(errors="replace"))

@@ -1,0 +1,60 @@
+"""Executes one RUN step on a snapshot."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import AsyncExitStack
+from pathlib import Path
+
+from node_agent.images.builds.build_memory import explaining_oom_kills
+from node_agent.images.builds.build_node import BuildNode
+from node_agent.images.builds.copy.source_tree import SourceTree
+from node_agent.images.builds.layers.cache import LayerCache
+from node_agent.images.builds.layers.snapshot import Snapshot
+from node_agent.images.builds.plan.steps import Origin, Run
+from node_agent.images.builds.run.container import StepContainer
+from node_agent.images.builds.run.mount_points import removing_mount_points
+from node_agent.images.builds.run.oci_config import StepConfigs
+from node_agent.images.builds.run.options import RunOptions
+from node_agent.images.builds.run.step_mounts import StepMounts
+from node_agent.images.store.program import Buildah, Progress
+from node_agent.threads import entered, in_thread
+from pyswarm.api.node_commands import RED
+
+
+class StepRunner:
+    def __init__(self, node: BuildNode, buildah: Buildah, cache: LayerCache) -> None:
+        self._node = node
+        self._buildah = buildah
+        self._cache = cache
+        self._configs = StepConfigs(node)
+        self._bundles = buildah.runroot.with_name("build-steps")
+
+    async def run(
+        self,
+        step: Run,
+        snapshot: Snapshot,
+        upper: Path,
+        options: RunOptions,
+        sources: Mapping[Origin, SourceTree],
+        progress: Progress,
+    ) -> None:
+        """Run a step, and leave its changes in `upper`. `sources` has the files of the origins that it mounts.
+
+        Raises Invalid with a reason such as `exit status 1`. No process or mount is left, even after a cancellation.
+        """
+        mark = RED if options.mark_errors else ""
+        container = await in_thread(
+            StepContainer, self._bundles, options.runtime, systemd=self._node.uses_systemd
+        )
+        async with (
+            container.create_bundle() as bundle,
+            self._buildah.scratch("run") as scratch,
+            self._cache.mounted(snapshot, upper) as root,
+            AsyncExitStack() as resources,
+        ):
+            mounts = await StepMounts(self._cache, options, sources, resources, bundle, scratch).prepare(step)
+            await in_thread(self._configs.write, bundle, step, options, root, mounts)
+            targets = [mount.target for mount in mounts]
+            async with entered(lambda: removing_mount_points(root, targets)), explaining_oom_kills():
+                await container.run(progress, lambda line: progress(mark + line))
