@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
@@ -62,20 +63,39 @@ def mentions_oom_kill(records: Iterable[bytes], cgroup: str, pid: int) -> bool:
     return any(map(search, records))
 
 
+@contextmanager
+def new_records() -> Generator[Iterator[bytes]]:
+    """Yield an iterator over the records that the kernel logs from now until the iterator is read."""
+    with _opened(os.SEEK_END) as records:
+        yield records
+
+
 def _records() -> Iterator[bytes]:
-    """Yield the records in the kernel's ring buffer; each read returns one."""
-    try:
-        descriptor = os.open("/dev/kmsg", os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-    except OSError:
-        return
-    with closing_fd(descriptor):
-        while True:
-            try:
-                record = os.read(descriptor, 8192)
-            except BrokenPipeError:  # the record was overwritten; the next read continues with the oldest
-                continue
-            except OSError:
-                return
-            if not record:
-                return
-            yield record
+    with _opened(os.SEEK_SET) as records:
+        yield from records
+
+
+@contextmanager
+def _opened(position: int) -> Generator[Iterator[bytes]]:
+    """Yield the records of the kernel's ring buffer from its start or end on; none if it is unreadable."""
+    with ExitStack() as stack:
+        try:
+            descriptor = stack.enter_context(closing_fd(os.open("/dev/kmsg", os.O_RDONLY | os.O_NONBLOCK)))
+            os.lseek(descriptor, 0, position)
+            records = _read(descriptor)
+        except OSError:
+            records = iter(())
+        yield records
+
+
+def _read(descriptor: int) -> Iterator[bytes]:
+    while True:
+        try:
+            record = os.read(descriptor, 8192)  # each read returns one record
+        except BrokenPipeError:  # the record was overwritten; the next read continues with the oldest
+            continue
+        except OSError:
+            return
+        if not record:
+            return
+        yield record

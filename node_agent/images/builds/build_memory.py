@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 
 from node_agent.runtime import kernel_log
+from node_agent.threads import in_thread
 from pyswarm.errors import Fatal, Invalid
 from pyswarm.host import oom_score
 
@@ -20,12 +20,12 @@ _AT_LIMIT = (
 @asynccontextmanager
 async def explaining_oom_kills() -> AsyncGenerator[None]:
     """Add the cause to the block's error if the kernel has killed a build's process meanwhile."""
-    earlier = set(await asyncio.to_thread(kernel_log.oom_kills))
-    try:
-        yield
-    except (Invalid, Fatal) as error:
-        for kill in reversed(await asyncio.to_thread(kernel_log.oom_kills)):
-            if kill.score == oom_score.BUILD and kill not in earlier:
-                cause = NODE_RAN_OUT if kill.came_from_above(kill.cgroup) else _AT_LIMIT
-                raise Invalid(f"{error}\n{cause}") from error
-        raise
+    with kernel_log.new_records() as records:
+        try:
+            yield
+        except (Invalid, Fatal) as error:
+            for kill in reversed(await in_thread(kernel_log.oom_kills, records)):
+                if kill.score == oom_score.BUILD:
+                    cause = NODE_RAN_OUT if kill.came_from_above(kill.cgroup) else _AT_LIMIT
+                    raise Invalid(f"{error}\n{cause}") from error
+            raise

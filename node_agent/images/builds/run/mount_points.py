@@ -6,17 +6,17 @@ import os
 import stat
 from collections.abc import Generator, Iterable
 from contextlib import contextmanager, suppress
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 
+from node_agent.images.builds.copy.paths import reporting_paths_in, resolve
 from node_agent.storage import confined
-
-_MAX_LINKS = 40
 
 
 @contextmanager
 def removing_mount_points(root: Path, targets: Iterable[str]) -> Generator[None]:
     """After the block, remove the targets and their parents that were missing before it, if they are empty."""
-    missing = {path for target in targets for path in _missing_paths(root, target)}
+    with reporting_paths_in(root):
+        missing = {path for target in targets for path in _missing_paths(root, target)}
     yield
     for path in sorted(missing, reverse=True):  # children first
         with confined.located(root, str(path)) as located:
@@ -24,10 +24,10 @@ def removing_mount_points(root: Path, targets: Iterable[str]) -> Generator[None]
                 _remove_if_empty(located)
 
 
-def _missing_paths(root: Path, target: str) -> list[PurePosixPath]:
-    """Return the paths that a mount creates. The runtime follows dangling links, such as many an /etc/resolv.conf."""
-    resolved = RESOLVE
-    return [path for path in (resolved, *resolved.parents) if not os.path.lexists(f"{root}{path}")]
+def _missing_paths(root: Path, target: str) -> list[Path]:
+    """Return the paths that a mount creates. The runtime follows dangling links, as /etc/resolv.conf can be."""
+    resolved = Path(resolve(root, target)).relative_to(root)
+    return [path for path in (resolved, *resolved.parents) if not os.path.lexists(root / path)]
 
 
 def _remove_if_empty(path: Path) -> None:

@@ -12,7 +12,6 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 
 from node_agent.images.builds.copy.digests import mount_digest
-from node_agent.images.builds.copy.execute import bind_source
 from node_agent.images.builds.copy.source_tree import SourceTree
 from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.layers.snapshot import Snapshot
@@ -107,9 +106,7 @@ class StepMounts:
         return _bind(source, mount.target, read_only=mount.read_only)
 
     def _find_source(self, origin: Origin, name: str) -> Path:
-        scratch = _new_name(self._scratch)
-        scratch.mkdir()
-        source = bind_source(self._sources[origin], name, scratch)
+        source = self._sources[origin].get(name)
         if not source.is_dir() and not source.is_file():
             raise Invalid(f"cannot mount {name}: it is neither a regular file nor a directory")
         return source
