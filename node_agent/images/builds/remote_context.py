@@ -63,7 +63,7 @@ async def fetch_context(url: str, work: Path, access: RegistryAccess) -> Path:
 
 
 def download(url: str, target: Path, access: RegistryAccess, stop: Event | None = None) -> None:
-    """Save the file behind an HTTP URL, with its modification time, unless `stop` is set. Blocking. Raises Unavailable."""
+    """Save the file behind an HTTP URL, and its time, unless `stop` is set. Blocking. Raises Unavailable."""
     try:
         with (
             urllib.request.build_opener(proxy_handler(access)).open(
