@@ -17,6 +17,7 @@ _NAMES: Mapping[str, int] = {
     "POLL": 29,
 }
 """The signal names with the numbers that they have on Linux nodes. A client on macOS has different numbers."""
+_MAX_LENGTH = 64
 _RTMIN, _RTMAX = 34, 64
 """The real-time range of glibc and musl on Linux. The kernel's starts at 32, but the C libraries reserve the first
 two."""
@@ -25,7 +26,9 @@ two."""
 def signal_number(text: str, where: str = "signal") -> int:
     """Return the number of `SIGTERM`, `term`, `15` or `RTMIN+3`. Raises Invalid if it is not a Linux signal."""
     name = text.strip().upper().removeprefix("SIG")
-    if name.isdecimal():
+    if len(name) > _MAX_LENGTH:  # `int` raises ValueError for thousands of digits
+        number = 0
+    elif name.isdecimal():
         number = int(name)
     elif name.startswith(("RTMIN", "RTMAX")):
         number = _realtime(name)

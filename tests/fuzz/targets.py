@@ -22,14 +22,12 @@ from compose.load import load_project
 from compose.read import decode
 from compose.tree import Node
 from node_agent.bundles.unpacking import unpack
-from node_agent.images.builds import dockerfile
-from node_agent.images.builds.dockerfile.inputs import Selected
+from node_agent.images.builds.plan.steps import step_key
 from node_agent.network import dns
 from node_agent.network.plan.service_names import Zone
 from pyswarm import bundle_format
 from pyswarm.api import ListRequest
 from pyswarm.api.methods import METHOD
-from pyswarm.api.node_commands import BuildImage
 from pyswarm.docker.gotemplate import Duration, Struct, Time
 from pyswarm.docker.gotemplate.executor import Allowance, Template
 from pyswarm.errors import Invalid, PyswarmError
@@ -38,6 +36,7 @@ from pyswarm.sops.keyring import Keyring
 from pyswarm.transport import sync_grpc
 from pyswarm.validation import schedules
 from tests import sops_files
+from tests.builds.planning import plan
 
 ROOT = Path(__file__).parents[2]
 CORPUS = ROOT / "tests/compose/corpus"
@@ -133,28 +132,16 @@ def render_template(data):
     Template(text(data)).execute(context, Allowance()).encode()
 
 
-class Always(dict):
-    """Has one value for every key."""
-
-    def __init__(self, value):
-        self.value = value
-
-    def __contains__(self, key):
-        return True
-
-    def __missing__(self, key):
-        return self.value
-
-
-def translate_dockerfile(data):
+def plan_dockerfile(data):
     source = data.decode(errors="surrogateescape")
     dockerfiles.secrets(source)
     with suppress(Invalid):
         dockerfiles.bases(source, VARIABLES)
-    base = dockerfile.BaseImage(id="1d", env=("GOPATH=/go",))
-    inputs = dockerfile.Inputs(Always(base), Always("digest"), Always(False), Always(Selected("1e", ("a",))))
-    request = BuildImage(context="", args={**VARIABLES, "LINES": "a\nb"})
-    dockerfile.translate(source, request, "linux/amd64", inputs).text.encode(errors="surrogateescape")
+    for stage in plan(source, args={**VARIABLES, "LINES": "a\nb"}).stages.values():
+        for step in stage.steps:
+            step.history.encode(errors="surrogateescape")
+            if step.operation is not None:
+                step_key("parent", step.operation)
 
 
 def dockerfile_seeds():
@@ -294,7 +281,7 @@ TARGETS = {
             "    volumes: [v:/v, .:/d, {source: ./f, target: /f, content: $B}]\n    command: >\n      a\n      b\n"
         ),
     ),
-    "dockerfile": Target(translate_dockerfile, (Invalid,), dockerfile_seeds),
+    "dockerfile": Target(plan_dockerfile, (Invalid,), dockerfile_seeds),
     "dockerignore": Target(
         match_dockerignore, (Invalid,), texts("# c\n**/*.py\n!a/[b-c]?\n/[^a]\\*/**\n*a*b")
     ),

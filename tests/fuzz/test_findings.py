@@ -40,6 +40,11 @@ REFUSED = {
             LONG + "ARG W=" + "$V" * 100 + "\nFROM 0" * 30 + "\nCOPY --from=$A a b",
             EXPANDS,
         ),
+        "inherited triggers": (
+            "FROM a" + "\nONBUILD USER a" * 200 + "\nFROM 0" * 200 + "\nCOPY --from=$A a b",
+            EXPANDS,
+        ),
+        "long signal": ("FROM a\nSTOPSIGNAL " + "9" * 5000, "is not a signal"),
         "slow pattern": (LONG + "ENV W=${V#*" + "a" * 200 + "b}", EXPANDS),
         "long pattern": (LONG + "ENV W=${V#$V$V}", "longer than 4096"),
         "port ranges": ("FROM a\nEXPOSE" + " 1-65535" * 30, EXPANDS),

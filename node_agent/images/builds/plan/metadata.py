@@ -98,10 +98,7 @@ def _set_author(instruction: Instruction, scope: Scope) -> str:
 
 def _set_stop_signal(instruction: Instruction, scope: Scope) -> str:
     signal = scope.expand(instruction.rest)
-    try:
-        signal_number(signal, "STOPSIGNAL")
-    except ValueError as error:  # more digits than `int` converts
-        raise Invalid("STOPSIGNAL must be a name such as SIGTERM, or a number from 1 to 64") from error
+    signal_number(signal, "STOPSIGNAL")  # raises Invalid for an unknown signal
     scope.config["StopSignal"] = signal
     return signal
 
