@@ -138,6 +138,9 @@ class Platform:
             raise SystemExit("\n".join([f"{' '.join(command)} failed:", *(line for _, line in lines)]))
         self.timeline += [*lines, (time.perf_counter(), "the command returns")]
 
+    def build(self, context: Path, tag: str) -> None:
+        raise NotImplementedError
+
     def deploy(self, context: Path) -> None:
         raise NotImplementedError
 
@@ -162,7 +165,7 @@ class Platform:
         raise NotImplementedError
 
     def layers(self) -> Mapping[str, int]:
-        """Return the sizes of the deployed image's layers, by an id of the step that made each."""
+        """Return the sizes of the deployed image's layers, by the time and text of the step that made each."""
         return {}
 
 
@@ -208,6 +211,9 @@ class Pyswarm(Platform):
             finally:
                 watch.terminate()
 
+    def build(self, context: Path, tag: str) -> None:
+        self.run("pyswarm", "image", "build", f"--tag={tag}", str(context))
+
     def deploy(self, context: Path) -> None:
         self.run_client("pyswarm", "stack", "deploy", "-d", "-c", str(context / "compose.yml"), "app")
 
@@ -223,7 +229,8 @@ class Pyswarm(Platform):
 
     def layers(self) -> Mapping[str, int]:
         lines = self.run("pyswarm", "image", "history", "--no-human", "--no-trunc", "--format=json", "app")
-        return {step["ID"]: int(step["Size"]) for step in map(json.loads, lines.splitlines())}
+        steps = map(json.loads, lines.splitlines())
+        return {f"{step['CreatedAt']} {step['CreatedBy']}": int(step["Size"]) for step in steps}
 
 
 class Docker(Platform):
@@ -252,6 +259,9 @@ class Docker(Platform):
 
     def docker(self, *arguments: str, on: int = 0) -> str:
         return self.run("env", f"DOCKER_HOST={self._hosts[on]}", self._program, *arguments, on=on)
+
+    def build(self, context: Path, tag: str) -> None:
+        self.docker("buildx", "build", "--provenance=false", f"--tag={tag}", str(context))
 
     def push(self, context: Path, image: str) -> None:
         # Provenance has timestamps, which would make every build a new image.

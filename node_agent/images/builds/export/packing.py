@@ -14,6 +14,7 @@ import threading
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from node_agent.images.builds.export.tar_headers import encode_header
 from node_agent.images.builds.layers.overlay import attribute_prefix
 from node_agent.images.store.image_files import file_contents
 from node_agent.images.store.manifests import Blob
@@ -60,7 +61,7 @@ def _in_chunks(parts: Iterator[bytes]) -> Iterator[bytearray]:
 
 def _archive(root: str) -> Iterator[bytes]:
     for member in _members(root):
-        yield member.tobuf(tarfile.PAX_FORMAT, "utf-8", "surrogateescape")
+        yield encode_header(member)
         if member.size:
             yield from file_contents(f"{root}/{member.name}", member.size)
             yield bytes(-member.size % tarfile.BLOCKSIZE)

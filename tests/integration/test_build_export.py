@@ -1,0 +1,93 @@
+"""A build's layers reach the image store and registries intact, and with no needless work."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import struct
+
+import pytest
+
+from node_agent.images.builds.export import packing
+from pyswarm.api.node_commands import BuildImage
+from tests.integration.image_lab import another, built, serve_registry
+
+pytestmark = pytest.mark.root
+
+CAPABILITIES = struct.pack("<5I", 0x02000001, 1 << 13 | 1 << 7, 0, 0, 0)
+"""File capabilities whose bytes are not UTF-8."""
+CHANGES = "RUN rm -r /etc/group /data && mkdir /data && cat /proc/sys/kernel/random/uuid >/data/new\n"
+
+
+async def build(lab, images, text, progress=print, **options):
+    request = BuildImage(context=str(lab.context), dockerfile_inline=text, **options)
+    return await images.builds.builder.build(request, progress)
+
+
+async def root_of(images, reference):
+    return await images.for_tasks.mount(await images.for_tasks.ensure(reference, "", ""))
+
+
+def assert_changed(root):
+    assert not (root / "etc/group").exists() and (root / "etc/passwd").exists()
+    assert [path.name for path in (root / "data").iterdir()] == ["new"]
+
+
+async def test_deletions_and_capabilities_survive_a_push(lab, images, tmp_path):
+    await built(lab, images)
+    (lab.context / "ping").touch()
+    os.setxattr(lab.context / "ping", "security.capability", CAPABILITIES)
+    for registry in serve_registry(tmp_path, ""):
+        name = f"{registry.address}/app:1"
+        image_id = await build(lab, images, f"FROM demo:1\n{CHANGES}COPY ping /", tags=(name,))
+        await images.transfer.pushes.push(name)
+        async with another(lab, 2, None) as second:
+            root = await root_of(second, name)
+            assert second.store.library.get(name).id == image_id
+            assert_changed(root)
+            assert os.getxattr(root / "ping", "security.capability") == CAPABILITIES
+
+
+async def test_only_shipped_layers_are_packed_and_only_once(lab, images, monkeypatch):
+    await built(lab, images)
+    packed, pack = [], packing.pack
+
+    def record(layer, *arguments):
+        packed.extend(path.name for path in layer.iterdir())
+        return pack(layer, *arguments)
+
+    monkeypatch.setattr(packing, "pack", record)
+    text = "FROM demo:1 AS tools\nRUN touch /tool\nFROM demo:1\nCOPY --from=tools /tool /shipped\nCMD "
+    web, _ = await asyncio.gather(*(build(lab, images, text + name) for name in ("web", "worker")))
+    assert await build(lab, images, text + "web") == web
+    assert packed == ["shipped"]
+
+
+async def test_a_removed_image_comes_back_from_the_cache_with_its_id(lab, images):
+    text, library = "FROM scratch\nCOPY Dockerfile /again", images.store.library
+    image = library.get(await build(lab, images, text))
+    await library.buildah.run("rmi", image.id)
+    assert library.get(await build(lab, images, text)) == image
+
+
+async def test_the_requested_platform_wins_over_the_bases(lab, images):
+    await built(lab, images)
+    image_id = await build(lab, images, "FROM --platform=$BUILDPLATFORM demo:1", platforms=("linux/s390x",))
+    assert (await images.store.listing.inspect(image_id))["Architecture"] == "s390x"
+
+
+async def test_another_node_builds_the_same_image_from_a_registrys_cache(lab, images, tmp_path):
+    for registry in serve_registry(tmp_path, ""):
+        base, cache = f"{registry.address}/base:1", (f"type=registry,ref={registry.address}/cache",)
+        await built(lab, images, base)
+        await images.transfer.pushes.push(base)
+        text = f"FROM {base}\nRUN true\n{CHANGES}"
+        image_id = await build(lab, images, text, cache_to=cache)
+        async with another(lab, 2, None) as second:
+            assert await build(lab, second, text, cache_from=cache) == image_id
+            assert len(second.store.library.store.images()) == 2
+            await build(lab, second, f"{text}RUN test ! -e /data/greeting", cache_from=cache, tags=("more",))
+            assert_changed(await root_of(second, "more"))
+    lines = []
+    await build(lab, images, f"{text}RUN echo 1\nRUN echo 2", lines.append, cache_from=cache)
+    assert sum("cannot use the build cache" in line for line in lines) == 1
