@@ -4,20 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import os
-import re
 import sys
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from cli.output.terminal import control
 from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently
+from pyswarm.images.build_lines import CACHED, STAGE_END, Heading, parse_heading
 from pyswarm.printable import one_line, plain
 
 _REDRAW = 0.2
 """Seconds between redraws of the progress display."""
-_STEP = re.compile(r"(?:\[(\d+)/(\d+)\] )?STEP (\d+/\d+): (.*)")
+_CACHE_DELAY = 0.5
+"""Seconds after which a silent step counts as running. The line that reports a cached step comes at once."""
+_WORKING_INSTRUCTIONS = ("RUN", "COPY", "ADD")
 
 
 @dataclass(slots=True, eq=False)
@@ -28,17 +30,21 @@ class Activity:
     step: str = ""
     last_line: str = ""
     started: float = 0.0
+    _seen: set[Heading] = field(default_factory=set[Heading])
 
     def feed(self, line: str) -> bool:
         """Update the progress from one line of output. Returns whether the line starts a new step."""
         line = one_line(line)
-        found = _STEP.fullmatch(line)
-        if found is None:
-            self.last_line = line or self.last_line
+        heading = parse_heading(line)
+        if heading is None:
+            if line and not STAGE_END.fullmatch(line):
+                self.last_line = line
             return False
-        stage = f"stage {found[1]}/{found[2]}, " if found[1] else ""
-        self.step, self.last_line = f"{stage}step {found[3]}: {found[4]}", ""
-        return True
+        stage = f"stage {heading.stage}, " if heading.stage else ""
+        self.step, self.last_line = f"{stage}step {heading.position}: {heading.instruction}", ""
+        is_new = heading not in self._seen
+        self._seen.add(heading)
+        return is_new
 
     def lines(self, seconds: float, width: int) -> list[str]:
         """Return the lines to draw, none longer than `width`."""
@@ -89,6 +95,33 @@ def piped_step(state: Activity, line: str) -> str:
         return ""
     prefix = f"{state.title}: " if len(_running) > 1 else ""
     return f"  {prefix}{state.step}"
+
+
+class ExecutedSteps:
+    """Prints to a pipe only the steps of a build that do work: no cached ones, and none such as ENV."""
+
+    def __init__(self, state: Activity, write: Callable[[str], None]) -> None:
+        self._state = state
+        self._write = write
+        self._undecided: str | None = None
+        """The newest step, until the next line tells whether it is cached."""
+        self._timer: asyncio.TimerHandle | None = None
+
+    def feed(self, line: str) -> None:
+        if line.startswith(CACHED):
+            self._undecided = None
+        self.flush()
+        step, heading = piped_step(self._state, line), parse_heading(line)
+        if step and heading and heading.instruction.upper().startswith(_WORKING_INSTRUCTIONS):
+            self._undecided = step
+            self._timer = asyncio.get_running_loop().call_later(_CACHE_DELAY, self.flush)
+
+    def flush(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._undecided is not None:
+            self._write(self._undecided)
+        self._undecided = self._timer = None
 
 
 def end(state: Activity) -> None:

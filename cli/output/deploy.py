@@ -65,6 +65,7 @@ class _Display:
         self._clock = current_app().clock
         self._verbose = current_app().log_level in ("debug", "info")
         self._builds: dict[str, activity.Activity] = {}
+        self._steps: dict[str, activity.ExecutedSteps] = {}
         self._uploads = defaultdict[str | None, StatusLine](lambda: StatusLine(sys.stderr, self._clock))
         self._services: progress.View | None = None
 
@@ -113,8 +114,8 @@ class _Display:
     def close(self) -> None:
         """End the parts of the display that are redrawn in place."""
         self._clear_uploads()
-        while self._builds:
-            activity.end(self._builds.popitem()[1])
+        for image in list(self._builds):
+            self._end_build(image)
         self._release()
         if self._services is not None:
             self._services.close()
@@ -164,18 +165,22 @@ class _Display:
                     self._routine(f"Building {image}")
                 if not self._verbose and image not in self._builds:  # it starts again after an outage
                     build = self._builds[image] = activity.begin(f"Building {image}", self._clock)
+                    self._steps[image] = activity.ExecutedSteps(build, self._routine)
                     asyncio.get_running_loop().call_later(_SLOW_BUILD, self._release_if_running, build)
             case events.BuildOutput(image, line):
                 if self._verbose:
                     warn(f"{image}: {line}")
                     return
-                if step := activity.piped_step(self._builds[image], line):
-                    self._routine(step)
+                self._steps[image].feed(line)
             case events.BuildFinished(image):
-                if (build := self._builds.pop(image, None)) is not None:
-                    activity.end(build)
+                if (build := self._builds.get(image)) is not None:
+                    self._end_build(image)
                     if activity.is_interactive():
                         self._routine(f"Built {image} in {self._clock.monotonic() - build.started:.1f} s")
+
+    def _end_build(self, image: str) -> None:
+        self._steps.pop(image).flush()
+        activity.end(self._builds.pop(image))
 
     def _release_if_running(self, build: activity.Activity) -> None:
         if build in self._builds.values() and not activity.is_interactive():

@@ -9,31 +9,40 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from engine_api.buildkit.pb import messages_pb2 as pb
 from pyswarm.clock import Clock
-from pyswarm.images.dockerfiles import STEP_LINE
+from pyswarm.images.build_lines import CACHED, STAGE_END, Heading, parse_heading
 from pyswarm.images.references import parse
+
+_CANCELED = "context canceled"
+"""The error that buildx shows as CANCELED."""
 
 
 class Steps:
-    """Converts buildah's output lines to BuildKit status messages."""
+    """Converts a build's output lines to BuildKit status messages."""
 
     def __init__(self, ref: str, clock: Clock) -> None:
         self._ref = ref
         self._clock = clock
+        self._open: dict[str | None, pb.Vertex] = {}
+        """The unfinished step of each stage."""
         self._current: pb.Vertex | None = None
+        """The step that output belongs to."""
 
     def begin(self, name: str) -> pb.StatusResponse:
-        """Start the next step and complete the previous one."""
-        done = self._end("")
-        digest = hashlib.sha256(f"{self._ref} {name}".encode()).hexdigest()
-        self._current = pb.Vertex(digest=f"sha256:{digest}", name=name, started=self._now())
-        return pb.StatusResponse(vertexes=[*done, self._current])
+        """Complete all steps, and start one that belongs to no stage."""
+        done = self._complete(*self._open)
+        return pb.StatusResponse(vertexes=[*done, self._start(None, name)])
 
     def line(self, text: str) -> pb.StatusResponse:
-        """Handle one line of buildah's output."""
-        if found := STEP_LINE.match(text):
-            return self.begin(f"[{found[1]}] {found[2]}")
+        """Handle one line of the build's output."""
+        if heading := parse_heading(text):
+            return pb.StatusResponse(vertexes=self._switch_to(heading))
+        if stage_end := STAGE_END.fullmatch(text):
+            return pb.StatusResponse(vertexes=self._complete(stage_end[1]))
         if self._current is None:
             return self.begin("[internal] prepare")
+        if text.startswith(CACHED):
+            self._current.cached = True
+            return pb.StatusResponse(vertexes=[self._current])
         log = pb.VertexLog(
             vertex=self._current.digest, timestamp=self._now(), stream=1, msg=f"{text}\n".encode()
         )
@@ -48,16 +57,35 @@ class Steps:
         return response
 
     def end(self, error: str = "") -> pb.StatusResponse:
-        """Complete the last step at the end of the build."""
-        return pb.StatusResponse(vertexes=self._end(error))
+        """Complete all steps at the end of the build. An error belongs to the current one."""
+        if error:
+            for vertex in self._open.values():
+                vertex.error = error if vertex is self._current else _CANCELED
+        return pb.StatusResponse(vertexes=self._complete(*self._open))
 
-    def _end(self, error: str) -> Sequence[pb.Vertex]:
-        if self._current is None:
+    def _switch_to(self, heading: Heading) -> Sequence[pb.Vertex]:
+        """Make a step the current one, and return the vertices that changed."""
+        stage = f"stage {heading.stage} " if heading.stage else ""
+        name = f"[{stage}{heading.position}] {heading.instruction}"
+        previous = self._open.get(heading.stage)
+        if previous is not None and previous.name == name:
+            self._current = previous
             return []
-        self._current.completed.CopyFrom(self._now())
-        self._current.error = error
-        done, self._current = self._current, None
-        return [done]
+        done = self._complete(None, heading.stage)
+        return [*done, self._start(heading.stage, name)]
+
+    def _start(self, stage: str | None, name: str) -> pb.Vertex:
+        digest = hashlib.sha256(f"{self._ref} {name}".encode()).hexdigest()
+        self._current = self._open[stage] = pb.Vertex(
+            digest=f"sha256:{digest}", name=name, started=self._now()
+        )
+        return self._current
+
+    def _complete(self, *stages: str | None) -> Sequence[pb.Vertex]:
+        done = [self._open.pop(stage) for stage in stages if stage in self._open]
+        for vertex in done:
+            vertex.completed.CopyFrom(self._now())
+        return done
 
     def _now(self) -> Timestamp:
         timestamp = Timestamp()

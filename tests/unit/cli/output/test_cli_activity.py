@@ -36,6 +36,7 @@ async def test_a_log_gets_one_line_per_step(capsys: pytest.CaptureFixture[str]) 
 @pytest.mark.parametrize("slow", [True, False])
 async def test_a_deploys_log_shows_a_slow_build_while_its_step_is_silent(capsys, monkeypatch, slow) -> None:
     monkeypatch.setattr(deploy, "_SLOW_BUILD", 0.01)
+    monkeypatch.setattr("cli.output.activity._CACHE_DELAY", 0.01)
     with click.Context(click.Command("deploy"), obj=App()):
         async with deploy.deploy_display(hold_routine=True) as show:
             show(events.BuildStarted("web"))
@@ -44,6 +45,29 @@ async def test_a_deploys_log_shows_a_slow_build_while_its_step_is_silent(capsys,
                 show(events.BuildFinished("web"))
             await asyncio.sleep(0.02)
             assert capsys.readouterr().err == ("Building web\n  step 2/2: RUN make -s\n" if slow else "")
+
+
+async def test_a_deploys_log_names_each_executed_step_once(capsys) -> None:
+    output = """\
+[1/2] STEP 1/3: FROM a
+[1/2] STEP 2/3: RUN install
+--> Using cache
+[1/2] STEP 3/3: RUN make
+[2/2] STEP 2/3: ENV A=1
+[1/2] STEP 3/3: RUN make
+cc a.c
+[1/2] DONE
+[2/2] STEP 3/3: COPY --from=0 a /"""
+    with click.Context(click.Command("deploy"), obj=App()):
+        async with deploy.deploy_display() as show:
+            show(events.BuildStarted("web"))
+            for line in output.splitlines():
+                show(events.BuildOutput("web", line))
+    assert capsys.readouterr().err.splitlines() == [
+        "Building web",
+        "  stage 1/2, step 3/3: RUN make",
+        "  stage 2/2, step 3/3: COPY --from=0 a /",
+    ]
 
 
 async def test_a_terminal_is_redrawn_while_a_step_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -102,6 +102,18 @@ def test_build_steps_become_buildkit_progress_messages() -> None:
     assert steps.end() == pb.StatusResponse()
 
 
+def test_the_steps_of_concurrent_stages_stay_apart() -> None:
+    steps = Steps("ref", SystemClock())
+    (first,), (second,), (third,) = (steps.line(f"[{n}/3] STEP 2/2: RUN make").vertexes for n in (1, 2, 3))
+    steps.line("--> Using cache")
+    (done,) = steps.line("[3/3] DONE").vertexes
+    assert (done.digest, done.cached, done.HasField("completed")) == (third.digest, True, True)
+    assert not steps.line("[1/3] STEP 2/2: RUN make").vertexes
+    assert steps.line("output").logs[0].vertex == first.digest
+    errors = {vertex.digest: vertex.error for vertex in steps.end("exit status 1").vertexes}
+    assert errors == {first.digest: "exit status 1", second.digest: "context canceled"}
+
+
 async def test_a_secret_without_a_user_name_is_an_identity_token() -> None:
     class Client:
         async def login(self, registry: str) -> tuple[str, str]:
