@@ -6,13 +6,14 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import threading
 from collections.abc import AsyncGenerator, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack, asynccontextmanager, suppress
 from functools import partial
 from typing import Generic, ParamSpec, TypeVar
 
-from pyswarm.concurrency import SingleFlight, within
+from pyswarm.concurrency import SingleFlight, run_concurrently, within
 from pyswarm.host.limits import lacking
 
 P = ParamSpec("P")
@@ -63,6 +64,16 @@ async def in_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
         future.exception()  # mark it as retrieved
         raise
     return future.result()
+
+
+async def in_stoppable_thread(function: Callable[[threading.Event], T]) -> T:
+    """Like `in_thread`, for long work. A cancellation sets the event, which tells the function to end early."""
+    stop = threading.Event()
+    async with run_concurrently(in_thread(function, stop)) as (thread,):
+        try:
+            return await asyncio.shield(thread)
+        finally:
+            stop.set()
 
 
 @asynccontextmanager

@@ -14,6 +14,7 @@ from collections.abc import (
     Collection,
     Coroutine,
     Hashable,
+    Iterable,
 )
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
@@ -198,6 +199,12 @@ class SingleFlight(Generic[K, A]):
 async def both(first: Awaitable[A], second: Awaitable[B]) -> tuple[A, B]:
     """Run two awaitables concurrently and return both results. If one fails, the other is cancelled and awaited."""
     async with run_concurrently(first, second) as futures:
+        return await asyncio.gather(*futures)
+
+
+async def all_results(works: Iterable[Awaitable[A]]) -> list[A]:
+    """Like `both`, for any number of awaitables."""
+    async with run_concurrently(*works) as futures:
         return await asyncio.gather(*futures)
 
 

@@ -18,6 +18,7 @@ from node_agent.images.builds.builder import Builder
 from node_agent.images.builds.commits import Commits
 from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.mirrors import Mirrors
+from node_agent.images.builds.run.runner import StepRunner
 from node_agent.images.collection.cache_directories import CacheDirectories
 from node_agent.images.collection.cached_layers import CachedLayers
 from node_agent.images.collection.clean import Cleaner
@@ -53,7 +54,8 @@ class Builds:
     def __init__(self, paths: Paths, library: Library, node: BuildNode) -> None:
         self.node = node
         self.cache = LayerCache(paths.state / "build-cache", library.buildah.tmp, library.clock)
-        self.builder = Builder(library, node)
+        self.runner = StepRunner(node, library.buildah, self.cache)
+        self.builder = Builder(library, node, self.cache, self.runner)
         self.mirrors = Mirrors(paths.state / "build-contexts", library.clock)
         self.commits = Commits(library, self.builder)
 

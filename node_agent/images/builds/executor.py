@@ -1,0 +1,135 @@
+"""Runs the stages of a plan together. A step waits only for the stages that it reads."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Generator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from node_agent.images.builds.build_log import BuildLog
+from node_agent.images.builds.export.configuration import HistoryEntry
+from node_agent.images.builds.export.early_layers import EarlyLayers
+from node_agent.images.builds.layers.snapshot import Layer, Snapshot
+from node_agent.images.builds.operations import Source, Sources
+from node_agent.images.builds.plan.steps import FromImage, FromStage, Origin, Plan, Stage, Step
+from node_agent.images.builds.step_layers import StepLayers
+from node_agent.images.store.image_store import StoredImage
+from pyswarm.concurrency import all_results
+from pyswarm.errors import Invalid, PyswarmError, reworded
+from pyswarm.images.build_lines import Heading
+
+
+@dataclass(frozen=True, slots=True)
+class StageResult:
+    base: StoredImage | None
+    snapshot: Snapshot
+    history: tuple[HistoryEntry, ...] = ()
+    """The steps since `base`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Inputs:
+    """All origins of a plan other than its own stages."""
+
+    images: Mapping[FromImage, StoredImage]
+    sources: Sources
+
+
+class Executor:
+    """Executes one plan."""
+
+    def __init__(
+        self, plan: Plan, inputs: Inputs, layers: StepLayers, log: BuildLog, early: EarlyLayers
+    ) -> None:
+        self._plan = plan
+        self._inputs = inputs
+        self._layers = layers
+        self._log = log
+        self._early = early
+        self._shipped = _shipped_stages(plan)
+        self._results: dict[int, StageResult] = {}
+        self._finished = {number: asyncio.Event() for number in plan.stages}
+
+    async def run(self) -> StageResult:
+        """Return the target stage. The first step that fails stops all others, and its error is raised."""
+        stages = self._plan.stages.values()
+        await all_results(
+            self._run_stage(stage, f"{position}/{len(stages)}" if len(stages) > 1 else None)
+            for position, stage in enumerate(stages, 1)
+        )
+        return self._results[self._plan.target.number]
+
+    async def _run_stage(self, stage: Stage, label: str | None) -> None:
+        total = len(stage.steps) + 1
+        start = await self._get_base(stage)
+        self._log.show(Heading(label, f"1/{total}", stage.text))
+        snapshot, history = start.snapshot, list(start.history)
+        for position, step in enumerate(stage.steps, 2):
+            if stage.number in self._shipped:
+                self._early.note(start.base, snapshot.layers)
+            layer = await self._run_step(step, snapshot, Heading(label, f"{position}/{total}", step.text))
+            history.append(HistoryEntry(step.history, layer))
+            if layer is not None:
+                snapshot = snapshot.with_layer(layer)
+        if label is not None:
+            self._log.end_stage(label)
+        self._results[stage.number] = StageResult(start.base, snapshot, tuple(history))
+        self._finished[stage.number].set()
+
+    async def _run_step(self, step: Step, parent: Snapshot, heading: Heading) -> Layer | None:
+        if step.operation is None:
+            self._log.show(heading)
+            return None
+        sources = {origin: await self._get_source(origin) for origin in step.origins}
+        try:
+            with naming_step(step):
+                return await self._layers.get(step.operation, parent, sources, heading)
+        except Exception:
+            self._log.show_failed(heading)
+            raise
+
+    async def _get_base(self, stage: Stage) -> StageResult:
+        if isinstance(stage.base, FromStage):
+            return await self._wait_for(stage.base)
+        source = self._inputs.sources[stage.base]
+        if not isinstance(source, Snapshot):
+            with naming_step(stage):
+                raise Invalid(
+                    "an additional build context can be used as a base image only if it names an image: "
+                    "set it to docker-image://IMAGE"
+                )
+        image = self._inputs.images[stage.base] if isinstance(stage.base, FromImage) else None
+        return StageResult(image, source)
+
+    async def _get_source(self, origin: Origin) -> Source:
+        if isinstance(origin, FromStage):
+            return (await self._wait_for(origin)).snapshot
+        return self._inputs.sources[origin]
+
+    async def _wait_for(self, stage: FromStage) -> StageResult:
+        if stage.number not in self._results:
+            self._log.show_running()
+            await self._finished[stage.number].wait()
+        return self._results[stage.number]
+
+
+@contextmanager
+def naming_step(step: Step | Stage) -> Generator[None]:
+    """Add the line and the instruction to the block's error. The Engine API of all releases reads this form."""
+    try:
+        yield
+    except PyswarmError as error:
+        raise reworded(
+            error, f'Dockerfile line {step.line}: building at STEP "{step.text}": {error}'
+        ) from error
+
+
+def _shipped_stages(plan: Plan) -> set[int]:
+    """Return the numbers of the target and of the stages that it is based on."""
+    stage = plan.target
+    numbers = {stage.number}
+    while isinstance(stage.base, FromStage):
+        stage = plan.stages[stage.base.number]
+        numbers.add(stage.number)
+    return numbers

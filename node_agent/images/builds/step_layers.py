@@ -1,0 +1,64 @@
+"""Gets the layer of a step: from the node's cache, from a registry's, or by executing the step."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from functools import partial
+
+from node_agent.images.builds.build_log import BuildLog
+from node_agent.images.builds.export.registry_cache import RegistryCache
+from node_agent.images.builds.layers.cache import LayerCache
+from node_agent.images.builds.layers.snapshot import Layer, Snapshot
+from node_agent.images.builds.operations import Operations, Sources
+from node_agent.images.builds.plan.steps import Operation, step_key
+from pyswarm.images.build_lines import Heading
+
+MAX_CONCURRENT_STEPS = 4
+"""The limit for one build, which shares its node with services."""
+
+
+class StepLayers:
+    """Belongs to one build."""
+
+    def __init__(
+        self,
+        cache: LayerCache,
+        registries: RegistryCache,
+        operations: Operations,
+        log: BuildLog,
+        *,
+        no_cache: bool,
+    ) -> None:
+        self._cache = cache
+        self._registries = registries
+        self._operations = operations
+        self._log = log
+        self._no_cache = no_cache
+        self._slots = asyncio.Semaphore(MAX_CONCURRENT_STEPS)
+        self.used: dict[str, Layer] = {}
+        """The layers that the build has made or reused, by key."""
+
+    async def get(self, operation: Operation, parent: Snapshot, sources: Sources, heading: Heading) -> Layer:
+        async with self._slots:
+            inputs = await self._operations.hash_inputs(operation, sources)
+            key = step_key(parent.identity, operation, inputs)
+            async with self._cache.lock(key):
+                if layer := await self._find(key, parent, operation, inputs):
+                    self._log.show_cached(heading)
+                else:
+                    with self._log.running(heading) as output:
+                        fill = partial(self._operations.apply, operation, parent, sources, output)
+                        layer = await self._cache.create(key, parent, fill)
+                self.used[key] = layer
+            await self._registries.push(layer, parent, operation, inputs)
+        return layer
+
+    async def _find(
+        self, key: str, parent: Snapshot, operation: Operation, inputs: Sequence[str]
+    ) -> Layer | None:
+        if key in self.used:  # even without the cache, a step that two stages have in common runs once
+            return self.used[key]
+        if self._no_cache:
+            return None
+        return await self._cache.find(key) or await self._registries.pull(key, parent, operation, inputs)
