@@ -8,6 +8,7 @@ import struct
 
 import pytest
 
+from node_agent.images.builds.commits import Commit
 from node_agent.images.builds.export import packing
 from pyswarm.api.node_commands import BuildImage
 from tests.integration.image_lab import another, built, serve_registry
@@ -91,3 +92,12 @@ async def test_another_node_builds_the_same_image_from_a_registrys_cache(lab, im
     lines = []
     await build(lab, images, f"{text}RUN echo 1\nRUN echo 2", lines.append, cache_from=cache)
     assert sum("cannot use the build cache" in line for line in lines) == 1
+
+
+async def test_a_commit_keeps_an_image_that_was_built_with_the_same_changes(lab, images, tmp_path):
+    base = await built(lab, images)
+    await build(lab, images, "FROM demo:1\nENV A=1", tags=("mine",))
+    commit = Commit(upper=tmp_path, mounted=(), container="c", instructions=("ENV A=1",))
+    committed = await images.store.listing.inspect(await images.builds.commits.commit(base, commit))
+    assert "A=1" in committed["Config"]["Env"]
+    assert images.store.library.store.find("mine")

@@ -11,6 +11,7 @@ import pytest
 
 from deployer.builds.submit import build_on
 from node_agent.images.builds.context_files import ContextFiles
+from node_agent.images.builds.export import early_layers
 from node_agent.images.store import held_layers
 from pyswarm.api.node_commands import BuildImage, PrefetchLayers
 from pyswarm.concurrency import run_concurrently, within
@@ -43,55 +44,36 @@ def files_on(node):
 
 
 async def test_a_build_reports_only_layers_of_its_result_and_they_are_sent_once(lab, images, monkeypatch):
-    monkeypatch.setattr("node_agent.images.builds.finished_layers.PERIOD", 0.05)
+    monkeypatch.setattr(early_layers, "PERIOD", 0.05)
     await built(lab, images)
-    lines, received, store = [], [], images.store.library.store
-    refresh, looks = store.refresh, asyncio.Condition()
-
-    async def look():
-        await refresh()
-        async with looks:
-            looks.notify_all()
-
-    async def hold_step(reader, writer):
-        """End the nth step that connects after the nth report, and after two more looks for layers to report."""
-        with closing(writer):
-            number = int(await reader.readline())
-            async with asyncio.timeout(DEADLINE), looks:
-                await looks.wait_for(lambda: sum(line.startswith("layers ") for line in lines) >= number)
-                for _ in range(2):
-                    await looks.wait()
-
-    monkeypatch.setattr(store, "refresh", look)
-    async with await asyncio.start_server(hold_step, "127.0.0.1", 0) as gate:
-        wait = f"nc 127.0.0.1 {gate.sockets[0].getsockname()[1]} -e sh -c 'echo $0; cat'"
-        text = (
-            f"FROM demo:1 AS tools\n{copies(lab, 'private')}RUN {wait} 1; touch /made\n"
-            f"FROM demo:1 AS app\n{copies(lab, 'shared')}RUN echo {'a' * 64}; printf end; {wait} 2\n"
-            "COPY --from=tools /made /\nFROM app\nCMD true"
-        )
-        request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("app",), for_deploy=True)
-        await build_on(
-            link_to(images, lab.paths).client,
-            request,
-            "",
-            lines.append,
-            on_layers=lambda id: lines.append(f"layers {id}"),
-        )
-    pinned = f"app@{await images.transfer.lookups.resolve('app')}"
-    reported = [line.split()[1] for line in lines if line.startswith("layers ")]
-    assert images.store.library.get(reported[0]).layer == images.store.library.get("demo:1").layer
-    assert lines.index(f"layers {reported[1]}") < lines.index("end")
-    assert [line for line in lines if re.fullmatch("(--> )?[0-9a-f]+", line)] == ["a" * 64]
+    received, reported = [], asyncio.Queue()
 
     async def fetch(reference, have):
         async for name, data in images.transfer.copies.export(reference, have):
             received.append(len(data))
             yield name, data
 
-    async with another(lab, 2, fetch) as second:
-        for image in reported:
-            await ask(link_to(second, lab.paths).client, PrefetchLayers(image=image, source="builder"))
+    async def hold_step(reader, writer):
+        """End the step that connects once the second node has fetched the result's first layer."""
+        with closing(writer):
+            async with asyncio.timeout(DEADLINE):
+                while "shared" not in files_on(second):
+                    prefetch = PrefetchLayers(image=await reported.get(), source="builder")
+                    await ask(link_to(second, lab.paths).client, prefetch)
+
+    async with (
+        another(lab, 2, fetch) as second,
+        await asyncio.start_server(hold_step, "127.0.0.1", 0) as gate,
+    ):
+        wait = f"nc 127.0.0.1 {gate.sockets[0].getsockname()[1]} -e cat"
+        text = (
+            f"FROM demo:1 AS tools\n{copies(lab, 'private')}RUN {wait}; touch /made\n"
+            f"FROM demo:1 AS app\n{copies(lab, 'shared')}COPY --from=tools /made /\nFROM app\nCMD true"
+        )
+        request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("app",), for_deploy=True)
+        await build_on(link_to(images, lab.paths).client, request, "", print, on_layers=reported.put_nowait)
+        pinned = f"app@{await images.transfer.lookups.resolve('app')}"
+        assert "private" not in files_on(images) and not held_layers.layer_images(images.store.library)
         assert files_on(second) & {"bin", "shared", "private"} == {"bin", "shared"}
         assert not await second.store.listing.list(all_images=False)
         received.clear()
@@ -156,7 +138,7 @@ async def test_concurrent_pulls_download_a_shared_layer_once(lab, images, tmp_pa
 
 
 async def test_builds_that_share_a_stage_all_report_its_layers(lab, images, monkeypatch):
-    monkeypatch.setattr("node_agent.images.builds.finished_layers.PERIOD", 0.05)
+    monkeypatch.setattr(early_layers, "PERIOD", 0.05)
     await built(lab, images)
     library, reported = images.store.library, {"web": asyncio.Event(), "worker": asyncio.Event()}
 

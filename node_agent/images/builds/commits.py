@@ -111,6 +111,7 @@ class Commits:
         self, base: str, fill: Callable[[str], Awaitable[None]], metadata: ImageMetadata, history: str
     ) -> str:
         base, onbuild = await self._without_triggers(base)
+        existing = {image.id for image in self._store.images()}
         configured = await self._with_config(base, metadata.instructions) if metadata.instructions else ""
         base, added = await self._without_triggers(configured or base)
         container = f"commit-{RandomIds().new_id()}"
@@ -131,7 +132,7 @@ class Commits:
             )
         finally:
             await self._buildah.run("rm", container)
-            if configured:
+            if configured and configured not in existing:  # a user may have built the same changes
                 with suppress(Invalid):  # another commit with the same changes is using it
                     await self._buildah.run("rmi", *dict.fromkeys((base, configured)))
         await self._library.provenance.record_made(self._library.get(image_id))

@@ -33,7 +33,7 @@ _MANIFEST = "manifest-"
 MANIFEST_LIMIT = 4 * 1024 * 1024
 """The largest manifest or index in bytes, as in registries."""
 VARIANT = "localhost/pyswarm-variant:"
-"""The name prefix of image variants: copies of an image without its ONBUILD triggers or volumes (see
+"""The name prefix of image variants: copies of an image without its ONBUILD triggers (see
 `node_agent.images.store.stripping`), and the images of `node_agent.images.store.held_layers`. These names are hidden
 from users.
 """
