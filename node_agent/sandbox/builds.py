@@ -18,7 +18,7 @@ from typing import TypeVar
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.builds.build_memory import NODE_RAN_OUT, explaining_oom_kills
 from node_agent.images.builds.build_node import BuildNode
-from node_agent.images.builds.flags import with_host_gateway
+from node_agent.images.builds.run.options import with_host_gateway
 from node_agent.images.collection.cache_directories import CacheDirectories
 from node_agent.images.collection.disk_budget import BUILD, DiskBudget
 from node_agent.images.store.library import Library

@@ -1,6 +1,7 @@
 """RUN steps in real containers: their confinement, their mounts, and what they leave behind."""
 
 import asyncio
+import json
 import shutil
 import sys
 import tempfile
@@ -22,6 +23,7 @@ from node_agent.images.builds.plan.steps import (
     SshMount,
     TmpfsMount,
 )
+from node_agent.images.builds.run.oci_config import StepConfigs
 from node_agent.images.builds.run.options import read_options
 from node_agent.images.builds.run.runner import StepRunner
 from node_agent.images.builds.run.ssh import forwarding_agent
@@ -92,9 +94,20 @@ def steps(tmp_path):
 
 
 async def test_a_step_is_confined(steps):
-    script = "grep -E '^(CapEff|Seccomp):' /proc/1/status; cat /proc/1/oom_score_adj; ulimit -n; grep -c : /proc/net/dev"
+    script = "grep -E '^(CapEff|Seccomp):' /proc/1/status; cat /proc/1/oom_score_adj; ulimit -n"
+    script += "; grep -c : /proc/net/dev"
     output = await steps.run(shell(script, network="none"), ulimits=("nofile=99:100",))
     assert output == ["CapEff:\t00000000a80425fb", "Seccomp:\t2", "1000", "99", "1"]
+
+
+def test_a_step_has_the_nodes_apparmor_profile_unless_it_is_privileged(tmp_path):
+    node = BuildNode(memory_limit=0, apparmor_profile="default")
+    for privileged, profile in ((False, "default"), (True, None)):
+        options = read_options(BuildImage(context=".", privileged=privileged), node)
+        StepConfigs(node).write(tmp_path, shell("true"), options, tmp_path, ())
+        process = json.loads((tmp_path / "config.json").read_text())["process"]
+        assert process.get("apparmorProfile") == profile
+        assert ("CAP_SYS_ADMIN" in process["capabilities"]["bounding"]) == privileged
 
 
 async def test_mounts_leave_nothing_in_the_layer_or_their_source(steps):
@@ -157,13 +170,13 @@ async def test_a_step_that_exceeds_its_memory_says_so(steps):
         )
 
 
-async def test_cancelling_twice_still_removes_the_container(steps):
+async def test_repeated_cancelling_still_removes_the_container(steps):
     started = asyncio.Event()
     running = asyncio.create_task(steps.run(shell("echo started; sleep 99"), lambda line: started.set()))
     async with asyncio.timeout(DEADLINE):
         await started.wait()
         assert steps.containers()
-        while running.cancel():
+        while running.cancel():  # noqa: ASYNC110
             await asyncio.sleep(0.001)
     assert steps.containers() == []
 

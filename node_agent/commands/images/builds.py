@@ -14,9 +14,9 @@ from node_agent.commands.images.scratch import temporary_directory
 from node_agent.images.builds.builder import Builder
 from node_agent.images.builds.commits import Commits, ImageMetadata
 from node_agent.images.builds.context_files import ContextFiles
-from node_agent.images.builds.flags import with_host_gateway
 from node_agent.images.builds.mirrors import Mirrors
 from node_agent.images.builds.remote_context import download, unpack_context
+from node_agent.images.builds.run.options import with_host_gateway
 from node_agent.images.collection.disk_budget import BUILD, DiskBudget
 from node_agent.images.collection.space import NoSpace
 from node_agent.images.store.library import Library

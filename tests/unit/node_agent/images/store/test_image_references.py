@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from node_agent.images.builds.flags import build_flags
 from node_agent.images.store.auth import (
     Credentials,
     auth_file,
@@ -17,7 +16,6 @@ from node_agent.images.store.auth import (
 )
 from node_agent.images.store.image_store import ImageStore, to_image_config
 from node_agent.images.transfer.pull import max_age
-from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Conflict, Fatal, Invalid
 from pyswarm.images.references import Reference, familiar, insecure, parse
 from pyswarm.images.registries import header
@@ -123,73 +121,7 @@ def test_an_auth_file_is_gone_after_use(tmp_path: Path) -> None:
         assert json.loads(path.read_text()) == {"auths": {}}
 
 
-# ------------------------------------------------------------------------------------ builds and policies
-
-
-def test_build_flags() -> None:
-    request = BuildImage(
-        context="ctx",
-        tags=("app:1", "reg:5000/app"),
-        args={"B": "2", "A": "1"},
-        target="prod",
-        cache_from=("reg/cache:old", "type=registry,ref=reg/c2:x", "type=gha"),
-        labels={"l": "v"},
-        network="host",
-        extra_hosts=("a=1.2.3.4", "b:5.6.7.8", "c=[::1]", "d:host-gateway"),
-        ssh=("default",),
-        additional_contexts={"base": "docker-image://alpine"},
-        platforms=("linux/arm64",),
-        no_cache=True,
-        pull=True,
-        ulimits=("nofile=1:2",),
-        privileged=True,
-    )
-    flags = build_flags(request, {"nofile": 9, "nproc": 7})
-    assert flags == [
-        "--layers",
-        "--isolation=oci",
-        "--network=host",
-        "--identity-label=false",
-        "--force-rm",
-        "--cap-add=all",
-        "--platform=linux/arm64",
-        "--tag=localhost/app:1",
-        "--tag=reg:5000/app:latest",
-        "--build-arg=A=1",
-        "--build-arg=B=2",
-        "--label=l=v",
-        "--target=prod",
-        "--cache-from=docker.io/reg/cache",
-        "--cache-from=docker.io/reg/c2",
-        "--add-host=a:1.2.3.4",
-        "--add-host=b:5.6.7.8",
-        "--add-host=c:::1",
-        "--add-host=d:127.0.0.1",
-        "--ssh=default",
-        "--build-context=base=docker-image://alpine",
-        "--ulimit=nproc=7:7",
-        "--ulimit=nofile=1:2",
-        "--no-cache",
-        "--pull=always",
-    ]
-    assert build_flags(BuildImage(context="."), {})[-1] == "--pull=missing"
-
-
-@pytest.mark.parametrize(
-    ("request_", "flags"),
-    [
-        (BuildImage(context="."), ["--isolation=oci", "--network=host"]),
-        (BuildImage(context=".", network="host"), ["--isolation=oci", "--network=host"]),
-        (BuildImage(context=".", network="none"), ["--isolation=oci", "--network=none"]),
-        (
-            BuildImage(context=".", network="ns:/n"),
-            ["--isolation=oci", "--network=ns:/n", "--dns=127.0.0.11"],
-        ),
-        (BuildImage(context=".", shm_size=5), ["--isolation=oci", "--network=host", "--shm-size=5"]),
-    ],
-)
-def test_isolation(request_: BuildImage, flags: list[str]) -> None:
-    assert build_flags(request_, {})[1 : 1 + len(flags)] == flags
+# ------------------------------------------------------------------------------------ policies
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,69 @@
+"""The options of a build's RUN steps, with the node's defaults."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from node_agent.images.builds.build_node import BuildNode
+from node_agent.images.builds.plan.steps import Run
+from node_agent.images.builds.run.network_files import network_files
+from node_agent.images.builds.run.options import read_options
+from pyswarm.api.node_commands import BuildImage
+from pyswarm.errors import Invalid
+
+NODE = BuildNode(memory_limit=9, apparmor_profile="default")
+STEP = Run(argv=("true",), platform="linux/amd64")
+
+
+def options(node=NODE, **request):
+    return read_options(BuildImage(context=".", **request), node)
+
+
+@pytest.mark.parametrize(
+    ("limits", "memory", "swap"),
+    [({}, 9, -1), ({"memory": "1k", "memory-swap": "3k"}, 1024, 2048), ({"memory": "0"}, 0, -1)],
+)
+def test_a_build_gets_the_nodes_memory_limit_unless_it_has_its_own(limits, memory, swap):
+    resources = options(limits=limits).resources
+    assert (resources.limits.memory, resources.swap) == (memory, swap)
+
+
+def test_the_limits_of_a_missing_controller_are_dropped_with_a_warning():
+    node = replace(NODE, memory_limit=0, missing_controllers=("memory",))
+    parsed = options(node, limits={"memory": "5", "cpu-shares": "2"})
+    assert (parsed.resources.limits.memory, parsed.resources.cpu_shares) == (0, 2)
+    assert parsed.warnings == ["this node has no memory cgroup controller: --memory is ignored"]
+
+
+@pytest.mark.parametrize(
+    ("text", "network"), [("", "host"), ("default", "host"), ("none", "none"), ("ns:/n", Path("/n"))]
+)
+def test_a_step_has_the_builds_network_unless_it_names_one(text, network):
+    assert options(network=text).network_of(STEP) == network
+    assert options(network=text).network_of(replace(STEP, network="none")) == "none"
+
+
+def test_a_step_in_a_tasks_network_has_its_resolver_and_the_extra_hosts():
+    files = network_files(STEP, options(network="ns:/n", extra_hosts=("a=[::2]", "b:::3", "c:host-gateway")))
+    assert files["/etc/resolv.conf"].startswith("nameserver 127.0.0.11\n")
+    assert files["/etc/hosts"].endswith("::2\ta\n::3\tb\n127.0.0.1\tc\n")
+
+
+@pytest.mark.parametrize(
+    ("field", "value"),
+    [
+        ("network", "bridge"),
+        ("extra_hosts", ("a",)),
+        ("extra_hosts", ("a=b",)),
+        ("ulimits", ("nofile=many",)),
+        ("ulimits", ("files=1",)),
+        ("ssh", ("default",)),
+        ("limits", {"volume": "/:/host"}),
+        ("limits", {"memory": "much"}),
+        ("limits", {"memory": "2g", "memory-swap": "1g"}),
+    ],
+)
+def test_an_invalid_option_is_named(field, value):
+    with pytest.raises(Invalid, match=f"build.{field}: "):
+        options(**{field: value})
