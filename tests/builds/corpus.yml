@@ -422,3 +422,12 @@ mount-options:
     RUN --mount=target=/a,rw --mount=source=d/file,target=/file,rw echo x > /file && ls /a/d > /seen
     COPY d /context
     COPY --from=first /d /stage
+
+mounts-without-a-target:
+  files: {input: mounted}
+  dockerfile: |
+    FROM base
+    WORKDIR /tmp
+    RUN --mount=type=bind,source=. cp input /seen
+    RUN --mount=type=cache touch cached
+    RUN --mount=type=tmpfs touch gone
