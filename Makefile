@@ -100,6 +100,7 @@ subjects = $(sort $(patsubst $(1).%,%,$(filter $(1).%,$(.VARIABLES))))
 targets = $(addprefix test-,$(call subjects,$(1)))
 
 # On this machine: the command.
+host.build-seeds = $(BIN)/python -m tests.builds.seeds $(or $(SEED),1-$(or $(SEEDS),1000))
 host.compose-scenarios = $(PYTEST) tests/e2e/test_compose_scenarios.py
 host.dns = $(PYTEST) -s tests/e2e/test_dns.py
 host.encryption = $(PYTEST) -s tests/e2e/test_encryption_switch.py

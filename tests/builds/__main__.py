@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from pyswarm.api.node_commands import BuildImage
-from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, describe
+from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, buildx_flags, describe
 from tests.compose.differ import oracle
 from tests.dockerd import dockerd, namespace
 
@@ -32,10 +32,7 @@ class Docker:
         return subprocess.run(command, env=self._environment, capture_output=True, check=True).stdout
 
     def build(self, request: BuildImage, output: str) -> bytes:
-        flags = [f"--build-arg={name}={value}" for name, value in request.args.items()]
-        flags += [f"--label={name}={value}" for name, value in request.labels.items()]
-        flags += [f"--platform={platform}" for platform in request.platforms]
-        return self.run("buildx", "build", output, f"--target={request.target}", *flags, request.context)
+        return self.run("buildx", "build", output, *buildx_flags(request), request.context)
 
     def result(self, request: BuildImage) -> Mapping[str, Any]:
         try:

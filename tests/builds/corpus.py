@@ -7,6 +7,7 @@ import hashlib
 import io
 import os
 import shutil
+import subprocess
 import tarfile
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -50,7 +51,9 @@ def builds(case: Mapping[str, Any], directory: Path) -> Iterator[BuildImage]:
     context, parent = directory / "context", directory / "parent"
     context.mkdir(parents=True)
     parent.mkdir()
-    options: dict[str, Any] = {"args": {}, "labels": {}, "target": "", "platform": ""}
+    options: dict[str, Any] = {"args": {}, "labels": {}, "secrets": {}, "target": "", "platform": ""}
+    if case.get("ssh"):
+        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", directory / "key"], check=True)
     for change in (case, *case.get("rebuilds", ())):
         if "base" in change:
             (parent / "Dockerfile").write_text(change["base"])
@@ -58,8 +61,8 @@ def builds(case: Mapping[str, Any], directory: Path) -> Iterator[BuildImage]:
         if "dockerfile" in change:
             (context / "Dockerfile").write_bytes(change["dockerfile"].encode())
         for name, entry in change.get("files", {}).items():
-            _write(context, name, entry)
-        for name in ("args", "labels"):
+            write_entry(context, name, entry)
+        for name in ("args", "labels", "secrets"):
             merged = {**options[name], **change.get(name, {})}
             options[name] = {key: value for key, value in merged.items() if value is not None}
         options |= {name: change[name] for name in ("target", "platform") if name in change}
@@ -70,10 +73,29 @@ def builds(case: Mapping[str, Any], directory: Path) -> Iterator[BuildImage]:
             labels=options["labels"],
             target=options["target"],
             platforms=(options["platform"],) if options["platform"] else (),
+            secrets=tuple({"id": name, "value": value} for name, value in options["secrets"].items()),
+            ssh=(f"default={directory / 'key'}",) if case.get("ssh") else (),
+            additional_contexts={name: str(directory / name) for name in case.get("contexts", ())},
+            no_cache=change.get("no_cache", False),
         )
 
 
-def _write(context: Path, name: str, entry: str | Mapping[str, Any] | None) -> None:
+def buildx_flags(request: BuildImage) -> list[str]:
+    """Return the options of a request from `builds` as flags. Its secrets are written beside its context."""
+    flags = [f"--target={request.target}", f"--no-cache={request.no_cache}"]
+    flags += [f"--build-arg={name}={value}" for name, value in request.args.items()]
+    flags += [f"--label={name}={value}" for name, value in request.labels.items()]
+    flags += [f"--platform={platform}" for platform in request.platforms]
+    flags += [f"--ssh={key}" for key in request.ssh]
+    flags += [f"--build-context={name}={path}" for name, path in request.additional_contexts.items()]
+    for secret in request.secrets:
+        file = Path(request.context).with_name(f"secret-{secret['id']}")
+        file.write_text(secret["value"])
+        flags.append(f"--secret=id={secret['id']},src={file}")
+    return flags
+
+
+def write_entry(context: Path, name: str, entry: str | Mapping[str, Any] | None) -> None:
     path = context / name
     path.parent.mkdir(parents=True, exist_ok=True)
     path.unlink(missing_ok=True)
@@ -102,13 +124,18 @@ def _archive(members: Mapping[str, str]) -> bytes:
     return gzip.compress(data.getvalue(), mtime=0)
 
 
-def describe(inspected: Mapping[str, Any], files: tarfile.TarFile, request: BuildImage) -> Mapping[str, Any]:
-    """Describe an image by its `image inspect` output and its root file system, without busybox and times."""
+def describe_config(inspected: Mapping[str, Any]) -> dict[str, Any]:
     config = {name: value for name in _CONFIG.split() if (value := inspected["Config"].get(name))}
     config["Env"] = sorted(config.get("Env", ()))
     config.setdefault("WorkingDir", "/")
     if inspected.get("Author"):
         config["Author"] = inspected["Author"]
+    return config
+
+
+def describe(inspected: Mapping[str, Any], files: tarfile.TarFile, request: BuildImage) -> Mapping[str, Any]:
+    """Describe an image by its `image inspect` output and its root file system, without busybox and times."""
+    config = describe_config(inspected)
     if request.platforms:
         config["Architecture"] = inspected["Architecture"]
     entries = ((os.path.normpath(f"/{member.name}"), member) for member in files)

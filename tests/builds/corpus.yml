@@ -1,6 +1,7 @@
 # Each case is built once, then rebuilt in the same store after each entry of `rebuilds`. Changes accumulate.
 #   files:   path -> text, or {text, mode, owner}, {link}, {hardlink}, {directory}, {tar}; null deletes the path
-#   args, labels, target, platform: options of the build
+#   args, labels, secrets, target, platform, no_cache, ssh: options of the build
+#   contexts: the names of additional contexts, whose files are ../NAME/PATH
 #   base:    a Dockerfile that is built first, as the image `parent`
 #   refused: pyswarm rejects the build with an error that contains this text, although BuildKit accepts it
 #   differs: paths that are known to differ, as the documentation of images lists them

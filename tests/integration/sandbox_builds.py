@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import io
+import json
 import subprocess
 import tarfile
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import Any, cast
 
+from deployer.builds import context_archive
 from node_agent.command_exchange import Exchange
 from node_agent.images.assembly import Images
 from node_agent.interfaces import Paths
@@ -18,8 +20,9 @@ from node_agent.sandbox.builds import SandboxedBuilds
 from node_agent.sandbox.limits import BuildCgroups, Limits
 from node_agent.storage import mounts
 from pyswarm.api import NodeCommand
-from pyswarm.api.node_commands import BuildInSandbox
+from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
 from pyswarm.clock import SystemClock
+from pyswarm.images.dockerfiles import PACKED
 from pyswarm.objects import Task
 from tests.integration.image_lab import BUSYBOX, Lab
 
@@ -41,10 +44,20 @@ class EmptyNetwork:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.touch()
         # Blocking, so that a cancelled build cannot detach a namespace that is not mounted yet.
-        subprocess.run(["unshare", f"--net={namespace}", "true"], check=True)  # noqa: ASYNC221
+        self._mount(namespace)
+
+    def _mount(self, namespace: Path) -> None:
+        subprocess.run(["unshare", f"--net={namespace}", "true"], check=True)
 
     async def detach(self, task_id: str) -> None:
         mounts.unmount(self._paths.netns(task_id))
+
+
+class SharedNetwork(EmptyNetwork):
+    """Gives each build the test's own network namespace."""
+
+    def _mount(self, namespace: Path) -> None:
+        mounts.mount("/proc/thread-self/ns/net", namespace, flags=mounts.MS_BIND)
 
 
 async def no_more_input() -> AsyncIterator[NodeCommand]:
@@ -92,3 +105,27 @@ async def build_in_sandbox(
     finally:
         assert cgroups.remove(layout, parent)
     return output, build
+
+
+async def build_as_from_git(
+    lab: Lab,
+    images: Images,
+    request: BuildImage,
+    say: Callable[[str], None] = print,
+    *,
+    bases: str = "local_bases",
+    network_type=EmptyNetwork,
+) -> None:
+    """Pack the request's contexts and build them in a sandbox, as a deploy from git does."""
+    folders = {name: f"{PACKED}/{name}" for name in request.additional_contexts}
+    extra_contexts = [(folders[name], Path(path)) for name, path in request.additional_contexts.items()]
+    changes = {"context": "-", "additional_contexts": folders, "owner": "ci", bases: True}
+    sandboxed = read(BuildInSandbox, json.dumps(json.loads(request.arguments()) | changes))
+    with context_archive.pack(Path(request.context), "", None, extra_contexts) as context:
+        packed = context.read()
+    output, build = await build_in_sandbox(
+        lab, images, sandboxed, Limits(memory=MEMORY), network_type, packed
+    )
+    for line in output:
+        say(line)
+    build.result()

@@ -17,17 +17,15 @@ from typing import Any
 
 import pytest
 
-from deployer.builds import context_archive
 from node_agent.images.assembly import Images
 from node_agent.images.builds.commits import Commit
-from node_agent.sandbox.limits import Limits
-from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, describe
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, open_images
 from tests.integration.registry_front import serving
-from tests.integration.sandbox_builds import MEMORY, build_in_sandbox
+from tests.integration.sandbox_builds import build_as_from_git
 from tests.suites import parameters
 
 pytestmark = pytest.mark.root
@@ -57,21 +55,6 @@ async def _provide_base(lab: Lab, images: Images, archive: Path) -> None:
         shutil.move(lab.directory / "base.tar", archive)
 
 
-async def _build_sandboxed(lab: Lab, images: Images, request: BuildImage, bases="local_bases") -> None:
-    """Build as a deploy from git does."""
-    arguments = {**json.loads(request.arguments()), "context": "-", "owner": "ci", bases: True}
-    with context_archive.pack(Path(request.context), "", None, ()) as context:
-        output, build = await build_in_sandbox(
-            lab,
-            images,
-            read(BuildInSandbox, json.dumps(arguments)),
-            Limits(memory=MEMORY),
-            packed=context.read(),
-        )
-    print(*output, sep="\n")
-    build.result()
-
-
 @pytest.mark.parametrize("title", parameters(CASES, extended=set(CASES) - IN_CI))
 async def test_the_image_equals_buildkits(title: str, lab: Lab, images: Images, base_archive: Path) -> None:
     await _compare_with_buildkit(title, lab, images, base_archive, build_from_client)
@@ -81,18 +64,18 @@ async def test_the_image_equals_buildkits(title: str, lab: Lab, images: Images, 
 async def test_a_sandboxs_image_equals_buildkits(
     title: str, lab: Lab, images: Images, base_archive: Path
 ) -> None:
-    await _compare_with_buildkit(title, lab, images, base_archive, _build_sandboxed)
+    await _compare_with_buildkit(title, lab, images, base_archive, build_as_from_git)
 
 
 async def test_a_preview_builds_on_a_loaded_image_but_not_on_a_deploys(lab, images, base_archive):
     await _provide_base(lab, images, base_archive)
     request, *_ = builds(CASES["heredocs"], lab.directory / "case")
     request = replace(request, network="none")
-    await _build_sandboxed(lab, images, request, "supplied_bases")
+    await build_as_from_git(lab, images, request, bases="supplied_bases")
     shutil.rmtree(lab.paths.state / "sandboxes")
     await images.store.library.ownership.record_copy(images.store.library.get("base").id)
     with pytest.raises(Invalid, match="base"):
-        await _build_sandboxed(lab, images, request, "supplied_bases")
+        await build_as_from_git(lab, images, request, bases="supplied_bases")
 
 
 async def _compare_with_buildkit(title: str, lab: Lab, images: Images, base_archive: Path, build) -> None:

@@ -1,0 +1,1 @@
+"""Random builds and rebuilds, compared with a real BuildKit (`make test-build-seeds`)."""
