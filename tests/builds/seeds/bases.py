@@ -10,6 +10,7 @@ from pathlib import Path
 
 from pyswarm.api.node_commands import BuildImage
 
+BUSYBOX = Path("/bin/busybox")
 _SETCAP = "/usr/sbin/setcap"
 BASES = {
     "tools": "FROM scratch\nCOPY tools /\n",
@@ -32,7 +33,7 @@ CMD ["inherited"]
 def base_builds(context: Path) -> Iterator[BuildImage]:
     """Yield the builds of `BASES`, each after updating the new directory `context`."""
     (context / "tools").mkdir(parents=True)
-    shutil.copy("/bin/busybox", context)
+    shutil.copy(BUSYBOX, context)
     libraries = re.findall(r"/\S+", subprocess.check_output(["ldd", _SETCAP], text=True))
     for path in (_SETCAP, *libraries):
         shutil.copy(path, context / "tools")

@@ -44,7 +44,10 @@ def _digest(case: Case) -> str:
 
 @contextmanager
 def _running_buildkit(directory: Path) -> Iterator[_BuildKit]:
-    with dockerd(directory) as address, closing(docker.APIClient(address)) as client:
+    with (
+        dockerd(directory, more=["--storage-driver=overlay2"]) as address,
+        closing(docker.APIClient(address)) as client,
+    ):
         buildkit = _BuildKit(address, client, directory)
         for request in base_builds(directory / "bases"):
             outcome = buildkit.build(request)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+import gzip
 import hashlib
 import json
 import os
@@ -13,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.builds.corpus import describe_config
+from tests.builds.seeds.bases import BUSYBOX
 from tests.builds.seeds.generator import MARKER
 
 _FAILED = ["the build failed"]
@@ -63,7 +65,7 @@ def _describe_files(root: Path) -> Iterator[str]:
         for attribute in sorted(os.listxattr(path, follow_symlinks=False)):
             yield f"{name} has {attribute}={os.getxattr(path, attribute, follow_symlinks=False).hex()}"
         if path.is_symlink():
-            yield f"{name} -> {os.readlink(path)}"
+            yield f"{name} -> {os.readlink(path)}"  # noqa: PTH115 - a Path would normalize the target
         elif path.is_file():
             first_name = first_names.setdefault((status.st_dev, status.st_ino), name)
             if first_name != name:
@@ -73,6 +75,11 @@ def _describe_files(root: Path) -> Iterator[str]:
 
 def _content(path: Path) -> list[str]:
     data = path.read_bytes()
+    # Recorded outcomes must not depend on the versions of busybox and zlib.
+    if data.startswith(b"\x7fELF") and data == BUSYBOX.read_bytes():
+        return ["busybox"]
+    if data.startswith(b"\x1f\x8b"):
+        return [f"gzip of {hashlib.sha256(gzip.decompress(data)).hexdigest()[:12]}"]
     if b"\0" in data:
         return [f"sha256:{hashlib.sha256(data).hexdigest()}"]
     return data.decode().splitlines(keepends=True)
