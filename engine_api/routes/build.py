@@ -24,20 +24,12 @@ from engine_api.structs.fields import as_labels, as_list, as_object, as_texts
 from pyswarm.api.node_commands import RED, BuildImage, InspectImage, PruneImages
 from pyswarm.docker.pruning import chosen
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.images.dockerfiles import STEP_LINE
+from pyswarm.images.build_lines import STAGE_END, parse_heading
 from pyswarm.images.references import familiar
 from pyswarm.remote import node_client
 
-_LAST = re.compile(r"(\[\d+/\d+\] )?COMMIT|Successfully tagged ")
 _FAILED = re.compile(r'building at STEP "RUN (.*)": exit status (\d+)', re.DOTALL)
-_DOCKER_ERRORS = (
-    (
-        r'STEP "(COPY|ADD) .*checking on sources under .*/context": copier: stat: "/?(.*)": no such file',
-        r"\1 failed: file not found in build context or excluded by .dockerignore: stat \2: file does not exist",
-    ),
-)
-"""Pairs of a pattern for a buildah error and Docker's equivalent text. buildah's own text would reveal the agent's
-directories."""
+_MISSING_SOURCE = re.compile(r'building at STEP "(COPY|ADD) .*": /(.*) does not exist, or is excluded')
 _RESET_COLOR = "\x1b[0m"
 """ANSI sequence that resets the color."""
 _LIMITS = (
@@ -116,26 +108,25 @@ async def _with_cache(call: Call, request: BuildImage) -> BuildImage:
 
 
 def _error_detail(text: str) -> Line:
-    """Convert buildah's error message to the `errorDetail` object that Docker reports."""
+    """Convert a build's error message to the `errorDetail` object that Docker reports."""
+    if missing := _MISSING_SOURCE.search(text):
+        problem = "file not found in build context or excluded by .dockerignore"
+        return {"message": f"{missing[1]} failed: {problem}: stat {missing[2]}: file does not exist"}
     found = _FAILED.search(text)
     if found is None:
-        reworded = (
-            match.expand(theirs) for ours, theirs in _DOCKER_ERRORS if (match := re.search(ours, text))
-        )
-        return {"message": next(reworded, text)}
+        return {"message": text}
     command = found[1] if found[1].startswith("[") else f"/bin/sh -c {found[1]}"
     return {"code": int(found[2]), "message": f"The command '{command}' returned a non-zero code: {found[2]}"}
 
 
 def printed(text: str) -> Line | None:
-    """Convert a line of output from buildah, which builds the image, to Docker's format. Returns None for the last
-    lines of a build, which are hidden because they show pyswarm's internal image names."""
-    if _LAST.match(text):
+    """Convert a line of a build's output to Docker's format. Returns None if Docker has no such line."""
+    if STAGE_END.fullmatch(text):
         return None
     if text.startswith(RED):
         return {"stream": f"{text}\n{_RESET_COLOR}"}
-    step = STEP_LINE.match(text)
-    return {"stream": f"Step {step[1]} : {step[2]}\n" if step is not None else f"{text}\n"}
+    step = parse_heading(text)
+    return {"stream": f"Step {step.position} : {step.instruction}\n" if step is not None else f"{text}\n"}
 
 
 def arguments(call: Call) -> BuildImage:

@@ -14,7 +14,7 @@ from manager.controller import Controller
 from pyswarm.api import BuildsResponse, Empty, NodeCommand, NodeReply, RunningBuild
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, read
 from pyswarm.clock import Clock, RandomIds
-from pyswarm.images.dockerfiles import STEP_LINE
+from pyswarm.images.build_lines import parse_heading
 from pyswarm.transport.rpc import Peer
 
 MAX_LINE = 300
@@ -71,6 +71,6 @@ class BuildTracker:
 
 
 def _with_line(build: RunningBuild, line: str) -> RunningBuild:
-    if STEP_LINE.match(line):
+    if parse_heading(line):
         return replace(build, step=line, last_line="")
     return replace(build, last_line=line or build.last_line)

@@ -14,8 +14,6 @@ from pyswarm.images.instructions import Instruction, instructions, naming_line
 
 _MOUNT = re.compile(r"--mount=([^\s\\]+)")
 _SYNONYMS = {"dst": "target", "destination": "target", "src": "source", "readwrite": "rw", "readonly": "ro"}
-STEP_LINE = re.compile(r"(?:\[\d+/\d+\] )?STEP (\d+/\d+): (.*)")
-"""The line of a build's output that begins a step. The groups are its position, such as `2/5`, and its instruction."""
 PACKED = ".pyswarm-contexts"
 """The directory, inside the archive of a build context, that holds the additional build contexts. A build request
 refers to each of them by its path in the archive, such as `.pyswarm-contexts/0`.

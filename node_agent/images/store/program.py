@@ -4,17 +4,15 @@ raises its errors as exceptions."""
 from __future__ import annotations
 
 import asyncio
-import json
 import os
 import pty
 import re
 import shutil
-import signal
 import termios
 import threading
 import urllib.parse
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager, closing, nullcontext, suppress
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import asynccontextmanager, closing, nullcontext
 from pathlib import Path
 
 from node_agent.images.store.image_store import ImageStore
@@ -23,9 +21,8 @@ from node_agent.images.store.syncing import StoreSync, copy_indexes
 from node_agent.interfaces import Paths
 from node_agent.threads import in_thread
 from pyswarm.clock import RandomIds
-from pyswarm.concurrency import both, unbroken, within
+from pyswarm.concurrency import both, unbroken
 from pyswarm.errors import Fatal, Invalid, PyswarmError
-from pyswarm.host import oom_score
 from pyswarm.host.subprocesses import require_program, spawn
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import insecure as is_insecure
@@ -37,9 +34,8 @@ _CONTROL = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
 _WIDTH = 200
 """The width of the terminal that buildah draws progress bars on."""
 _ERROR = "Error: "
-_STOP_TIMEOUT = 10.0
 _HELPER_PATH = "/usr/local/libexec/podman:/usr/local/lib/podman:/usr/libexec/podman:/usr/lib/podman"
-_ADD_LAYERS = ("build", "commit", "pull")
+_ADD_LAYERS = ("commit", "pull")
 _GO_CRASH = re.compile(r"panic: |fatal error: |SIG[A-Z]+: |runtime(/cgo)?: ")
 """The first line of a Go program's crash report, which the stacks of its goroutines follow."""
 _LOG_LINE = re.compile(r'time="[^"]*" level=(\w+) msg="(.*)"\Z')
@@ -117,31 +113,11 @@ class Buildah:
             finally:
                 self.scratch_directories.remove(path)
 
-    def trusting(self, insecure_registries: Sequence[str], directory: Path) -> dict[str, str]:
-        """Return the environment variables that let one buildah command contact `insecure_registries` without verified
-        TLS, in addition to the node's configured insecure registries. They point to a `registries.conf` that this
-        method writes into `directory`.
-        """
-        registries = directory / "registries.conf"
-        registries.write_text(
-            _registries_conf((*self._access.insecure, *insecure_registries), self._access.mirrors)
-        )
-        return {**self.prepare(), "CONTAINERS_REGISTRIES_CONF": str(registries)}
-
     def _argv(self, command: str, arguments: Sequence[str]) -> Sequence[str]:
         program = require_program("buildah", "buildah", "pyswarm needs it to store images")
         flags = [f"--root={self.root}", f"--runroot={self.runroot}", "--storage-driver=overlay"]
-        policy = self._policy() if command in ("pull", "push", "build", "from") else ()
-        runtime = self._runtime() if "--isolation=oci" in arguments else ()
-        inherited = oom_score.read(os.getpid()) == oom_score.BUILD  # as in a sandbox
-        prefix = oom_score.KILLED_FIRST if command == "build" and not inherited else ()
-        return [*prefix, program, *flags, command, *policy, *runtime, *arguments]
-
-    def _runtime(self) -> Sequence[str]:
-        """Return the buildah flag that selects runc as the container runtime. The default runtime is avoided because it
-        may not work with the machine's cgroup setup."""
-        runc = require_program("runc", "runc", "pyswarm needs it to run the steps of this build")
-        return (f"--runtime={runc}",)
+        policy = self._policy() if command in ("pull", "push", "from") else ()
+        return [program, *flags, command, *policy, *arguments]
 
     def _policy(self) -> Sequence[str]:
         """Return the flag for a signature policy that accepts every image, as Docker does, unless the machine has its
@@ -156,7 +132,6 @@ class Buildah:
         *arguments: str,
         progress: Progress | None = None,
         error_output: Progress | None = None,
-        environment: Mapping[str, str] | None = None,
         bars: bool = False,
     ) -> str:
         """Run buildah and return its standard output. Raises Invalid with buildah's reason. Cancelling kills buildah.
@@ -164,30 +139,26 @@ class Buildah:
         Lines of standard error go to `error_output`, or to `progress` if that is not given. With `bars`, they include
         buildah's progress bars, which show the number of bytes copied.
         """
-        environment = environment or await in_thread(self.prepare)
-        building = command == "build"
+        environment = await in_thread(self.prepare)
         with self.commands, closing(_Terminal()) if bars else nullcontext() as terminal:
             async with (
                 self._refreshing_store(),
-                self._sync.syncing_layers(building=building) if command in _ADD_LAYERS else nullcontext(),
+                self._sync.syncing_layers() if command in _ADD_LAYERS else nullcontext(),
                 spawn(
                     *self._argv(command, arguments),
                     stderr=terminal.end if terminal is not None else asyncio.subprocess.PIPE,
                     env=environment,
                 ) as process,
             ):
-                try:
-                    errors = await terminal.output() if terminal is not None else process.stderr
-                    assert process.stdout is not None and errors is not None
-                    report = error_output or progress
-                    report = _only_changes(report) if bars and report is not None else report
-                    output, error_lines = await both(_lines(process.stdout, progress), _lines(errors, report))
-                    code = await process.wait()
-                finally:
-                    await _stop_steps(process)
+                errors = await terminal.output() if terminal is not None else process.stderr
+                assert process.stdout is not None and errors is not None
+                report = error_output or progress
+                report = _only_changes(report) if bars and report is not None else report
+                output, error_lines = await both(_lines(process.stdout, progress), _lines(errors, report))
+                code = await process.wait()
                 if code != 0:
                     raise _failure(command, code, error_lines)
-        if command in (*_ADD_LAYERS, "tag"):  # a tag may name the cached steps of a build that failed
+        if command in (*_ADD_LAYERS, "tag"):  # a tag may name the image of an interrupted command
             await asyncio.to_thread(self._sync.layers)
             await asyncio.to_thread(copy_indexes, self.root)
         if command in (*_ADD_LAYERS, "from", "tag", "rmi"):
@@ -201,33 +172,10 @@ class Buildah:
         finally:
             await unbroken(self.store.refresh())
 
-    async def version(self) -> tuple[int, ...]:
-        """Return buildah's major and minor version."""
-        return tuple(map(int, json.loads(await self.run("version", "--json"))["version"].split(".")[:2]))
-
     async def make_image(self, command: str, *arguments: str) -> str:
         """Run a command whose last line is an image id, and return that id."""
         output = await self.run(command, *arguments)
         return output.strip().splitlines()[-1].removeprefix("sha256:")
-
-
-async def _stop_steps(process: asyncio.subprocess.Process) -> None:
-    """Kill the build's running step, which would outlive buildah, and give buildah time to clean up and exit."""
-    if process.returncode is None and _kill_steps(process.pid):
-        await within(_STOP_TIMEOUT, process.wait())
-
-
-def _kill_steps(pid: int) -> bool:
-    """Kill the descendants of a process that are in another PID namespace. Returns whether there were any."""
-    killed = False
-    with suppress(OSError):  # the process has exited
-        if Path(f"/proc/{pid}/ns/pid").readlink() != Path("/proc/self/ns/pid").readlink():
-            os.kill(pid, signal.SIGKILL)
-            return True
-        for thread in Path(f"/proc/{pid}/task").iterdir():
-            for child in (thread / "children").read_text().split():
-                killed |= _kill_steps(int(child))
-    return killed
 
 
 class _Terminal(asyncio.Protocol):
@@ -314,7 +262,6 @@ def _failure(command: str, code: int, error_lines: Sequence[str]) -> PyswarmErro
     text = " ".join(line.strip().removeprefix(_ERROR) for line in message if line.strip())
     text = re.sub(r"^1 error occurred:\s*\* ", "", text)
     text = re.sub(r"^initializing source \S+: ", "", text)
-    text = text.replace("while running runtime: ", "")
     return Invalid(text or f"buildah {command} failed with exit code {code}")
 
 

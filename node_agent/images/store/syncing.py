@@ -38,20 +38,17 @@ class StoreSync:
         self._synced: set[tuple[Path, int, int]] = set()
         self._syncing_layers = threading.Lock()
 
-    def layers(self, *, stop_at_large: bool = False) -> bool:
-        """Sync the layers that have not been synced yet. Returns False if it stopped at one of many files. Blocks."""
+    def layers(self) -> None:
+        """Sync the layers that have not been synced yet. Blocks."""
         with self._syncing_layers:
             for layer_id in complete_layers(self._root):
                 layer = self._root / "overlay" / layer_id
                 with suppress(FileNotFoundError):  # removed meanwhile
                     if not (layer / MARKER).exists() and is_recent(layer):
-                        if stop_at_large and _list_few_files(layer) is None:
-                            return False
                         sync_layer(self._root, layer_id)
-        return True
 
     @asynccontextmanager
-    async def syncing_layers(self, *, building: bool = False) -> AsyncGenerator[None]:
+    async def syncing_layers(self) -> AsyncGenerator[None]:
         """Sync each layer soon after it is complete, while buildah works on the next one in the block.
 
         An error is raised after the block. The kernel reports a failed write only once, so a later sync would pass."""
@@ -59,9 +56,7 @@ class StoreSync:
 
         async def keep_syncing() -> None:
             while not await within(_PAUSE, ended.wait()):
-                # Syncing the file system would also write a build's working containers, which slows their removal.
-                if not await asyncio.to_thread(self.layers, stop_at_large=building):
-                    return
+                await asyncio.to_thread(self.layers)
 
         async with run_concurrently(keep_syncing()) as (syncing,):
             yield
