@@ -36,7 +36,7 @@ class Build:
     network: str = ""
     shm_size: int = 0
     extra_hosts: tuple[str, ...] = ()
-    """Additional /etc/hosts entries as `name:address`, the format of buildah's --add-host."""
+    """Additional /etc/hosts entries as `name:address`."""
     additional_contexts: Mapping[str, str]
     secrets: Mapping[str, bytes]
     """Build secrets by id."""

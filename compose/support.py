@@ -45,10 +45,10 @@ SUPPORT: Mapping[str, Support] = {
         "applies only to `compose up`: `stack deploy` never attaches to containers"
     ),
     "services.*.blkio_config.weight_device": _differs("applies on each node that has the device"),
-    "services.*.build": _differs("built once with buildah on a manager, then distributed to the nodes"),
+    "services.*.build": _differs("built once on a manager, then distributed to the nodes"),
     "services.*.build.cache_to": _warned("build caches are not exported"),
     "services.*.build.entitlements": _warned("builds run without extra entitlements"),
-    "services.*.build.isolation": _warned("builds run with buildah's own isolation"),
+    "services.*.build.isolation": _warned("build steps always run in Linux containers"),
     "services.*.build.no_cache_filter": _warned("individual stages cannot bypass the cache: use no_cache"),
     "services.*.build.privileged": _warned("builds run without extra privileges"),
     "services.*.build.provenance": _warned("no provenance attestation is added"),

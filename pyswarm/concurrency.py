@@ -202,10 +202,12 @@ async def both(first: Awaitable[A], second: Awaitable[B]) -> tuple[A, B]:
         return await asyncio.gather(*futures)
 
 
-async def all_results(works: Iterable[Awaitable[A]]) -> list[A]:
-    """Like `both`, for any number of awaitables."""
+async def run_all(works: Iterable[Awaitable[object]]) -> None:
+    """Run awaitables concurrently. The first failure is raised, once the others have been cancelled and awaited."""
     async with run_concurrently(*works) as futures:
-        return await asyncio.gather(*futures)
+        # If the caller is cancelled, `gather` would cancel them a second time, during their clean-up.
+        for finished in asyncio.as_completed(futures):
+            await finished
 
 
 async def unbroken(work: Awaitable[A]) -> A:

@@ -155,7 +155,7 @@ def _selected(scope: Scope, names: Sequence[str], deps: bool) -> StackSpecs:
     return select_services(specs, closure(project, names) if deps else names)
 
 
-_UNSUPPORTED = "Not supported, because pyswarm builds with buildah."
+_UNSUPPORTED = "Not supported, because pyswarm has its own builder."
 
 
 @click.command(cls=ComposeCommand)
@@ -192,7 +192,7 @@ async def build(
     """Build or rebuild services."""
     for key in ("memory", "builder", "check", "print_bake", "provenance", "sbom"):
         if options[key]:
-            refuse(f"--{key.partition('_')[0]}", "images are built by buildah on the node")
+            refuse(f"--{key.partition('_')[0]}", "images are built by pyswarm on the node")
     if quiet:
         settings().progress = "quiet"
     elif progress:

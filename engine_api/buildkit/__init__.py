@@ -1,4 +1,4 @@
 """Implements the parts of BuildKit's gRPC API that `docker build` needs when it uses the buildx plugin.
 
-BuildKit itself does not run: pyswarm's nodes build the images with buildah.
+BuildKit itself does not run: pyswarm's nodes build the images themselves.
 """

@@ -1,4 +1,4 @@
-"""Cached steps never reach buildah, and the cache never gives a stale image. The corpus has more kinds of change."""
+"""Cached steps do not run, and the cache never gives a stale image. The corpus has more kinds of change."""
 
 from __future__ import annotations
 
@@ -15,9 +15,11 @@ from compose.builds import Build
 from deployer.builds import images as deploy_images
 from deployer.builds.context_sync import LocalContext
 from node_agent.images.assembly import Images
+from node_agent.images.builds.operations import Operations
 from node_agent.images.store.program import Buildah
 from pyswarm.api.node_commands import BuildImage, ResolveImage, build_secret
-from pyswarm.errors import Invalid
+from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.errors import Conflict, Invalid
 from pyswarm.remote import node_client
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, link_to, open_images
@@ -29,19 +31,22 @@ SHELL = "FROM scratch\nCOPY busybox /bin/sh\n"
 
 
 @pytest.fixture
-def given(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """Record the steps passed to buildah, without FROM, and the names of its other commands."""
-    steps: list[str] = []
-    run = Buildah.run
+def executed(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Record the kinds of the executed steps, and buildah's commands."""
+    work: list[str] = []
+    run, apply = Buildah.run, Operations.apply
 
-    async def noting(self: Buildah, command: str, *arguments: str, **options: Any) -> str:
-        files = [Path(each.removeprefix("--file=")) for each in arguments if each.startswith("--file=")]
-        lines = files[0].read_text().splitlines() if files else [command]
-        steps.extend(line for line in lines if not line.startswith("FROM "))
+    async def noting_command(self: Buildah, command: str, *arguments: str, **options: Any) -> str:
+        work.append(f"buildah {command}")
         return await run(self, command, *arguments, **options)
 
-    monkeypatch.setattr(Buildah, "run", noting)
-    return steps
+    async def noting_step(self: Operations, operation: Any, *arguments: Any) -> None:
+        work.append(type(operation).__name__)
+        await apply(self, operation, *arguments)
+
+    monkeypatch.setattr(Buildah, "run", noting_command)
+    monkeypatch.setattr(Operations, "apply", noting_step)
+    return work
 
 
 def _request(lab: Lab, text: str, tag: str = "app", **options: Any) -> BuildImage:
@@ -53,27 +58,24 @@ async def _file(images: Images, name: str, tag: str = "app") -> str:
 
 
 async def test_only_the_steps_from_the_first_change_on_run(
-    lab: Lab, images: Images, given: list[str]
+    lab: Lab, images: Images, executed: list[str]
 ) -> None:
-    for name in ("bin", "etc", "run"):  # without the last two, buildah 1.41 and later get extra steps
-        (lab.context / "root" / name).mkdir(parents=True)
-    (lab.context / "busybox").rename(lab.context / "root/bin/sh")
-    text = "FROM scratch\nCOPY root /\nARG A\nCOPY app /app\nRUN read v </app; echo $A $v >/out\n"
+    text = f"{SHELL}ARG A\nCOPY app /app\nRUN read v </app; echo $A $v >/out\n"
     request = _request(lab, text, args={"A": "a"})
     (lab.context / "app").write_text("1\n")
     first = await build_from_client(lab, images, request)
-    given.clear()
+    executed.clear()
     (lab.context / "unused").touch()
     lines: list[str] = []
     images = open_images(lab.paths)  # as after a restart
     assert await build_from_client(lab, images, request, lines.append) == first
-    assert given == []
-    assert lines[-2:] == [f"STEP 5/5: {text.splitlines()[-1]}", f"--> Using cache {first}"]
+    assert executed == []
+    assert lines[-2:] == [f"STEP 5/5: {text.splitlines()[-1]}", "--> Using cache"]
 
     (lab.context / "app").write_text("2\n")
     lines.clear()
     await build_from_client(lab, images, request, lines.append)
-    assert given == ["ARG A", *text.splitlines()[-2:]]
+    assert executed[:3] == ["Copy", "Run", "buildah pull"]
     assert [line for line in lines if line.startswith("STEP")] == [
         f"STEP {number}/5: {step}" for number, step in enumerate(text.splitlines(), 1)
     ]
@@ -108,11 +110,50 @@ async def test_a_step_cannot_change_the_mirror(lab: Lab, images: Images) -> None
     assert await _file(images, "app") == "original"
 
 
-async def test_concurrent_builds_run_a_common_step_once(lab: Lab, images: Images, given: list[str]) -> None:
+async def test_concurrent_builds_run_a_common_step_once(
+    lab: Lab, images: Images, executed: list[str]
+) -> None:
     requests = [_request(lab, f"{SHELL}RUN echo {name} >/out", name) for name in "ab"]
     await asyncio.gather(*(build_from_client(lab, images, request) for request in requests))
-    assert given.count("COPY busybox /bin/sh") == 1
+    assert executed.count("Copy") == 1
     assert [await _file(images, "out", name) for name in "ab"] == ["a\n", "b\n"]
+
+
+async def test_stages_run_together_until_one_fails(lab: Lab, images: Images) -> None:
+    text = """FROM scratch AS shell
+        COPY busybox /bin/sh
+        FROM shell AS failing
+        RUN --mount=type=cache,target=/c until [ -e /c/started ]; do sleep 0.05; done; exit 3
+        FROM shell
+        RUN --mount=type=cache,target=/c touch /c/started; sleep 1000
+        COPY --from=failing /bin /
+    """
+    lines: list[str] = []
+    with pytest.raises(Invalid, match=r"^Dockerfile line 4: .*exit status 3"):
+        await images.builds.builder.build(_request(lab, text), lines.append)
+    assert lines[-1].startswith("[2/3] STEP 2/2: RUN")
+    assert len(await images.builds.cache.ids()) == 1
+    assert not list(images.store.library.buildah.tmp.iterdir())
+
+
+async def test_two_stages_share_a_step_even_without_the_cache(
+    lab: Lab, images: Images, executed: list[str]
+) -> None:
+    text = "FROM scratch\nWORKDIR /a\nFROM scratch\nWORKDIR /a\nCOPY --from=0 /a /b\n"
+    await images.builds.builder.build(_request(lab, text, no_cache=True), print)
+    assert executed.count("MakeDirectory") == 1
+
+
+async def test_the_base_of_a_running_build_is_not_removed(lab: Lab, images: Images) -> None:
+    base = await images.builds.builder.build(_request(lab, SHELL, "base"), print)
+    request, running = _request(lab, "FROM base\nRUN echo running; sleep 1000"), asyncio.Event()
+    build = images.builds.builder.build(request, lambda line: running.set() if line == "running" else None)
+    async with run_concurrently(build, running.wait()) as futures:
+        await until_first(*futures)
+        with pytest.raises(Conflict, match="a running build"):
+            await images.collection.cleaner.remove("base")
+        await images.collection.cleaner.prune(all_images=True)
+    assert {"Deleted": f"sha256:{base}"} in await images.collection.cleaner.remove("base")
 
 
 @pytest.mark.parametrize("origin", ["", "--from=all"])
@@ -192,9 +233,7 @@ async def test_a_deploy_builds_on_its_own_image_after_another_took_the_name(
 
 
 @pytest.mark.parametrize("first", ['CMD ["x"]', "COPY busybo[x] /"])
-async def test_buildahs_cache_does_not_undo_a_build_without_cache(
-    lab: Lab, images: Images, first: str
-) -> None:
+async def test_the_cache_does_not_undo_a_build_without_cache(lab: Lab, images: Images, first: str) -> None:
     run = "RUN read v </proc/sys/kernel/random/uuid; echo $v >/out"
     await build_from_client(lab, images, _request(lab, SHELL, "base"))
     text, results = f'FROM base\n{first}\n{run}\nCOPY app /\nENTRYPOINT ["y"]\n', list[str]()

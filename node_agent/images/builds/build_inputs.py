@@ -23,8 +23,8 @@ from node_agent.images.builds.plan.steps import (
 from node_agent.images.store.image_store import ImageStore, StoredImage
 from node_agent.images.store.platforms import node_platform
 from node_agent.images.store.program import Progress
-from pyswarm.concurrency import all_results
-from pyswarm.errors import PyswarmError, reworded
+from pyswarm.concurrency import run_all
+from pyswarm.images.instructions import naming_line
 
 
 class BuildInputs:
@@ -44,7 +44,7 @@ class BuildInputs:
         planner = Planner(await self._contexts.read_dockerfile(), self._request, node_platform())
         configs: dict[FromImage, ImageConfig] = {}
         while missing := planner.missing_images(configs):  # an image's ONBUILD may need further stages
-            await all_results(self._get_base(image, line) for image, line in missing.items())
+            await run_all(self._get_base(image, line) for image, line in missing.items())
             for image in missing:
                 configs[image] = self._store.raw_config(self._images[image]).get("config") or {}
         return planner.plan(configs)
@@ -59,14 +59,12 @@ class BuildInputs:
                 elif isinstance(origin, FromContext):
                     sources[origin] = await self._contexts.prepare(origin)
 
-        await all_results(add(origin, user) for origin, user in _first_users(plan).items())
+        await run_all(add(origin, user) for origin, user in _first_users(plan).items())
         return Inputs(self._images, sources)
 
     async def _get_base(self, wanted: FromImage, line: int) -> StoredImage:
-        try:
+        with naming_line(line):
             return await self._get_image(wanted)
-        except PyswarmError as error:
-            raise reworded(error, f"Dockerfile line {line}: {error}") from error
 
     async def _get_image(self, wanted: FromImage) -> StoredImage:
         if wanted not in self._images:

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Generator
 from contextlib import contextmanager
 from functools import partial
 
 from node_agent.images.store.program import Progress
 from pyswarm.images.build_lines import CACHED, Heading, format_stage_end
+
+_SLOW = 1.0
+"""Seconds after which a step is shown, even if it is not yet known whether it is cached."""
 
 
 class BuildLog:
@@ -34,6 +38,15 @@ class BuildLog:
         """End the log with this step, because clients attach the build's error to the last heading."""
         self.show(heading)
         self._failed = True
+
+    @contextmanager
+    def showing_if_slow(self, heading: Heading) -> Generator[None]:
+        """Show a step if the block takes long, as it does for a download or while another build runs that step."""
+        timer = asyncio.get_running_loop().call_later(_SLOW, self.show, heading)
+        try:
+            yield
+        finally:
+            timer.cancel()
 
     @contextmanager
     def running(self, heading: Heading) -> Generator[Progress]:

@@ -15,7 +15,7 @@ from node_agent.images.builds.operations import Source, Sources
 from node_agent.images.builds.plan.steps import FromImage, FromStage, Origin, Plan, Stage, Step
 from node_agent.images.builds.step_layers import StepLayers
 from node_agent.images.store.image_store import StoredImage
-from pyswarm.concurrency import all_results
+from pyswarm.concurrency import run_all
 from pyswarm.errors import Invalid, PyswarmError, reworded
 from pyswarm.images.build_lines import Heading
 
@@ -54,7 +54,7 @@ class Executor:
     async def run(self) -> StageResult:
         """Return the target stage. The first step that fails stops all others, and its error is raised."""
         stages = self._plan.stages.values()
-        await all_results(
+        await run_all(
             self._run_stage(stage, f"{position}/{len(stages)}" if len(stages) > 1 else None)
             for position, stage in enumerate(stages, 1)
         )

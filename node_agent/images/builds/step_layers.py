@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import AsyncExitStack
 from functools import partial
 
 from node_agent.images.builds.build_log import BuildLog
@@ -40,18 +41,20 @@ class StepLayers:
         """The layers that the build has made or reused, by key."""
 
     async def get(self, operation: Operation, parent: Snapshot, sources: Sources, heading: Heading) -> Layer:
-        async with self._slots:
-            inputs = await self._operations.hash_inputs(operation, sources)
-            key = step_key(parent.identity, operation, inputs)
-            async with self._cache.lock(key):
-                if layer := await self._find(key, parent, operation, inputs):
-                    self._log.show_cached(heading)
-                else:
-                    with self._log.running(heading) as output:
-                        fill = partial(self._operations.apply, operation, parent, sources, output)
-                        layer = await self._cache.create(key, parent, fill)
-                self.used[key] = layer
-            await self._registries.push(layer, parent, operation, inputs)
+        async with self._slots, AsyncExitStack() as locked:
+            with self._log.showing_if_slow(heading):
+                inputs = await self._operations.hash_inputs(operation, sources)
+                key = step_key(parent.identity, operation, inputs)
+                await locked.enter_async_context(self._cache.lock(key))
+                layer = await self._find(key, parent, operation, inputs)
+            if layer is None:
+                with self._log.running(heading) as output:
+                    fill = partial(self._operations.apply, operation, parent, sources, output)
+                    layer = await self._cache.create(key, parent, fill)
+            else:
+                self._log.show_cached(heading)
+            self.used[key] = layer
+        await self._registries.push(layer, parent, operation, inputs)
         return layer
 
     async def _find(

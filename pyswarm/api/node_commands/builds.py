@@ -67,7 +67,7 @@ class BuildImage(NodeRequest[Built]):
     auths: Mapping[str, str] = field(default_factory=dict[str, str])
     """Logins for the registries of base images."""
     limits: Mapping[str, str | Sequence[str]] = field(default_factory=dict[str, str | Sequence[str]])
-    """Resource limits of the build steps' containers, under buildah's option names."""
+    """Resource limits of the build steps' containers, by names such as `memory` and `cpu-shares`."""
     mark_errors: bool = False
     """Prefix the build steps' standard error output with the ANSI escape sequence for red (`RED`), so that the client
     can tell it from standard output."""

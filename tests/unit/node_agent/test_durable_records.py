@@ -107,7 +107,7 @@ async def test_a_sync_that_fails_while_buildah_runs_is_reported(tmp_path, monkey
     monkeypatch.setattr(syncing, "_PAUSE", 0.001)
     store, failed, loop = StoreSync(tmp_path), asyncio.Event(), asyncio.get_running_loop()
 
-    def fail(*, stop_at_large: bool) -> None:
+    def fail() -> None:
         loop.call_soon_threadsafe(failed.set)
         raise OSError(errno.EIO, "lost write")
 
@@ -156,19 +156,3 @@ def test_a_layer_of_many_files_is_synced_with_its_file_system(tmp_path, synced, 
     )
     syncing.sync_layer(tmp_path, "a")
     assert (marked, synced, marker.exists()) == ([False], set(), True)
-
-
-def test_a_layer_of_many_files_waits_for_the_last_sync(tmp_path, monkeypatch):
-    monkeypatch.setattr(syncing, "MANY_FILES", 2)
-    layer = tmp_path / "overlay/large"
-    (layer / "diff/a/b").mkdir(parents=True)
-    (tmp_path / "overlay-layers").mkdir()
-    (tmp_path / "overlay-layers/layers.json").write_text(
-        json.dumps([{"id": "large", "diff-digest": "sha256:0"}])
-    )
-    sync = StoreSync(tmp_path)
-
-    assert not sync.layers(stop_at_large=True)
-    assert not (layer / syncing.MARKER).exists()
-    assert sync.layers()
-    assert (layer / syncing.MARKER).exists()

@@ -602,7 +602,7 @@ def test_projects_are_known_by_name_without_their_files(swarm: CliManager, tmp_p
         (["up", "-d", "--exit-code-from", "web"], "--detach and --wait cannot be combined"),
         (["up", "--scale", "web=x"], "invalid scale 'web=x'"),
         (["up", "nope"], "no such service: nope"),
-        (["build", "--sbom", "true"], "--sbom is not supported: images are built by buildah"),
+        (["build", "--sbom", "true"], "--sbom is not supported: images are built by pyswarm"),
         (["config", "--no-interpolate", "--lock-image-digests"], "--no-interpolate prints the whole model"),
         (["ps", "--status", "odd"], "invalid status 'odd'"),
         (["start"], "project shop has no containers to start"),

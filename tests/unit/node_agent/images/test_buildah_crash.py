@@ -6,8 +6,8 @@ REPORT = ["fatal error: concurrent map writes", "", "goroutine 1 [running]:", "m
 
 
 def test_a_crash_names_its_cause():
-    assert str(_failure("build", 2, REPORT)) == "buildah build crashed: fatal error: concurrent map writes"
+    assert str(_failure("pull", 2, REPORT)) == "buildah pull crashed: fatal error: concurrent map writes"
 
 
-def test_the_crash_of_a_build_step_is_not_taken_for_buildahs():
-    assert str(_failure("build", 2, [*REPORT, "Error: exit status 2"])) == "exit status 2"
+def test_the_crash_of_a_child_process_is_not_taken_for_buildahs():
+    assert str(_failure("pull", 2, [*REPORT, "Error: exit status 2"])) == "exit status 2"
