@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from node_agent.images.builds.base_images import BaseImages
 from node_agent.images.builds.build_contexts import BuildContexts
@@ -31,12 +31,19 @@ class BuildInputs:
     """Belongs to one build, for which each image name is looked up once."""
 
     def __init__(
-        self, store: ImageStore, bases: BaseImages, contexts: BuildContexts, progress: Progress
+        self,
+        store: ImageStore,
+        bases: BaseImages,
+        contexts: BuildContexts,
+        protect: Callable[[str], None],
+        progress: Progress,
     ) -> None:
+        """`protect` keeps an image from being removed until the build ends."""
         self._store = store
         self._bases = bases
         self._contexts = contexts
         self._request = contexts.request
+        self._protect = protect
         self._progress = progress
         self._images: dict[FromImage, StoredImage] = {}
 
@@ -69,6 +76,7 @@ class BuildInputs:
     async def _get_image(self, wanted: FromImage) -> StoredImage:
         if wanted not in self._images:
             self._images[wanted] = await self._bases.get(wanted, self._request, self._progress)
+            self._protect(self._images[wanted].id)
         return self._images[wanted]
 
     def _snapshot_of(self, image: StoredImage) -> Snapshot:

@@ -10,14 +10,15 @@ from node_agent.images.builds.build_inputs import BuildInputs
 from node_agent.images.builds.build_log import BuildLog
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.context_files import ContextFiles
-from node_agent.images.builds.executor import Executor
+from node_agent.images.builds.executor import Executor, Inputs, StageResult
 from node_agent.images.builds.export.configuration import BuiltImage
 from node_agent.images.builds.export.early_layers import EarlyLayers
 from node_agent.images.builds.export.exporter import Exporter
 from node_agent.images.builds.export.registry_cache import RegistryCache
 from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.operations import Downloads, Operations, SourceReader
-from node_agent.images.builds.run.options import RunOptions, read_options
+from node_agent.images.builds.plan.steps import Plan
+from node_agent.images.builds.run.options import read_options
 from node_agent.images.builds.run.runner import StepRunner
 from node_agent.images.builds.step_layers import StepLayers
 from node_agent.images.store.library import Library
@@ -58,35 +59,29 @@ class Builder:
         """
         library, request = self._library, _normalize(request)
         options = await in_thread(read_options, request, self._node)
-        async with library.ownership.adding(), library.buildah.scratch("build") as scratch:
+        registries = RegistryCache(library, self._cache, self._exporter, request, progress)
+        async with library.ownership.building() as protect, library.buildah.scratch("build") as scratch:
             contexts = BuildContexts(
                 request=request, own=own_context, mirror=files, scratch=scratch, access=library.access
             )
-            return await self._build(await contexts.fetch_main(), options, progress, on_layers)
+            build_inputs = BuildInputs(
+                library.store, self._bases, await contexts.fetch_main(), protect, progress
+            )
+            plan = await build_inputs.plan()
+            for warning in (*plan.warnings, *options.warnings):
+                progress(f"Warning: {warning}")
+            inputs = await build_inputs.gather(plan)
 
-    async def _build(
-        self, contexts: BuildContexts, options: RunOptions, progress: Progress, on_layers: Progress | None
-    ) -> str:
-        request = contexts.request
-        log, early = BuildLog(progress), EarlyLayers(self._exporter)
-        downloads = Downloads(contexts.scratch, self._library.access)
-        layers = StepLayers(
-            self._cache,
-            RegistryCache(self._library, self._cache, self._exporter, request, progress),
-            Operations(self._cache, self._reader, downloads, self._runner, options),
-            log,
-            no_cache=request.no_cache,
-        )
+            log, early = BuildLog(progress), EarlyLayers(self._exporter)
+            downloads = Downloads(scratch, library.access)
+            operations = Operations(self._cache, self._reader, downloads, self._runner, options)
+            layers = StepLayers(self._cache, registries, operations, log, no_cache=request.no_cache)
+            async with early.reporting(on_layers):
+                result = await Executor(plan, inputs, layers, log, early).run()
+            await self._cache.record_use(request, layers.used.values())
+            return await self._export(request, plan, inputs, result)
 
-        build_inputs = BuildInputs(self._library.store, self._bases, contexts, progress)
-        plan = await build_inputs.plan()
-        for warning in (*plan.warnings, *options.warnings):
-            progress(f"Warning: {warning}")
-        inputs = await build_inputs.gather(plan)
-        async with early.reporting(on_layers):
-            result = await Executor(plan, inputs, layers, log, early).run()
-        await self._cache.record_use(request, layers.used.values())
-
+    async def _export(self, request: BuildImage, plan: Plan, inputs: Inputs, result: StageResult) -> str:
         platform = request.platforms[0] if request.platforms else None
         image = BuiltImage(base=result.base, history=result.history, stage=plan.target, platform=platform)
         image_id = await self._exporter.export(image, request.tags)

@@ -127,11 +127,7 @@ class Operations:
         """Execute an operation on `parent`, and leave its changes in `upper`."""
         match operation:
             case Run():
-                mountable = {
-                    origin: source.root if isinstance(source, SourceTree) else source
-                    for origin, source in sources.items()
-                }
-                await self._runner.run(operation, parent, upper, self._options, mountable, output)
+                await self._runner.run(operation, parent, upper, self._options, sources, output)
             case Copy():
                 downloads = await self._downloads.get(operation)
                 async with (

@@ -46,10 +46,11 @@ class Cleaner:
         if names and len(image.names) > len(names):
             await self._library.buildah.run("rmi", *names)
             return [{"Untagged": familiar(name)} for name in names]
-        if image.id in await self._holders.used():
-            if force and names:
-                await self._library.names.take_away(names)
-                return [{"Untagged": familiar(name)} for name in names]
+        used_by_task = image.id in await self._holders.used()
+        if force and names and (used_by_task or image.id in self._library.ownership.build_inputs()):
+            await self._library.names.take_away(names)
+            return [{"Untagged": familiar(name)} for name in names]
+        if used_by_task:
             raise Conflict(
                 f"cannot remove image {reference}: a task on this node uses it; remove the service first"
             )
@@ -68,6 +69,10 @@ class Cleaner:
         buildah also deletes the image's ancestors, up to the first that has a name. So an unnamed ancestor whose id is
         in `keep` is given a temporary name to protect it.
         """
+        build_inputs = self._library.ownership.build_inputs()
+        if image.id in build_inputs:
+            raise Conflict(f"cannot remove image {image.id[:12]}: a running build uses it")
+        keep = build_inputs.union(keep)
         try:
             ancestors = self._library.store.ancestors(image)
         except Fatal:  # a damaged image must stay removable
@@ -164,7 +169,7 @@ class Cleaner:
         """
         try:
             await self._delete(image, keep)
-        except Invalid:
+        except (Invalid, Conflict):
             return False
         return True
 

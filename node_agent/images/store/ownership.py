@@ -45,6 +45,7 @@ class Ownership:
         self._removal = asyncio.Lock()
         self.additions = OperationCounter()
         """The running builds, pulls, loads and transfers. Each may rely on any layer in the store."""
+        self._build_inputs: dict[object, set[str]] = {}
 
     @asynccontextmanager
     async def adding(self) -> AsyncGenerator[None]:
@@ -53,6 +54,21 @@ class Ownership:
             pass
         with self.additions:
             yield
+
+    @asynccontextmanager
+    async def building(self) -> AsyncGenerator[Callable[[str], None]]:
+        """Like `adding`. Yields a function that takes the id of each image whose layers the build mounts."""
+        build = object()
+        self._build_inputs[build] = set()
+        try:
+            async with self.adding():
+                yield self._build_inputs[build].add
+        finally:
+            del self._build_inputs[build]
+
+    def build_inputs(self) -> set[str]:
+        """Return the images that even a user cannot remove now. A step would see files vanish, and be cached so."""
+        return {id for ids in self._build_inputs.values() for id in ids}
 
     @asynccontextmanager
     async def removing(self) -> AsyncGenerator[bool]:
