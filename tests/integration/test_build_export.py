@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import struct
+import tarfile
 
 import pytest
 
@@ -36,11 +37,13 @@ def assert_changed(root):
 
 async def test_deletions_and_capabilities_survive_a_push(lab, images, tmp_path):
     await built(lab, images)
-    (lab.context / "ping").touch()
-    os.setxattr(lab.context / "ping", "security.capability", CAPABILITIES)
+    ping = tarfile.TarInfo("ping")
+    ping.pax_headers = {"SCHILY.xattr.security.capability": os.fsdecode(CAPABILITIES)}
+    with tarfile.open(lab.context / "ping.tar", "w") as archive:
+        archive.addfile(ping)
     for registry in serve_registry(tmp_path, ""):
         name = f"{registry.address}/app:1"
-        image_id = await build(lab, images, f"FROM demo:1\n{CHANGES}COPY ping /", tags=(name,))
+        image_id = await build(lab, images, f"FROM demo:1\n{CHANGES}ADD ping.tar /", tags=(name,))
         await images.transfer.pushes.push(name)
         async with another(lab, 2, None) as second:
             root = await root_of(second, name)

@@ -35,6 +35,12 @@ class BuiltImage:
         return [entry.layer for entry in self.history if entry.layer]
 
 
+def equals_base(image: BuiltImage, base: Config) -> bool:
+    """Return whether a build changes nothing in the base image with this configuration."""
+    same_platform = _platform(image, base).items() <= base.items()
+    return same_platform and not image.history and image.stage.config == base.get("config")
+
+
 def image_configuration(
     image: BuiltImage, base: Config, shipped: Sequence[Layer], digests: Sequence[str]
 ) -> bytes:

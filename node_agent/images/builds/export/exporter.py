@@ -10,7 +10,7 @@ from pathlib import Path
 from weakref import WeakValueDictionary
 
 from node_agent.images.builds.export import packing
-from node_agent.images.builds.export.configuration import BuiltImage, image_configuration
+from node_agent.images.builds.export.configuration import BuiltImage, equals_base, image_configuration
 from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.layers.snapshot import Layer, Packed
 from node_agent.images.store import held_layers
@@ -72,7 +72,7 @@ class Exporter:
 
     async def _import(self, image: BuiltImage) -> str:
         inherited = self._store.raw_config(image.base) if image.base else {}
-        if image.base and not image.history and image.stage.config == inherited.get("config"):
+        if image.base and equals_base(image, inherited):
             return image.base.id
         async with self.packed(image.layers) as (directory, archives):
             blobs = [*self._blobs_of(image.base), *archives.values()]

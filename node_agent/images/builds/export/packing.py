@@ -14,6 +14,7 @@ import threading
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from node_agent.images.builds.copy.writer import is_kept_attribute
 from node_agent.images.builds.export.tar_headers import encode_header
 from node_agent.images.builds.layers.overlay import attribute_prefix
 from node_agent.images.store.image_files import file_contents
@@ -28,7 +29,6 @@ _TYPES = {
     stat.S_IFBLK: tarfile.BLKTYPE,
     stat.S_IFIFO: tarfile.FIFOTYPE,
 }
-_CAPABILITIES = "security.capability"
 _CHUNK = 1 << 20
 _END = bytes(2 * tarfile.BLOCKSIZE)
 EMPTY = Blob(f"sha256:{hashlib.sha256(_END).hexdigest()}", len(_END))
@@ -115,7 +115,7 @@ def _describe(
     member.pax_headers = {
         f"SCHILY.xattr.{key}": value.decode(errors="surrogateescape")
         for key, value in attributes.items()
-        if _is_shipped(key)
+        if is_kept_attribute(key)
     }
     if member.isreg():
         member.size = status.st_size
@@ -129,10 +129,3 @@ def _describe(
 def _read_attributes(path: str) -> Mapping[str, bytes]:
     names = sorted(os.listxattr(path, follow_symlinks=False))
     return {name: os.getxattr(path, name, follow_symlinks=False) for name in names}
-
-
-def _is_shipped(attribute: str) -> bool:
-    """Other attributes, such as SELinux labels and those of overlayfs, have a meaning only on this node."""
-    return attribute == _CAPABILITIES or (
-        attribute.startswith("user.") and not attribute.startswith("user.overlay.")
-    )
