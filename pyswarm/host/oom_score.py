@@ -6,8 +6,6 @@ from contextlib import suppress
 from pathlib import Path
 
 BUILD = 1000
-KILLED_FIRST = ("choom", "-n", str(BUILD), "--")
-"""A command prefix for builds."""
 
 
 def read(pid: int) -> int:

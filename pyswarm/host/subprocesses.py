@@ -63,8 +63,7 @@ async def spawn(
             await _kill(await starting, group=group)
         raise
     async with ending(process, group=group):
-        if not set(oom_score.KILLED_FIRST) <= set(command):
-            oom_score.unprotect(process.pid)
+        oom_score.unprotect(process.pid)
         yield process
 
 

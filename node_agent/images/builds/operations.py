@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -125,16 +125,20 @@ class Operations:
         self, operation: Operation, parent: Snapshot, sources: Sources, output: Progress, upper: Path
     ) -> None:
         """Execute an operation on `parent`, and leave its changes in `upper`."""
-        match operation:
-            case Run():
-                await self._runner.run(operation, parent, upper, self._options, sources, output)
-            case Copy():
-                downloads = await self._downloads.get(operation)
-                async with (
-                    self._reader.open(sources[operation.origin]) as tree,
-                    self._cache.mounted(parent, upper) as root,
-                ):
-                    await in_stoppable_thread(partial(copy_files, operation, tree, root, downloads))
-            case MakeDirectory():
-                async with self._cache.mounted(parent, upper) as root:
-                    await in_thread(make_directory, operation, root)
+        async with AsyncExitStack() as mounts:
+            trees = {
+                origin: await mounts.enter_async_context(self._reader.open(source))
+                for origin, source in sources.items()
+            }
+            match operation:
+                case Run():
+                    await self._runner.run(operation, parent, upper, self._options, trees, output)
+                case Copy(origin=origin):
+                    downloads = await self._downloads.get(operation)
+                    async with self._cache.mounted(parent, upper) as root:
+                        await in_stoppable_thread(
+                            partial(copy_files, operation, trees[origin], root, downloads)
+                        )
+                case MakeDirectory():
+                    async with self._cache.mounted(parent, upper) as root:
+                        await in_thread(make_directory, operation, root)
