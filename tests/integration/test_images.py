@@ -172,7 +172,7 @@ RUN exit 1
     root = await images.for_tasks.mount(await images.for_tasks.ensure("options:1", "never", ""))
     assert (root / "file").read_text() == "from elsewhere"
     assert (root / "secrets").read_text() == "from a file and a value"
-    assert list((lab.paths.run / "auth").iterdir()) == [], "secret values of a build are gone"
+    assert list((lab.paths.run / "build-steps").iterdir()) == [], "secret values of a build are gone"
     with pytest.raises(Invalid, match="no file"):
         await images.builds.builder.build(
             BuildImage(context=str(lab.context), secrets=(BuildSecret(id="x", source="/nope"),)), print
@@ -556,7 +556,7 @@ RUN grep CapEff /proc/self/status > /capabilities
         "etc/EOF": "version=1.2\n",
         "etc/RAW": "version=$VERSION\n",
         "counted": "it's 1\nit's 2\n",
-        "interpreted": "/run/heredoc/EOF 1.2\n",
+        "interpreted": "/dev/pipes/EOF 1.2\n",
         "cached": "cached\n",
         "copied": "from the context",
         "secret": "440 5\n",

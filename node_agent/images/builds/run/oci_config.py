@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import resource
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
 
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.layers.overlay import in_user_namespace
-from node_agent.images.builds.plan.steps import Run
+from node_agent.images.builds.plan.steps import Run, SecretMount
 from node_agent.images.builds.run.network_files import HOSTNAME
 from node_agent.images.builds.run.options import RunOptions
-from node_agent.images.builds.run.secrets import secret_variables
 from node_agent.interfaces import BindMount, ImageConfig, Launch
 from node_agent.runtime import cgroups, crun, host, seccomp, users
 from node_agent.runtime.oci_spec.config import build
@@ -74,7 +73,7 @@ class StepConfigs:
 
 
 def _container_spec(step: Run, options: RunOptions) -> ContainerSpec:
-    variables = {**step.env, **step.proxy_env, **secret_variables(step, options)}
+    variables = {**step.env, **step.proxy_env, **_secret_variables(step, options)}
     ulimits = {limit.name: limit for limit in (*_default_ulimits(), *options.container.ulimits)}
     return replace(
         options.container,
@@ -83,7 +82,6 @@ def _container_spec(step: Run, options: RunOptions) -> ContainerSpec:
         env=("HOSTNAME", *(f"{name}={value}" for name, value in variables.items())),
         dir=step.cwd,
         ulimits=tuple(ulimits.values()),
-        security_opt=tuple(map(_with_profile_content, options.container.security_opt)),
         oom_score_adj=oom_score.BUILD,
     )
 
@@ -98,15 +96,18 @@ def _default_ulimits() -> Sequence[Ulimit]:
     return ulimits
 
 
-def _with_profile_content(option: str) -> str:
-    """Replace the path in `seccomp=/PATH` with the content of that file on the node."""
-    if not option.startswith("seccomp=/"):
-        return option
-    path = Path(option.removeprefix("seccomp="))
-    try:
-        return f"seccomp={path.read_text(errors='replace')}"
-    except OSError as error:
-        raise Invalid(f"cannot read the seccomp profile {path}: {error.strerror}") from error
+def _secret_variables(step: Run, options: RunOptions) -> Mapping[str, str]:
+    """Return the variables that hold secrets. As in BuildKit, that of a missing secret is empty."""
+    variables: dict[str, str] = {}
+    for mount in step.mounts:
+        if isinstance(mount, SecretMount) and mount.env is not None:
+            content = options.secret_for(mount) or b""
+            if b"\0" in content:  # runc's own error would show the secret
+                raise Invalid(
+                    f"secret {mount.id} has a null byte, so it cannot be a variable: mount it as a file"
+                )
+            variables[mount.env] = content.decode(errors="surrogateescape")
+    return variables
 
 
 def _adapt_to_sandbox(config: Json) -> None:

@@ -1,16 +1,16 @@
-"""Parses the options of a build request that apply to its RUN steps. Does no I/O."""
+"""Reads the options of a build request that apply to its RUN steps, and the files that they name. Blocking."""
 
 from __future__ import annotations
 
 import ipaddress
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Literal, TypeVar
 
 from node_agent.images.builds.build_node import BuildNode
-from node_agent.images.builds.plan.steps import Run
+from node_agent.images.builds.plan.steps import Run, SecretMount
 from pyswarm.api.node_commands import BuildImage, BuildSecret
 from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid
@@ -43,7 +43,7 @@ class RunOptions:
     network: Network
     extra_hosts: Sequence[tuple[str, str]]
     """Names and their addresses."""
-    secrets: Mapping[str, BuildSecret]
+    secrets: Mapping[str, bytes] = field(repr=False)
     ssh: Mapping[str, Sequence[Path]]
     """An agent's socket or the files of keys, by id."""
     mark_errors: bool
@@ -51,6 +51,12 @@ class RunOptions:
 
     def network_of(self, step: Run) -> Network:
         return self.network if step.network == "default" else step.network
+
+    def secret_for(self, mount: SecretMount) -> bytes | None:
+        """Return a secret's content, or None if it is optional and the build lacks it. Raises Invalid."""
+        if mount.required and mount.id not in self.secrets:
+            raise Invalid(f"secret {mount.id} is required: pass it with --secret, or in build.secrets")
+        return self.secrets.get(mount.id)
 
 
 def read_options(request: BuildImage, node: BuildNode) -> RunOptions:
@@ -71,7 +77,7 @@ def read_options(request: BuildImage, node: BuildNode) -> RunOptions:
             cap_add=("ALL",) if request.privileged else (),
             security_opt=(
                 *(["apparmor=unconfined"] if request.privileged else ()),
-                *given.get("security-opt", ()),
+                *map(_with_profile_content, given.get("security-opt", ())),
             ),
             ulimits=tuple(map(_parse_ulimit, request.ulimits)),
             shm_size=request.shm_size,
@@ -80,7 +86,7 @@ def read_options(request: BuildImage, node: BuildNode) -> RunOptions:
         resources=_parse_resources(limits, node.memory_limit),
         network=_parse_network(request.network),
         extra_hosts=[_parse_host(entry, gateway="127.0.0.1") for entry in request.extra_hosts],
-        secrets={secret.get("id", ""): secret for secret in request.secrets},
+        secrets={secret.get("id", ""): _read_secret(secret) for secret in request.secrets},
         ssh=dict(map(_parse_ssh, request.ssh)),
         mark_errors=request.mark_errors,
         warnings=[
@@ -97,6 +103,26 @@ def with_host_gateway(request: _Request, address: str) -> _Request:
     """
     hosts = (_parse_host(entry, gateway=address) for entry in request.extra_hosts)
     return replace(request, extra_hosts=tuple(":".join(host) for host in hosts))
+
+
+def _read_secret(secret: BuildSecret) -> bytes:
+    if (value := secret.get("value")) is not None:
+        return value.encode(errors="surrogateescape")
+    source = Path(secret.get("source", ""))
+    if not source.is_file():
+        raise Invalid(f"build.secrets: there is no file {source} for secret {secret.get('id')}")
+    return source.read_bytes()
+
+
+def _with_profile_content(option: str) -> str:
+    """Replace the path in `seccomp=/PATH` with the content of that file on the node."""
+    if not option.startswith("seccomp=/"):
+        return option
+    path = Path(option.removeprefix("seccomp="))
+    try:
+        return f"seccomp={path.read_text(errors='replace')}"
+    except OSError as error:
+        raise Invalid(f"cannot read the seccomp profile {path}: {error.strerror}") from error
 
 
 def _parse_host(entry: str, *, gateway: str) -> tuple[str, str]:

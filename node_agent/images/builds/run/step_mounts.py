@@ -27,7 +27,6 @@ from node_agent.images.builds.plan.steps import (
 )
 from node_agent.images.builds.run.network_files import network_files
 from node_agent.images.builds.run.options import RunOptions
-from node_agent.images.builds.run.secrets import read_secret
 from node_agent.images.builds.run.ssh import forwarding_agent
 from node_agent.interfaces import BindMount as OciMount
 from node_agent.storage.confined import set_owner_and_mode
@@ -39,6 +38,8 @@ from pyswarm.errors import Invalid
 
 @dataclass(frozen=True, slots=True)
 class StepMounts:
+    """The mounts of one execution of a step."""
+
     _cache: LayerCache
     _options: RunOptions
     _sources: Mapping[Origin, SourceTree]
@@ -81,7 +82,7 @@ class StepMounts:
         return _bind(path, target, read_only=False)
 
     def _write_secret(self, mount: SecretMount) -> list[OciMount]:
-        content = read_secret(mount, self._options)
+        content = self._options.secret_for(mount)
         if content is None or mount.target is None:
             return []
         path = _new_name(self._private)

@@ -58,6 +58,7 @@ def test_a_step_in_a_tasks_network_has_its_resolver_and_the_extra_hosts():
         ("extra_hosts", ("a=b",)),
         ("ulimits", ("nofile=many",)),
         ("ulimits", ("files=1",)),
+        ("secrets", ({"id": "unused", "source": "/missing"},)),
         ("ssh", ("default",)),
         ("limits", {"volume": "/:/host"}),
         ("limits", {"memory": "much"}),
