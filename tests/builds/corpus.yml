@@ -346,7 +346,6 @@ symbolic-mode:
     COPY --chmod=u+x,go-r file /
 
 step-without-network:
-  refused: RUN only supports
   dockerfile: |
     FROM base
     RUN --network=none touch /file
