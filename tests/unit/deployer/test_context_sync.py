@@ -50,7 +50,8 @@ class Node:
         self.request = request
         self.seen.append(read_listing(Path(request.context)))
         if files := options.get("files"):
-            assert await files.digest(request.context, ["."]) == sources_digest(self.seen[-1], "", ["."])
+            for name, entry in self.seen[-1].items():
+                assert files.content_digest(f"{request.context}/{name}") == entry.digest
         return "id"
 
     ownership = NoOwnership()
