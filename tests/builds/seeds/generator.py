@@ -324,7 +324,8 @@ class _Generator:
             ("--mount=from=tools,target=/tools", f"touch /data/server; {setcap} cap_chown+ep /data/server"),
             (cache, write),
             (f"{cache},sharing={self._pick('shared', 'locked', 'private')}", write),
-            (f"{cache},uid=1000,gid=1001,mode=0770", write),
+            # dockerd applies its own umask to this mode, unlike buildkitd and pyswarm.
+            (f"{cache},uid=1000,gid=1001,mode=0750", write),
             (f"--mount=type=tmpfs,target={target}", write),
             (f"--mount=type=tmpfs,target={target},size=1m", f"stat -f -c %b {target}"),
             ("--mount=type=secret,id=token,required", "stat -c %a /run/secrets/*; cat /run/secrets/token"),
