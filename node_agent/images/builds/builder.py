@@ -17,7 +17,7 @@ from node_agent.images.builds.export.exporter import Exporter
 from node_agent.images.builds.export.registry_cache import RegistryCache
 from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.operations import Downloads, Operations, SourceReader
-from node_agent.images.builds.plan.steps import Plan
+from node_agent.images.builds.plan.steps import CacheMount, Plan, Run
 from node_agent.images.builds.run.options import read_options
 from node_agent.images.builds.run.runner import StepRunner
 from node_agent.images.builds.step_layers import StepLayers
@@ -71,6 +71,9 @@ class Builder:
             for warning in (*plan.warnings, *options.warnings):
                 progress(f"Warning: {warning}")
             inputs = await build_inputs.gather(plan)
+            if request.no_cache:  # as in BuildKit, it also empties the build's cache mounts
+                for cache_id in _cache_mount_ids(plan):
+                    await self._cache.cache_mounts.discard(cache_id)
 
             log, early = BuildLog(progress), EarlyLayers(self._exporter)
             downloads = Downloads(scratch, library.access)
@@ -89,6 +92,12 @@ class Builder:
             request, [image_id, *(base.id for base in inputs.images.values())]
         )
         return image_id
+
+
+def _cache_mount_ids(plan: Plan) -> set[str]:
+    operations = [step.operation for stage in plan.stages.values() for step in stage.steps]
+    runs = [operation for operation in operations if isinstance(operation, Run)]
+    return {mount.id for run in runs for mount in run.mounts if isinstance(mount, CacheMount)}
 
 
 def _normalize(request: BuildImage) -> BuildImage:

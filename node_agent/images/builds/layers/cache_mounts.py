@@ -7,7 +7,7 @@ import hashlib
 import itertools
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from weakref import WeakValueDictionary
@@ -15,6 +15,8 @@ from weakref import WeakValueDictionary
 from node_agent.images.builds.layers.staging import FILES, staged
 from node_agent.images.store.operation_counter import OperationCounter
 from node_agent.threads import in_thread
+from node_agent.volumes.store import remove_tree
+from pyswarm.clock import RandomIds
 
 Initialize = Callable[[Path], Awaitable[None]]
 """Gives a new, empty cache its owner, mode and first files."""
@@ -39,13 +41,15 @@ class CacheMounts:
         self._accesses = WeakValueDictionary[Path, _Access]()
 
     @asynccontextmanager
-    async def use(self, name: str, sharing: str, initialize: Initialize) -> AsyncGenerator[Path]:
-        """Yield the directory of the cache `name`, which may be any text.
+    async def use(
+        self, name: str, sharing: str, initialize: Initialize, variant: str = ""
+    ) -> AsyncGenerator[Path]:
+        """Yield the directory of the cache `name`. Each `variant` has its own. Both may be any text.
 
         `sharing` is `shared`, `locked` or `private`. To avoid deadlocks, a step takes each of its caches once, in the
         order of their names."""
-        digest = hashlib.sha256(os.fsencode(name)).hexdigest()
-        instances = (self.directory / f"{digest}-{number}" for number in itertools.count())
+        prefix = f"{_digest(name)}-{_digest(variant)}"
+        instances = (self.directory / f"{prefix}-{number}" for number in itertools.count())
         entry = next(instances)
         while sharing == "private" and self._access(entry).busy:
             entry = next(instances)
@@ -62,5 +66,23 @@ class CacheMounts:
         with access.sharers:
             yield entry / FILES
 
+    async def discard(self, name: str) -> None:
+        """Delete all variants of a cache, each once no step uses it."""
+        for entry in await in_thread(lambda: list(self.directory.glob(f"{_digest(name)}-*"))):
+            access = self._access(entry)
+            async with access.lock:
+                await access.sharers.idle.wait()
+                await in_thread(self._delete, entry)
+
+    def _delete(self, entry: Path) -> None:
+        discarded = self._scratch / f"discarded-{RandomIds().new_id()}"
+        with suppress(FileNotFoundError):  # another build was faster
+            entry.rename(discarded)  # so that a crash leaves no half of a cache
+        remove_tree(discarded)
+
     def _access(self, entry: Path) -> _Access:
         return self._accesses.setdefault(entry, _Access())
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(os.fsencode(text)).hexdigest()

@@ -129,7 +129,7 @@ class StepMounts:
         for mount in sorted(caches, key=lambda mount: names[mount]):
             if names[mount] not in directories:
                 initialize = partial(in_thread, self._initialize_cache, mount)
-                use = self._cache.cache_mounts.use(names[mount], mount.sharing, initialize)
+                use = self._cache.cache_mounts.use(mount.id, mount.sharing, initialize, variant=names[mount])
                 directories[names[mount]] = await self._resources.enter_async_context(use)
         return [_bind(directories[names[mount]], mount.target, read_only=mount.read_only) for mount in caches]
 
