@@ -35,15 +35,14 @@ def plan_copy(instruction: Instruction, scope: Scope) -> Copy:
     if not is_add and any(map(URL.match, sources)):
         raise Invalid("only ADD can download a URL")
     origin = flags.value("from")
-    mode = _parse_mode(flags.value("chmod"))
+    flags.is_on("link")  # only validated: as with Docker's overlay2 store, the step is a plain copy
     return Copy(
         origin=scope.source(origin) if origin else FromContext(),
         sources=sources,
         inline_files=tuple(_expand_file(document, scope) for document in instruction.documents),
         destination=destination,
         chown=flags.value("chown"),
-        chmod=mode,
-        link=flags.is_on("link") and mode is None,  # BuildKit ignores --link beside --chmod
+        chmod=_parse_mode(flags.value("chmod")),
         parents=flags.is_on("parents"),
         exclude=tuple(map(scope.expand, flags.unexpanded("exclude"))),
         checksum=_parse_checksum(flags.value("checksum"), sources),

@@ -149,8 +149,6 @@ class Copy:
     chown: str | None = None
     chmod: int | str | None = None
     """Permission bits, or a symbolic mode for `apply_mode`."""
-    link: bool = False
-    """Whether to copy as if onto an empty file system."""
     parents: bool = False
     exclude: tuple[str, ...] = ()
     checksum: str | None = None

@@ -39,7 +39,7 @@ def last_operation(text: str, **arguments: str):
 @pytest.mark.parametrize(
     ("text", "operation"),
     [
-        ("COPY --link --chown=1 x y", Copy(sources=("x",), destination="/base/y", chown="1", link=True)),
+        ("COPY --link --chown=1 x y", Copy(sources=("x",), destination="/base/y", chown="1")),
         ("COPY --link --chmod=0750 x .", Copy(sources=("x",), destination="/base/", chmod=0o750)),
         ('COPY --exclude="a b" x /y/.', Copy(sources=("x",), destination="/y/", exclude=("a b",))),
         ('ADD ["a b", "$GOPATH"]', Copy(sources=("a b",), destination="/go", unpack_files=True)),
