@@ -104,3 +104,20 @@ async def test_a_commit_keeps_an_image_that_was_built_with_the_same_changes(lab,
     committed = await images.store.listing.inspect(await images.builds.commits.commit(base, commit))
     assert "A=1" in committed["Config"]["Env"]
     assert images.store.library.store.find("mine")
+
+
+async def test_an_image_whose_deploy_is_cancelled_after_the_import_can_be_collected(lab, images, monkeypatch):
+    library, run = images.store.library, images.store.library.buildah.run
+
+    async def cancel_after_import(command, *arguments):
+        output = await run(command, *arguments)
+        if command == "pull":
+            raise asyncio.CancelledError
+        return output
+
+    text = "FROM scratch\nCOPY Dockerfile /cancelled"
+    request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("late",), for_deploy=True)
+    with monkeypatch.context() as patch, pytest.raises(asyncio.CancelledError):
+        patch.setattr(library.buildah, "run", cancel_after_import)
+        await library.ownership.record_build(request, lambda: images.builds.builder.build(request, print))
+    assert library.ownership.is_from_deploy(library.store.images()[0].id)

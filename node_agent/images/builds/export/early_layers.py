@@ -53,7 +53,7 @@ class EarlyLayers:
             if (self._base, settled) == handled:
                 continue
             handled = (self._base, settled)
-            with suppress(PyswarmError, OSError):  # the export tries again, and reports the error
+            with suppress(PyswarmError):  # the export tries again, and reports the error
                 image_id = await self._exporter.hold(self._base, settled)
                 if image_id not in (None, reported):
                     reported = image_id

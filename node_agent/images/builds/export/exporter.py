@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import threading
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -19,7 +20,7 @@ from node_agent.images.store.importing import import_image
 from node_agent.images.store.library import Library
 from node_agent.images.store.manifests import Blob
 from node_agent.threads import in_thread
-from pyswarm.concurrency import run_concurrently
+from pyswarm.concurrency import run_concurrently, unbroken
 from pyswarm.images.references import parse
 
 
@@ -34,12 +35,26 @@ class Exporter:
 
     async def export(self, image: BuiltImage, tags: Sequence[str]) -> str:
         """Store and name an image, record its provenance, and return its id."""
-        stored = self._library.get(f"sha256:{await self._import(image)}")
-        await self._library.provenance.record_made(stored)
-        for tag in tags:
-            await self._library.names.give(stored.id, parse(tag).made_name)
-        await held_layers.release(self._library, stored)
-        return stored.id
+        inherited = self._store.raw_config(image.base) if image.base else {}
+        if image.base and equals_base(image, inherited):
+            await self._name(image.base.id, tags)
+            return image.base.id
+        image_id = None
+        try:
+            async with self.packed(image.layers) as (directory, archives):
+                blobs = [*self._blobs_of(image.base), *archives.values()]
+                digests = [blob.digest for blob in blobs]
+                config = image_configuration(image, inherited, list(archives), digests)
+                image_id = hashlib.sha256(config).hexdigest()
+                await import_image(self._library, config, blobs, directory)
+        except asyncio.CancelledError:
+            # `Ownership` finds a cancelled build's image by its name. Without an owner, it would never be collected.
+            if image_id and self._store.has(image_id):
+                await unbroken(self._name(image_id, tags))
+            raise
+        await unbroken(self._name(image_id, tags))
+        await held_layers.release(self._library, self._library.get(f"sha256:{image_id}"))
+        return image_id
 
     async def hold(self, base: StoredImage | None, layers: Sequence[Layer]) -> str | None:
         """Store the lowest layers of an unfinished image. Return the id of an image with just these, if any."""
@@ -70,14 +85,11 @@ class Exporter:
                     archives[layer] = await self._pack(layer, directory)
             yield directory, {layer: archives[layer] for layer in layers if archives[layer] != packing.EMPTY}
 
-    async def _import(self, image: BuiltImage) -> str:
-        inherited = self._store.raw_config(image.base) if image.base else {}
-        if image.base and equals_base(image, inherited):
-            return image.base.id
-        async with self.packed(image.layers) as (directory, archives):
-            blobs = [*self._blobs_of(image.base), *archives.values()]
-            config = image_configuration(image, inherited, list(archives), [blob.digest for blob in blobs])
-            return await import_image(self._library, config, blobs, directory)
+    async def _name(self, image_id: str, tags: Sequence[str]) -> None:
+        image = self._library.get(f"sha256:{image_id}")
+        await self._library.provenance.record_made(image)
+        for tag in tags:
+            await self._library.names.give(image_id, parse(tag).made_name)
 
     def _blobs_of(self, image: StoredImage | None) -> list[Blob]:
         return [Blob(layer.digest, layer.size) for layer in self._store.layers_of(image)] if image else []
@@ -94,9 +106,8 @@ class Exporter:
 
     async def _pack(self, layer: Layer, directory: Path) -> Blob:
         cancelled = threading.Event()
-        async with run_concurrently(in_thread(packing.pack, layer.directory, directory, cancelled)) as (
-            thread,
-        ):
+        work = in_thread(packing.pack, layer.directory, directory, cancelled)
+        async with run_concurrently(work) as (thread,):
             try:
                 archive = await asyncio.shield(thread)
             finally:
