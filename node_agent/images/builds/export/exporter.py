@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import threading
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 from pathlib import Path
 from weakref import WeakValueDictionary
 
@@ -19,8 +19,8 @@ from node_agent.images.store.image_store import StoredImage
 from node_agent.images.store.importing import import_image
 from node_agent.images.store.library import Library
 from node_agent.images.store.manifests import Blob
-from node_agent.threads import in_thread
-from pyswarm.concurrency import run_concurrently, unbroken
+from node_agent.threads import in_stoppable_thread
+from pyswarm.concurrency import unbroken
 from pyswarm.images.references import parse
 
 
@@ -105,12 +105,6 @@ class Exporter:
         return archives
 
     async def _pack(self, layer: Layer, directory: Path) -> Blob:
-        cancelled = threading.Event()
-        work = in_thread(packing.pack, layer.directory, directory, cancelled)
-        async with run_concurrently(work) as (thread,):
-            try:
-                archive = await asyncio.shield(thread)
-            finally:
-                cancelled.set()
+        archive = await in_stoppable_thread(partial(packing.pack, layer.directory, directory))
         await self._cache.note_packed(layer, Packed(*archive))
         return archive
