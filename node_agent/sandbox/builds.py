@@ -35,6 +35,7 @@ from pyswarm.concurrency import run_concurrently, unbroken, until_first
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
+from pyswarm.host.boot import boot_id
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 from pyswarm.images.access import read_authorities
 from pyswarm.objects import Task
@@ -56,6 +57,7 @@ _ENVIRONMENT = {
     "HOME": "/root",
     "XDG_RUNTIME_DIR": "/run",
     "PYTHONPATH": str(Path(__file__).resolve().parents[2]),
+    "PYSWARM_BOOT_ID": boot_id(),
     # These tell buildah that it is already in a user namespace, and has no privileges outside of it.
     "_CONTAINERS_USERNS_CONFIGURED": "done",
     "_CONTAINERS_ROOTLESS_UID": str(jail.FIRST_ID),

@@ -144,7 +144,7 @@ async def test_stages_cache_mounts_and_a_removed_stacks_build_expire(node: Node)
     sizes = []
     for _ in range(cache_use.KEPT_BUILDS + 1):
         await node.keep(await node.build(text))
-        sizes.append(node.images.store.library.disk_use() // MIB)
+        sizes.append(sum(await node.images.collection.layers.sizes()) // MIB)
     assert sizes == [1, 2, 3, 3]
     await node.build(f"{SHELL}RUN --mount=type=cache,target=/c /busybox head -c 22000000 /dev/zero >/c/file")
     await node.keep()
@@ -182,10 +182,10 @@ async def test_the_next_agent_removes_leftovers(node: Node) -> None:
     root = await node.images.for_tasks.mount(
         await node.images.for_tasks.ensure(await node.build(DATA), "never", "")
     )
-    await node.images.collection.directories.prune(float("inf"))
+    await node.images.collection.cleaner.prune(all_images=True, steps=True)
     free, buildah = node.free, node.images.store.library.buildah
     unfinished = (await node.build(DATA, 4, tag="other")).removeprefix("sha256:")
-    await node.images.collection.directories.prune(float("inf"))
+    await node.images.collection.cleaner.prune(all_images=True, steps=True)
     index = buildah.root / "overlay-images" / "images.json"  # a pull writes it after the layers
     index.write_text(
         json.dumps([image for image in json.loads(index.read_text()) if image["id"] != unfinished])

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+import signal
+import sys
 from pathlib import Path
 
 import pytest
@@ -82,6 +84,31 @@ async def test_a_cancelled_step_leaves_nothing(tmp_path: Path) -> None:
     assert not (await cache.ids() or names(tmp_path / "scratch") or mounts.mounts_below(tmp_path))
 
 
+KILLED_IN_A_STEP = """
+import asyncio, pathlib, signal, sys
+from node_agent.images.builds.layers.cache import LayerCache
+from node_agent.images.builds.layers.snapshot import Snapshot
+from pyswarm.clock import SystemClock
+
+async def fill(upper):
+    async with cache.mounted(Snapshot(), upper):
+        signal.raise_signal(signal.SIGKILL)
+
+cache = LayerCache(*map(pathlib.Path, sys.argv[1:]), SystemClock())
+asyncio.run(cache.create("key", Snapshot(), fill))
+"""
+
+
+async def test_the_next_agent_removes_the_mount_and_files_of_a_killed_step(images) -> None:
+    cache, scratch = images.builds.cache, images.store.library.buildah.tmp
+    agent = await asyncio.create_subprocess_exec(
+        sys.executable, "-c", KILLED_IN_A_STEP, cache.directory, scratch
+    )
+    assert await agent.wait() == -signal.SIGKILL and mounts.mounts_below(scratch)
+    await images.collection.collector.remove_leftovers()
+    assert not (await cache.ids() or names(scratch))
+
+
 async def test_only_synced_layers_are_used_after_a_power_cut(tmp_path: Path, monkeypatch) -> None:
     state = tmp_path / "state"
     state.mkdir()
@@ -149,18 +176,24 @@ async def leave_empty(directory: Path) -> None:
 )
 async def test_a_busy_cache_mount_is_shared_or_doubled(tmp_path: Path, first, second, same) -> None:
     use = open_cache(tmp_path).cache_mounts.use
-    async with use("../apt", first, leave_empty) as one, use("../apt", second, leave_empty) as other:
+    async with (
+        use("../apt", first, leave_empty, pytest.fail) as one,
+        use("../apt", second, leave_empty, pytest.fail) as other,
+    ):
         assert (one == other) is same
 
 
 async def test_a_locked_cache_mount_has_one_user_at_a_time(tmp_path: Path) -> None:
-    cache = open_cache(tmp_path)
+    cache, waited = open_cache(tmp_path), []
 
     async def step(sharing: str) -> None:
-        async with cache.cache_mounts.use("apt", sharing, leave_empty) as directory:
+        async with cache.cache_mounts.use(
+            "apt", sharing, leave_empty, lambda: waited.append(sharing)
+        ) as directory:
             assert not names(directory)
             (directory / "lock").touch()
             await add(cache, sharing)
             (directory / "lock").unlink()
 
     await asyncio.gather(*map(step, ("shared", "locked", "locked", "shared")))
+    assert waited == ["locked", "locked"]

@@ -78,7 +78,7 @@ async def test_a_build_that_needs_too_much_memory_is_killed(lab: Lab, images: Im
 async def test_a_build_cannot_start_too_many_processes(lab: Lab, images: Images) -> None:
     script = "for each in $(/busybox seq 400); do /busybox sleep 100 & done"
     output = await failure_of(lab, images, script, Limits(memory=MEMORY, processes=300))
-    # buildah and the runtime share the limit with the shell, and any of them may get EAGAIN first.
+    # The builder and the runtime share the limit with the shell, and any of them may get EAGAIN first.
     assert "resource temporarily unavailable" in output.lower()
 
 
@@ -95,10 +95,28 @@ async def test_a_build_cannot_fill_the_disk(lab: Lab, small_disk: None, images: 
 
 
 async def test_a_sandbox_keeps_only_its_recent_builds(lab: Lab, images: Images) -> None:
-    index, counts = lab.paths.state / "sandboxes/ci/store/images/overlay-images/images.json", []
+    store, counts = lab.paths.state / "sandboxes/ci/store", []
     for number in range(4):
         (lab.context / "Dockerfile").write_text(f"FROM scratch\nCOPY Dockerfile /\nENV n={number}")
         request = BuildInSandbox(context="-", owner="ci", tags=("app",))
         (await build_in_sandbox(lab, images, request, Limits(memory=MEMORY)))[1].result()
-        counts.append(len(json.loads(index.read_text())))
-    assert counts == [2, 4, 6, 6]
+        stored = json.loads((store / "images/overlay-images/images.json").read_text())
+        counts.append((len(stored), len([*store.glob("build-cache/layers/*/synced")])))
+    assert counts == [(1, 1), (2, 2), (3, 3), (3, 3)]
+
+
+async def test_a_sandbox_sees_the_deletions_in_its_stored_and_cached_layers(lab: Lab, images: Images) -> None:
+    async def build(tag: str, text: str) -> str:
+        request = BuildInSandbox(context="-", owner="ci", tags=(tag,), dockerfile_inline=text)
+        return (await build_in_sandbox(lab, images, request, Limits(memory=MEMORY)))[1].result()["id"]
+
+    base = """FROM scratch
+        COPY busybox /bin/
+        RUN ["/bin/busybox", "--install", "-s", "/bin"]
+        RUN mkdir -p /d/stored /d/cached && touch /d/stored/old /d/cached/old /d/file
+        RUN rm -r /d/stored /d/file && mkdir /d/stored"""
+    await build("base", base)
+    await build("app", "FROM base\nRUN rm -r /d/cached && mkdir /d/cached\nRUN find /d | sort >/seen")
+    root = await images.for_tasks.mount(await images.for_tasks.ensure("app", "never", ""))
+    assert (root / "seen").read_text().split() == ["/d", "/d/cached", "/d/stored"]
+    assert sorted(path.name for path in (root / "d").rglob("*")) == ["cached", "stored"]

@@ -7,11 +7,11 @@ from contextlib import suppress
 from pathlib import Path
 from weakref import WeakValueDictionary
 
+from node_agent.images.builds.layers.staging import delete_entry
 from node_agent.images.builds.mirrors import Mirrors
 from node_agent.images.store.library import Library
+from node_agent.threads import in_thread
 from node_agent.volumes.disk import usage
-from node_agent.volumes.store import remove_tree
-from pyswarm.concurrency import unbroken
 
 
 class CacheDirectories:
@@ -50,15 +50,8 @@ class CacheDirectories:
             if not idle or lock.locked():
                 return False
             async with lock:
-                await unbroken(asyncio.to_thread(self._delete, directory))
+                await in_thread(delete_entry, directory, self._library.buildah.tmp)
         return True
-
-    def _delete(self, directory: Path) -> None:
-        """Move the directory away first, so that a crash cannot leave half a cache for builds to use."""
-        self._library.buildah.tmp.mkdir(mode=0o700, exist_ok=True)
-        with suppress(OSError):
-            directory = directory.rename(self._library.buildah.tmp / f"deleted-{directory.name}")
-        remove_tree(directory)
 
     async def prune(self, before: float) -> int:
         """Delete the directories that were last used before a Unix time, and return the bytes freed."""

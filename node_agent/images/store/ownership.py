@@ -31,7 +31,7 @@ class _Record:
     """A deploy built the image before it became a user's."""
     held_until: float = 0.0
     cache_for: str = ""
-    """The repository whose newest build this is. The next build starts from its steps."""
+    """The repository whose newest build this is. The next build reuses its layers."""
     built_at: float = 0.0
 
 

@@ -7,16 +7,14 @@ import hashlib
 import itertools
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from weakref import WeakValueDictionary
 
-from node_agent.images.builds.layers.staging import FILES, staged
+from node_agent.images.builds.layers.staging import FILES, delete_entry, staged
 from node_agent.images.store.operation_counter import OperationCounter
 from node_agent.threads import in_thread
-from node_agent.volumes.store import remove_tree
-from pyswarm.clock import RandomIds
 
 Initialize = Callable[[Path], Awaitable[None]]
 """Gives a new, empty cache its owner, mode and first files."""
@@ -42,18 +40,20 @@ class CacheMounts:
 
     @asynccontextmanager
     async def use(
-        self, name: str, sharing: str, initialize: Initialize, variant: str = ""
+        self, name: str, sharing: str, initialize: Initialize, on_wait: Callable[[], None], variant: str = ""
     ) -> AsyncGenerator[Path]:
         """Yield the directory of the cache `name`. Each `variant` has its own. Both may be any text.
 
         `sharing` is `shared`, `locked` or `private`. To avoid deadlocks, a step takes each of its caches once, in the
-        order of their names."""
+        order of their names. `on_wait` is called if a locked cache is in use."""
         prefix = f"{_digest(name)}-{_digest(variant)}"
         instances = (self.directory / f"{prefix}-{number}" for number in itertools.count())
         entry = next(instances)
         while sharing == "private" and self._access(entry).busy:
             entry = next(instances)
         access = self._access(entry)
+        if sharing == "locked" and access.busy:
+            on_wait()
         async with access.lock:
             if not await in_thread(entry.exists):
                 async with staged(entry, self._scratch) as files:
@@ -72,13 +72,7 @@ class CacheMounts:
             access = self._access(entry)
             async with access.lock:
                 await access.sharers.idle.wait()
-                await in_thread(self._delete, entry)
-
-    def _delete(self, entry: Path) -> None:
-        discarded = self._scratch / f"discarded-{RandomIds().new_id()}"
-        with suppress(FileNotFoundError):  # another build was faster
-            entry.rename(discarded)  # so that a crash leaves no half of a cache
-        remove_tree(discarded)
+                await in_thread(delete_entry, entry, self._scratch)
 
     def _access(self, entry: Path) -> _Access:
         return self._accesses.setdefault(entry, _Access())

@@ -1,9 +1,9 @@
-"""Creates an entry of the build cache completely or not at all."""
+"""Creates or deletes an entry of the build cache completely or not at all."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 from node_agent.images.builds.layers.overlay import make_root
@@ -31,3 +31,11 @@ async def staged(entry: Path, scratch: Path) -> AsyncGenerator[Path]:
     except BaseException:
         await in_thread(remove_tree, draft)
         raise
+
+
+def delete_entry(entry: Path, scratch: Path) -> None:
+    """Delete a directory. It is moved away first, so that a crash cannot leave half a cache for builds to use."""
+    with suppress(OSError):  # it is gone already, or the disk is full
+        scratch.mkdir(mode=0o700, exist_ok=True)
+        entry = entry.rename(scratch / f"deleted-{RandomIds().new_id()}")
+    remove_tree(entry)

@@ -53,7 +53,8 @@ class StepRunner:
             self._cache.mounted(snapshot, upper) as root,
             AsyncExitStack() as resources,
         ):
-            mounts = await StepMounts(self._cache, options, sources, resources, bundle, scratch).prepare(step)
+            step_mounts = StepMounts(self._cache, options, sources, resources, bundle, scratch, progress)
+            mounts = await step_mounts.prepare(step)
             await in_thread(self._configs.write, bundle, step, options, root, mounts)
             targets = [mount.target for mount in mounts]
             async with entered(lambda: removing_mount_points(root, targets)), explaining_oom_kills():

@@ -28,6 +28,7 @@ from node_agent.images.builds.plan.steps import (
 from node_agent.images.builds.run.network_files import network_files
 from node_agent.images.builds.run.options import RunOptions
 from node_agent.images.builds.run.ssh import forwarding_agent
+from node_agent.images.store.program import Progress
 from node_agent.interfaces import BindMount as OciMount
 from node_agent.storage.confined import set_owner_and_mode
 from node_agent.storage.tree_copy import copy_tree
@@ -49,6 +50,7 @@ class StepMounts:
     """A temporary directory in memory, for secrets and sockets."""
     _scratch: Path
     """A temporary directory on the disk."""
+    _progress: Progress
 
     async def prepare(self, step: Run) -> Sequence[OciMount]:
         """Return the mounts for the step's container, parents first. Raises Invalid."""
@@ -129,7 +131,12 @@ class StepMounts:
         for mount in sorted(caches, key=lambda mount: names[mount]):
             if names[mount] not in directories:
                 initialize = partial(in_thread, self._initialize_cache, mount)
-                use = self._cache.cache_mounts.use(mount.id, mount.sharing, initialize, variant=names[mount])
+                on_wait = partial(
+                    self._progress, f"Waiting for another step to release the cache mount {mount.id}"
+                )
+                use = self._cache.cache_mounts.use(
+                    mount.id, mount.sharing, initialize, on_wait, variant=names[mount]
+                )
                 directories[names[mount]] = await self._resources.enter_async_context(use)
         return [_bind(directories[names[mount]], mount.target, read_only=mount.read_only) for mount in caches]
 
