@@ -50,7 +50,7 @@ class SourceReader:
             yield source
         else:
             async with self._cache.mounted(source) as root:
-                yield SourceTree(root, keep_owners=True)
+                yield SourceTree(root, keep_owners=True, identity=source.identity)
 
     async def hash_copied(self, source: Source, copy: Copy) -> str:
         return await self._hash(source, step_key("", copy), partial(copy_digest, copy))

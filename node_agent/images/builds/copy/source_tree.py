@@ -88,6 +88,8 @@ class SourceTree:
     """False for a context, whose files count as root's, and as having no extended attributes."""
     files: ContextFiles | None = None
     """The mirror that holds the tree. Its listing spares hashing the files."""
+    identity: str | None = None
+    """The snapshot's identity. A context has none."""
 
     def get(self, name: str) -> Path:
         """Return a file's path after following links. Raises Invalid."""

@@ -141,8 +141,11 @@ class StepMounts:
         return [_bind(directories[names[mount]], mount.target, read_only=mount.read_only) for mount in caches]
 
     def _cache_name(self, mount: CacheMount) -> str:
-        content = None if mount.origin is None else mount_digest(self._sources[mount.origin], mount.source)
-        return json.dumps([mount.id, mount.uid, mount.gid, mount.mode, content])
+        if mount.origin is None:
+            return json.dumps([mount.id, mount.uid, mount.gid, mount.mode])
+        # As in BuildKit, a cache starts anew whenever the stage that fills it is rebuilt.
+        tree = self._sources[mount.origin]
+        return json.dumps([mount.id, mount.source, tree.identity or mount_digest(tree, mount.source)])
 
     def _initialize_cache(self, mount: CacheMount, directory: Path) -> None:
         if mount.origin is None:
