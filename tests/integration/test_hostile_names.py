@@ -36,7 +36,8 @@ from node_agent.bundles.cache import UnpackedBundle
 from node_agent.commands.dockerd import compare_bind, read_secret
 from node_agent.commands.paths import PathCommands
 from node_agent.container_operations import differences
-from node_agent.images.builds import builder
+from node_agent.images.builds import build_contexts
+from node_agent.images.builds.plan.steps import FromContext
 from node_agent.interfaces import BindMount, Paths
 from node_agent.runtime import users
 from node_agent.sandbox.result import copy_image
@@ -53,11 +54,13 @@ from node_agent.volumes.programs import jailed, wait_for_success
 from node_agent.volumes.store import LocalVolume, VolumeStore, empty_directory, tree_size
 from node_agent.volumes.trash import Trash
 from pyswarm.api import node_commands as ask
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.backups.restic import Repository, run_restic
 from pyswarm.bundle_format import Entry
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.host import durable
+from pyswarm.images.access import RegistryAccess
 from pyswarm.specs import Mount
 from tests.recorded_docker import serving
 from tests.volume_moves import volume_moves
@@ -498,15 +501,22 @@ def test_taking_the_result_of_a_sandboxed_build(node: Node) -> None:
                 copy_image(node.data / "image.tar", node.directory / "image.tar")
 
 
-def test_links_in_an_uploaded_build_context_stay_inside_it(node: Node) -> None:
+async def test_links_in_an_uploaded_build_context_stay_inside_it(node: Node) -> None:
     for name in ("Dockerfile", ".dockerignore"):
         (node.data / name).symlink_to(node.outside / "a/0")
     (node.data / "real").write_text("FROM scratch")
     (node.data / "linked").symlink_to("real")
-    builder._remove_ignored(node.data, "")
-    assert builder._own_dockerfile(node.data, "linked") == "FROM scratch"
+    contexts = build_contexts.BuildContexts(
+        request=BuildImage(context=str(node.data)),
+        own=True,
+        mirror=None,
+        scratch=node.directory,
+        access=RegistryAccess(),
+    )
+    await contexts.prepare(FromContext())
+    assert build_contexts._own_dockerfile(node.data, "linked") == "FROM scratch"
     with pytest.raises(Invalid, match="Cannot locate"):
-        builder._own_dockerfile(node.data, "")
+        build_contexts._own_dockerfile(node.data, "")
 
 
 def pack_build_context(directory: Path) -> bytes:

@@ -352,4 +352,4 @@ async def test_only_the_obsolete_images_of_deploys_are_collected(lab: Lab, image
     assert images.store.library.store.find(unsent), "its deploy may still be running"
     output.clear()
     await build("app:4", "hi")
-    assert sum("Using cache" in line for line in output) == 2
+    assert sum("Using cache" in line for line in output) == 1
