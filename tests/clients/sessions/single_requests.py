@@ -307,7 +307,9 @@ def networks():
 
 
 def images():
-    text = "FROM busybox\nENV DAY=requests\nRUN touch /one\nRUN touch /two\n"
+    # Like BuildKit, pyswarm makes no image for each step, so the unnamed parent gets its own build.
+    parent = built("FROM busybox\nENV DAY=requests\nRUN touch /one\n")
+    text = f"FROM {parent}\nRUN touch /two\n"
     first = built(text, tag="steps")
     steps = [each["Id"] for each in api.history("steps")]
     report("steps have ids", steps[3] == api.inspect_image("busybox")["Id"], api.history("steps")[3]["Tags"])
