@@ -164,3 +164,4 @@ nav:
           - adr/0240-alarms.md
           - adr/0250-digests.md
           - adr/0260-project-containers.md
+          - adr/0270-build-executor.md
