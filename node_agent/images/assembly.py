@@ -17,6 +17,7 @@ from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.builder import Builder
 from node_agent.images.builds.commits import Commits
 from node_agent.images.builds.layers.cache import LayerCache
+from node_agent.images.builds.layers.tagged_builds import TaggedBuilds
 from node_agent.images.builds.mirrors import Mirrors
 from node_agent.images.builds.run.runner import StepRunner
 from node_agent.images.collection.cache_directories import CacheDirectories
@@ -54,8 +55,9 @@ class Builds:
     def __init__(self, paths: Paths, library: Library, node: BuildNode) -> None:
         self.node = node
         self.cache = LayerCache(paths.state / "build-cache", library.buildah.tmp, library.clock)
+        self.tagged = TaggedBuilds(library.buildah.conf / "tagged-builds.json", library.store)
         self.runner = StepRunner(node, library.buildah, self.cache)
-        self.builder = Builder(library, node, self.cache, self.runner)
+        self.builder = Builder(library, node, self.cache, self.tagged, self.runner)
         self.mirrors = Mirrors(paths.state / "build-contexts", library.clock)
         self.commits = Commits(library, self.builder)
 
@@ -66,7 +68,7 @@ class GarbageCollection:
         self.directories = CacheDirectories(
             store.library, builds.mirrors, builds.cache.cache_mounts.directory, paths.state / "sandboxes"
         )
-        self.layers = CachedLayers(builds.cache, store.library.ownership)
+        self.layers = CachedLayers(builds.cache, builds.tagged, store.library.ownership)
         self.cleaner = Cleaner(store.library, store.holders, self.directories, self.layers)
         self.collector = Collector(
             store.library, store.holders, self.cleaner, self.directories, self.layers, users

@@ -16,6 +16,7 @@ from deployer.builds import images as deploy_images
 from deployer.builds.context_sync import LocalContext
 from node_agent.images.assembly import Images
 from node_agent.images.builds.operations import Operations
+from node_agent.images.store.cache_use import KEPT_BUILDS
 from node_agent.images.store.program import Buildah
 from pyswarm.api.node_commands import BuildImage, ResolveImage, build_secret
 from pyswarm.concurrency import run_concurrently, until_first
@@ -320,3 +321,14 @@ async def test_a_secret_is_named_after_its_target(lab, images):
     text = f"{SHELL}\nRUN --mount=type=secret,target=/.npmrc read v </.npmrc; echo $v >/out\n"
     await build_from_client(lab, images, _request(lab, text, secrets=(build_secret(".npmrc", b"x"),)))
     assert await _file(images, "out") == "x\n"
+
+
+async def test_services_that_share_a_repository_all_stay_cached(lab: Lab, images: Images) -> None:
+    requests = [_request(lab, f"FROM scratch\nWORKDIR /{n}", f"app:{n}") for n in range(KEPT_BUILDS + 1)]
+    ids = [await images.builds.builder.build(request, print) for request in requests]
+    await images.collection.collector.remove_superseded_stages()
+    assert len(await images.builds.cache.ids()) == len(requests)
+
+    await images.store.library.buildah.run("rmi", ids[0])
+    await images.collection.collector.remove_superseded_stages()
+    assert len(await images.builds.cache.ids()) == KEPT_BUILDS

@@ -16,6 +16,7 @@ from node_agent.images.builds.export.early_layers import EarlyLayers
 from node_agent.images.builds.export.exporter import Exporter
 from node_agent.images.builds.export.registry_cache import RegistryCache
 from node_agent.images.builds.layers.cache import LayerCache
+from node_agent.images.builds.layers.tagged_builds import TaggedBuilds
 from node_agent.images.builds.operations import Downloads, Operations, SourceReader
 from node_agent.images.builds.plan.steps import CacheMount, Plan, Run
 from node_agent.images.builds.run.options import read_options
@@ -33,10 +34,13 @@ from pyswarm.images.references import parse
 class Builder:
     """Runs the builds of one image store."""
 
-    def __init__(self, library: Library, node: BuildNode, cache: LayerCache, runner: StepRunner) -> None:
+    def __init__(
+        self, library: Library, node: BuildNode, cache: LayerCache, tagged: TaggedBuilds, runner: StepRunner
+    ) -> None:
         self._library = library
         self._node = node
         self._cache = cache
+        self._tagged = tagged
         self._runner = runner
         self._bases = BaseImages(library)
         self._reader = SourceReader(cache)
@@ -82,7 +86,9 @@ class Builder:
             async with early.reporting(on_layers):
                 result = await Executor(plan, inputs, layers, log, early).run()
             await self._cache.record_use(request, layers.used.values())
-            return await self._export(request, plan, inputs, result)
+            image_id = await self._export(request, plan, inputs, result)
+            await self._tagged.record(request.tags, layers.used.values())
+            return image_id
 
     async def _export(self, request: BuildImage, plan: Plan, inputs: Inputs, result: StageResult) -> str:
         platform = request.platforms[0] if request.platforms else None

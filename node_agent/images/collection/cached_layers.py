@@ -9,6 +9,7 @@ from enum import IntEnum, auto
 
 from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.layers.snapshot import Layer
+from node_agent.images.builds.layers.tagged_builds import TaggedBuilds
 from node_agent.images.store.ownership import Ownership
 
 
@@ -33,8 +34,9 @@ class LayerGroup:
 
 
 class CachedLayers:
-    def __init__(self, cache: LayerCache, ownership: Ownership) -> None:
+    def __init__(self, cache: LayerCache, tagged: TaggedBuilds, ownership: Ownership) -> None:
         self._cache = cache
+        self._tagged = tagged
         self._ownership = ownership
 
     async def groups(self) -> list[LayerGroup]:
@@ -42,7 +44,7 @@ class CachedLayers:
         last_used = use.last_used()
         relevance = (
             dict.fromkeys(last_used, Relevance.SUPERSEDED)
-            | dict.fromkeys(use.current(), Relevance.EARLIER_BUILD)
+            | dict.fromkeys(use.current() | self._tagged.layer_ids(), Relevance.EARLIER_BUILD)
             | dict.fromkeys(use.current(builds=1), Relevance.LATEST_BUILD)
         )
         return _group(layers, relevance, last_used)
