@@ -23,6 +23,7 @@ from node_agent.images.builds.plan.steps import (
 from node_agent.images.store.image_store import ImageStore, StoredImage
 from node_agent.images.store.platforms import node_platform
 from node_agent.images.store.program import Progress
+from node_agent.threads import in_thread
 from pyswarm.concurrency import run_all
 from pyswarm.images.instructions import naming_line
 
@@ -48,13 +49,16 @@ class BuildInputs:
         self._images: dict[FromImage, StoredImage] = {}
 
     async def plan(self) -> Plan:
-        planner = Planner(await self._contexts.read_dockerfile(), self._request, node_platform())
+        """Plan in threads, because a Dockerfile near the limits takes seconds."""
+        text = await self._contexts.read_dockerfile()
+        planner = await in_thread(Planner, text, self._request, node_platform())
         configs: dict[FromImage, ImageConfig] = {}
-        while missing := planner.missing_images(configs):  # an image's ONBUILD may need further stages
+        # This repeats if an image's ONBUILD needs further stages.
+        while missing := await in_thread(planner.missing_images, configs):
             await run_all(self._get_base(image, line) for image, line in missing.items())
             for image in missing:
                 configs[image] = self._store.raw_config(self._images[image]).get("config") or {}
-        return planner.plan(configs)
+        return await in_thread(planner.plan, configs)
 
     async def gather(self, plan: Plan) -> Inputs:
         sources: dict[Origin, Source] = {Scratch(): Snapshot()}

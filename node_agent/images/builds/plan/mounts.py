@@ -33,18 +33,9 @@ _FIELDS_BY_TYPE = {
     "ssh": ("required", "uid", "gid", "mode"),
 }
 _BUILDAH_FIELDS = (
-    *(
-        "z",
-        "u",
-        "relabel",
-        "nosuid",
-        "nodev",
-        "noexec",
-        "consistency",
-        "bind-propagation",
-        "bind-nonrecursive",
-    ),
-    *("shared", "rshared", "private", "rprivate", "slave", "rslave", "tmpfs-size", "tmpfs-mode", "tmpcopyup"),
+    *("z", "u", "relabel", "nosuid", "nodev", "noexec", "consistency", "bind-nonrecursive"),
+    *("bind-propagation", "shared", "rshared", "private", "rprivate", "slave", "rslave"),
+    *("tmpfs-size", "tmpfs-mode", "tmpcopyup"),
 )
 """BuildKit refuses these. They only cause a warning, because releases up to 0.7.0 accepted them."""
 _SHARING: Sequence[Literal["shared", "private", "locked"]] = ("shared", "private", "locked")
