@@ -6,7 +6,7 @@ set -eu
 packages=(etcd-server crun runc conmon buildah nftables libnftables1 iproute2 catatonit
     golang-github-containers-common python3 python3-venv mount ca-certificates wireguard-tools haproxy
     git openssh-client restic)
-# Every buildah after Debian 12's needs netavark to build images.
+# Every buildah after Debian 12's needs netavark to mount images.
 grep -qs '^VERSION_CODENAME=bookworm' /etc/os-release || packages+=(netavark)
 if [ "${1:-}" = --list ]; then
     printf '%s\n' "${packages[@]}"

@@ -67,7 +67,7 @@ async def _build(request: BuildInSandbox, access: RegistryAccess, apparmor_profi
     image_id = await builds.builder.build(
         _unpacked(request) if sent else request, _print_progress, own_context=sent
     )
-    await collector.remove_superseded_stages(results=True)
+    await collector.remove_superseded_cache(results=True)
     await builds.cache.sync()
     await archives.save([image_id], STORE / RESULT)
 

@@ -66,9 +66,8 @@ def _trusted_config(file: IO[bytes], layers: list[str]) -> IO[bytes]:
 
     buildah does not read a layer whose digest it knows, so a false digest would bring in another image's files.
 
-    buildah reuses any image in the node's store as build cache if the image's history matches the build steps. The
-    marker prevents that match. Without it, an administrator's build of the same steps would reuse the untrusted
-    image.
+    The image may be copied to a node of 0.7.0, which takes any image as build cache whose history matches the steps.
+    The marker prevents that match, so that an administrator's build there cannot reuse the untrusted image.
     """
     given = json.loads(file.read(_MAX_CONFIG_SIZE))
     config = {key: value for key, value in given.items() if key.casefold() != "history"}  # Go ignores case

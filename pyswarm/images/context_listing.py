@@ -114,7 +114,7 @@ def part_digest(part: Listing) -> bytes:
 
 def sources_digest(listing: Listing, folder: str, sources: Sequence[str]) -> str:
     """Return a cache key for a Dockerfile's COPY of `sources`: a digest that changes whenever the copied files could
-    differ. As in Docker, modification times do not count.
+    differ. As in Docker, modification times do not count. Builds no longer use this; it remains as a released name.
 
     The sources are relative to `folder`, a directory in the listing ("" for its root). If a source leads through a
     symbolic link, or is a pattern that is too complex to resolve here, the digest covers the whole folder."""

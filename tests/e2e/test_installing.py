@@ -73,7 +73,7 @@ def test_a_debian_package_installs_runs_and_uninstalls(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("codename", "needed"), [("bookworm", False), ("trixie", True), ("noble", True)])
-def test_later_distributions_build_images_with_netavark(tmp_path: Path, codename: str, needed: bool) -> None:
+def test_later_distributions_get_netavark(tmp_path: Path, codename: str, needed: bool) -> None:
     (tmp_path / "os-release").write_text(f"VERSION_CODENAME={codename}\n")
     script = 'mount --bind "$1" /etc/os-release && "$2" --list'
     listed = run(

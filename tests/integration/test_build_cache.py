@@ -326,9 +326,9 @@ async def test_a_secret_is_named_after_its_target(lab, images):
 async def test_services_that_share_a_repository_all_stay_cached(lab: Lab, images: Images) -> None:
     requests = [_request(lab, f"FROM scratch\nWORKDIR /{n}", f"app:{n}") for n in range(KEPT_BUILDS + 1)]
     ids = [await images.builds.builder.build(request, print) for request in requests]
-    await images.collection.collector.remove_superseded_stages()
+    await images.collection.collector.remove_superseded_cache()
     assert len(await images.builds.cache.ids()) == len(requests)
 
     await images.store.library.buildah.run("rmi", ids[0])
-    await images.collection.collector.remove_superseded_stages()
+    await images.collection.collector.remove_superseded_cache()
     assert len(await images.builds.cache.ids()) == KEPT_BUILDS

@@ -490,7 +490,7 @@ async def _other(images: Images, tag: str) -> str:
 
 @pytest.mark.extended
 async def test_modern_dockerfile_syntax(lab: Lab, images: Images) -> None:
-    """Dockerfiles written for BuildKit work on the oldest supported buildah."""
+    """Dockerfiles written for BuildKit work."""
     (lab.context / "left out").write_text("")
     (lab.context / "kept").write_text("from the context")
     (lab.context / ".dockerignore").write_text("  left out  \nbusy*\n! busybox\n")

@@ -147,7 +147,7 @@ async def test_replaced_and_superseded_layers_go_unless_a_failed_build_rests_on_
         await cache.record_use(APP, build.layers)
     await add(cache, "failed", builds[0])
 
-    await images.collection.collector.remove_superseded_stages()
+    await images.collection.collector.remove_superseded_cache()
     assert await keys(cache) == {"common", "edit0", "failed", "edit2", "edit3", "edit4"}
     assert len(await cache.ids()) == len(names(cache.directory / "keys")) == 6
     await images.collection.collector.free(Space(1 << 60, 0), Loss.IDLE_CACHE)

@@ -58,7 +58,7 @@ def test_the_stack_returns_unattended(upgraded: Cluster) -> None:
     assert OUTDATED in upgraded.pyswarm("doctor || true")
 
 
-def test_the_new_buildah_builds_on_the_old_images(upgraded: Cluster) -> None:
+def test_builds_use_the_images_of_the_old_buildah(upgraded: Cluster) -> None:
     upgraded.deploy("site", {"Dockerfile": SITE["Dockerfile"].replace("echo built", "echo rebuilt")})
     until(lambda: upgraded.get(upgraded.manager) == "rebuilt", "the new image is served")
 

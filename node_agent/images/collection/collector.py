@@ -132,11 +132,11 @@ class Collector:
             await self._users.unmount_unused()
         for id in due:
             await self._remove_image(id)
-        await self.remove_superseded_stages()
+        await self.remove_superseded_cache()
         return len(self._ownership.obsolete(kept))
 
-    async def remove_superseded_stages(self, *, results: bool = False) -> None:
-        """Remove the stages that no recent build used. With `results`, also final images that have lost their name."""
+    async def remove_superseded_cache(self, *, results: bool = False) -> None:
+        """Remove the cache that no recent build used. With `results`, also built images that have lost their name."""
         await self._layers.remove_superseded()
         use = self._library.cache_use
         for id in (use.last_used().keys() - use.current()) & self._spare_leaves():
@@ -152,7 +152,7 @@ class Collector:
             return (full() if full else (await measure(self._library.buildah.root)).used_fraction) < threshold
 
         await self.remove_leftovers()
-        await self.remove_superseded_stages()
+        await self.remove_superseded_cache()
         for image in held_layers.layer_images(self._library):  # of builds that failed, or went to other nodes
             if image.created < self._clock.now() - MIN_AGE:
                 await self._remove_image(image.id)
@@ -301,7 +301,7 @@ class Collector:
         }
 
     async def _remove_image(self, id: str) -> bool:
-        """Remove an image and its own build steps, unless it has gained a use or an owner meanwhile."""
+        """Remove an image and its hidden ancestors, unless it has gained a use or an owner meanwhile."""
         ownership = self._ownership
         async with ownership.removing() as idle:
             if not idle:

@@ -16,7 +16,7 @@ from pyswarm.images.references import parse
 CACHE_LIFETIME = 30 * 86_400.0
 """Seconds after which unused build cache is removed."""
 KEPT_BUILDS = 3
-"""The number of a repository's builds whose stages stay cached."""
+"""The number of a repository's builds whose steps stay cached."""
 
 
 class CacheUse:

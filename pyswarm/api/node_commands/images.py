@@ -15,7 +15,7 @@ class ListImages(NodeRequest[Sequence[Struct]]):
 
     verb = "image.ls"
     all: bool = False
-    """Include the intermediate images of builds."""
+    """Include the hidden images that count as build cache."""
     users: bool = True
     """Count each image's containers, which takes longer."""
 
@@ -86,8 +86,8 @@ class PruneImages(NodeRequest[Pruned]):
     keep: tuple[str, ...] = ()
     """References of images to keep."""
     steps: str = ""
-    """If not "", prune only the build cache (the intermediate images of builds). The value "old" prunes cache that is
-    older than an hour, and "all" prunes all of it. Agents of 0.1.0 ignore this field."""
+    """If not "", prune only the build cache. The value "old" prunes cache that is older than an hour, and "all"
+    prunes all of it. Agents of 0.1.0 ignore this field."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
