@@ -43,7 +43,7 @@ def _declare_arguments(instruction: Instruction, scope: Scope) -> str:
         if value is not None:
             scope.outline.budget.spend(len(value))
             scope.variables[name] = value
-        declared.append(name if value is None else f"{name}={value}")
+        declared.append(name)  # without the value, which is often a password
     return " ".join(declared)
 
 

@@ -290,3 +290,8 @@ def test_base_images_are_named_with_the_defaults_of_arguments() -> None:
         "COPY --from=${OTHER:-quay.io}/a b c\nRUN --mount=from=reg.example/tool,target=/t x\n"
     )
     assert bases(text, {"V": "2"}) == ["ghcr.io/acme/base:2", "quay.io/a", "reg.example/tool"]
+
+
+def test_the_history_names_arguments_without_their_values() -> None:
+    steps = plan("FROM a\nARG PASSWORD B=1\nRUN login $PASSWORD", args={"PASSWORD": "hunter2"}).target.steps
+    assert [step.history for step in steps] == ["ARG PASSWORD B", "RUN /bin/sh -c login $PASSWORD"]
