@@ -32,7 +32,7 @@ RUN mkdir -p /dev /etc /proc /run /sys /tmp && chmod 1777 /tmp \\
     && printf 'root:x:0:\\napp:x:1001:\\nextra:x:2000:app\\n' > /etc/group
 """
 _MOUNT_POINTS = ("/etc/hostname", "/etc/hosts", "/etc/resolv.conf")
-"""buildah leaves these behind as empty files. No container sees them, because its own are mounted there."""
+"""Empty files here do not count. No container sees them, because its own are mounted there."""
 _CONFIG = (
     "Cmd Entrypoint Env ExposedPorts Healthcheck Labels OnBuild Shell StopSignal User Volumes WorkingDir"
 )

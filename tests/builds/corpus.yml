@@ -4,7 +4,6 @@
 #   contexts: the names of additional contexts, whose files are ../NAME/PATH
 #   base:    a Dockerfile that is built first, as the image `parent`
 #   refused: pyswarm rejects the build with an error that contains this text, although BuildKit accepts it
-#   differs: paths that are known to differ, as the documentation of images lists them
 # The image `base` has busybox and the user `app` (1000:1001).
 
 arguments-in-metadata:
@@ -175,7 +174,6 @@ onbuild:
     - args: {NAME: given}
 
 users:
-  differs: [/both]  # buildah does not apply --chmod to a destination directory that it creates
   files: {file: text, dir/inner: text}
   dockerfile: |
     FROM base
@@ -193,7 +191,6 @@ users:
     RUN env | grep -v -e ^HOSTNAME= -e ^SHLVL= | sort > environment
 
 context-files:
-  differs: [/all/setuid, /glob/setuid]  # buildah clears the setuid and setgid bits of files from the context
   files:
     plain: one
     script: {text: run, mode: "755"}
@@ -268,7 +265,6 @@ add-archive:
     - files: {files.tar.gz: {tar: {top/file: two}}}
 
 mounts:
-  differs: [/mnt, /var, /var/cache, /var/cache/x]  # buildah leaves empty directories where it has mounted
   files: {input: one}
   dockerfile: |
     FROM base AS tools

@@ -8,7 +8,7 @@ import json
 import shutil
 import subprocess
 import tarfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
@@ -94,9 +94,7 @@ async def _compare_with_buildkit(title: str, lab: Lab, images: Images, base_arch
                 differences.append(f"build {number} failed: {error}")
         else:
             found = await _described(images, request)
-            differences += [
-                f"build {number}: {each}" for each in _differences(found, expected, case.get("differs", ()))
-            ]
+            differences += [f"build {number}: {each}" for each in _differences(found, expected)]
     assert not differences, "\n".join(differences)
     assert next(recorded, None) is None, "the corpus has changed: run `make record-builds`"
 
@@ -181,14 +179,12 @@ async def test_a_context_behind_a_url(path: str, lab: Lab, images: Images) -> No
     assert (await images.store.listing.inspect(image_id))["Config"]["Labels"] == {"version": "1"}
 
 
-def _differences(
-    found: Mapping[str, Any], expected: Mapping[str, Any], known: Sequence[str]
-) -> Iterator[str]:
+def _differences(found: Mapping[str, Any], expected: Mapping[str, Any]) -> Iterator[str]:
     if expected == FAILED:
         yield "BuildKit fails"
         return
     for part in ("config", "files"):
-        for name in sorted({*found[part], *expected[part]} - set(known)):
+        for name in sorted({*found[part], *expected[part]}):
             if found[part].get(name) != expected[part].get(name):
                 yield f"{name} is {found[part].get(name)}, with BuildKit {expected[part].get(name)}"
 
