@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -11,6 +10,7 @@ from compose.builds import Build
 from compose.convert import StackSpecs
 from deployer import credentials
 from deployer.builds.kept_listings import KeptListings
+from deployer.builds.output_tail import OutputTail
 from deployer.builds.parallel import run_builds
 from deployer.builds.prefetch import prefetch
 from deployer.builds.submit import build_on, request_for
@@ -27,9 +27,6 @@ from pyswarm.transport.meter import TransferMeter
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
-
-ERROR_LINES, ERROR_LINE_LENGTH = 15, 160
-"""How much of a failed build's output its error quotes."""
 
 
 async def build_images(
@@ -60,10 +57,10 @@ async def build_images(
     prefetches = Background()
 
     async def run(build: Build) -> None:
-        lines: deque[str] = deque(maxlen=ERROR_LINES)
+        tail = OutputTail()
 
         def on_line(line: str) -> None:
-            lines.append(line[:ERROR_LINE_LENGTH])
+            tail.add(line)
             on_event(BuildOutput(build.image, line))
 
         def on_layers(image_id: str) -> None:
@@ -91,7 +88,7 @@ async def build_images(
             on_event(BuildOutput(build.image, "interrupted"))
             raise  # the build is not at fault
         except PyswarmError as error:
-            output = "".join(f"\n  {line}" for line in lines)
+            output = "".join(f"\n  {line}" for line in tail.lines())
             raise reworded(error, f"services.{build.service}.build: {error}{output}") from None
         digests.update(built.get("digests", {}))
         # A node that would refuse `pinned_images` returns no digests.
