@@ -17,6 +17,7 @@ from deployer.builds.submit import build_on, request_for
 from deployer.events import BuildFinished, BuildOutput, BuildStarted, Event, Listener, Notice, Uploading
 from deployer.notes import lasting_notice
 from pyswarm.api.node_commands import PrefetchLayers
+from pyswarm.clock import RandomIds
 from pyswarm.compatibility import Feature, supports
 from pyswarm.concurrency import Background
 from pyswarm.errors import Outage, PyswarmError, reworded
@@ -52,6 +53,7 @@ async def build_images(
     for_deploy = for_deploy and all(
         supports(manager, Feature.RELEASE_IMAGES) for manager in await client.managers()
     )
+    batch = await _new_batch(client, builds)
     digests: dict[str, str] = {}
     image_ids: dict[str, str] = {}
     prefetches = Background()
@@ -79,7 +81,11 @@ async def build_images(
             )
         on_event(BuildStarted(build.image))
         request = replace(
-            request_for(build), stack=git_stack, for_deploy=for_deploy, pinned_images=dict(image_ids)
+            request_for(build),
+            stack=git_stack,
+            for_deploy=for_deploy,
+            pinned_images=dict(image_ids),
+            batch=batch,
         )
         meter = TransferMeter(lambda amount: on_event(Uploading(amount, build.image)))
         try:
@@ -100,6 +106,14 @@ async def build_images(
     finally:
         await prefetches.end()  # the nodes go on
     return digests
+
+
+async def _new_batch(client: Client, builds: Sequence[Build]) -> str:
+    """Return a value for `BuildImage.batch`, which matters only if several builds bypass the cache."""
+    if sum(build.no_cache for build in builds) < 2:
+        return ""
+    is_supported = all(supports(node, Feature.BUILD_BATCHES) for node in await client.nodes())
+    return RandomIds().new_id() if is_supported else ""
 
 
 def log_line(event: Event) -> bytes:

@@ -8,6 +8,7 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -332,3 +333,23 @@ async def test_services_that_share_a_repository_all_stay_cached(lab: Lab, images
     await images.store.library.buildah.run("rmi", ids[0])
     await images.collection.collector.remove_superseded_cache()
     assert len(await images.builds.cache.ids()) == KEPT_BUILDS
+
+
+def _service(lab: Lab, name: str, text: str, **options: Any) -> Build:
+    empty = {"args": {}, "labels": {}, "additional_contexts": {}, "secrets": {}}
+    return Build(
+        service=name, image=name, context=str(lab.context), dockerfile_inline=text, **empty, **options
+    )
+
+
+async def test_a_command_without_the_cache_runs_a_common_step_once(lab, images, executed) -> None:
+    run = "RUN --mount=type=cache,target=/c"
+    common = f"{SHELL}{run} test ! -e /c/filled && touch /c/filled\n"
+    second = f"{common}{run} --mount=from=a,target=/a test -e /c/filled"  # starts when a is built
+    builds = [_service(lab, "a", common, no_cache=True), _service(lab, "b", second, no_cache=True)]
+    client = link_to(images, lab.paths).client
+    client.nodes = AsyncMock(return_value=())
+    for _ in range(2):
+        executed.clear()
+        await deploy_images.build_images(client, builds, print, logins={})
+        assert (executed.count("Copy"), executed.count("Run")) == (1, 2)

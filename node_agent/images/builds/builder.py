@@ -27,6 +27,7 @@ from node_agent.images.store.platforms import normal_platform
 from node_agent.images.store.program import Progress
 from node_agent.threads import in_thread
 from pyswarm.api.node_commands import BuildImage
+from pyswarm.clock import RandomIds
 from pyswarm.errors import Invalid
 from pyswarm.images.references import parse
 
@@ -77,12 +78,12 @@ class Builder:
             inputs = await build_inputs.gather(plan)
             if request.no_cache:  # as in BuildKit, it also empties the build's cache mounts
                 for cache_id in _cache_mount_ids(plan):
-                    await self._cache.cache_mounts.discard(cache_id)
+                    await self._cache.cache_mounts.discard(cache_id, request.batch)
 
             log, early = BuildLog(progress), EarlyLayers(self._exporter)
             downloads = Downloads(scratch, library.access)
             operations = Operations(self._cache, self._reader, downloads, self._runner, options)
-            layers = StepLayers(self._cache, registries, operations, log, no_cache=request.no_cache)
+            layers = StepLayers(self._cache, registries, operations, log, request)
             async with early.reporting(on_layers):
                 result = await Executor(plan, inputs, layers, log, early).run()
             await self._cache.record_use(request, layers.used.values())
@@ -107,7 +108,7 @@ def _cache_mount_ids(plan: Plan) -> set[str]:
 
 
 def _normalize(request: BuildImage) -> BuildImage:
-    """Return the request with its platform in full. Raises Invalid for what would fail only after the last step."""
+    """Return the request with a batch and its full platform. Raises Invalid for what would fail only at the end."""
     if len(request.platforms) > 1:
         raise Invalid(
             f"cannot build for several platforms at once ({', '.join(request.platforms)}): "
@@ -115,4 +116,5 @@ def _normalize(request: BuildImage) -> BuildImage:
         )
     for tag in request.tags:
         parse(tag)
-    return replace(request, platforms=tuple(map(normal_platform, request.platforms)))
+    platforms = tuple(map(normal_platform, request.platforms))
+    return replace(request, platforms=platforms, batch=request.batch or RandomIds().new_id())

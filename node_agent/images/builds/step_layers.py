@@ -13,6 +13,7 @@ from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.layers.snapshot import Layer, Snapshot
 from node_agent.images.builds.operations import Operations, Sources
 from node_agent.images.builds.plan.steps import Operation, step_key
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.images.build_lines import Heading
 
 MAX_CONCURRENT_STEPS = 4
@@ -28,14 +29,14 @@ class StepLayers:
         registries: RegistryCache,
         operations: Operations,
         log: BuildLog,
-        *,
-        no_cache: bool,
+        request: BuildImage,
     ) -> None:
         self._cache = cache
         self._registries = registries
         self._operations = operations
         self._log = log
-        self._no_cache = no_cache
+        self._no_cache = request.no_cache
+        self._batch = request.batch
         self._slots = asyncio.Semaphore(MAX_CONCURRENT_STEPS)
         self.used: dict[str, Layer] = {}
         """The layers that the build has made or reused, by key."""
@@ -50,7 +51,7 @@ class StepLayers:
             if layer is None:
                 with self._log.running(heading) as output:
                     fill = partial(self._operations.apply, operation, parent, sources, output)
-                    layer = await self._cache.create(key, parent, fill)
+                    layer = await self._cache.create(key, parent, fill, batch=self._batch)
             else:
                 self._log.show_cached(heading)
             self.used[key] = layer
@@ -60,8 +61,9 @@ class StepLayers:
     async def _find(
         self, key: str, parent: Snapshot, operation: Operation, inputs: Sequence[str]
     ) -> Layer | None:
-        if key in self.used:  # even without the cache, a step that two stages have in common runs once
+        if key in self.used:  # two stages get the same layer, even if another build has replaced it
             return self.used[key]
+        layer = await self._cache.find(key)
         if self._no_cache:
-            return None
-        return await self._cache.find(key) or await self._registries.pull(key, parent, operation, inputs)
+            return layer if layer and layer.batch == self._batch else None
+        return layer or await self._registries.pull(key, parent, operation, inputs)

@@ -84,6 +84,9 @@ class BuildImage(NodeRequest[Built]):
     """If the build is part of an automatic deploy from a git repository: the stack that is being deployed. The leader
     has such a build run in a sandbox (see `BuildInSandbox`), unless the user connected the stack to the repository with
     `--privileged`."""
+    batch: str = ""
+    """A random id for the builds of one command, which share their common steps even with `no_cache`. Nodes before
+    0.8.0 refuse this argument."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,7 +1,7 @@
 """The cache of build steps: finds a step's layer by its key, and stores new layers.
 
     layers/ID/files/       the layer
-    layers/ID/record.json  its key, parent, time and boot
+    layers/ID/record.json  its key, parent, time, boot and batch
     layers/ID/packed.json  the digest of its archive, once it has been packed
     layers/ID/size.json    its bytes on the disk, once they have been measured
     layers/ID/synced       exists once the layer is on the disk
@@ -48,6 +48,7 @@ class _Record:
     parent: str
     created: float
     boot_id: str
+    batch: str | None
 
 
 class LayerCache:
@@ -84,6 +85,7 @@ class LayerCache:
         fill: Callable[[Path], Awaitable[object]],
         *,
         created: float | None = None,
+        batch: str | None = None,
     ) -> Layer:
         """Let `fill` write to an empty upper directory, and store that under `key`. If it raises, nothing is left.
 
@@ -92,7 +94,7 @@ class LayerCache:
         async with staged(entry, self._scratch) as upper:
             await fill(upper)
         created = self._clock.now() if created is None else created
-        record = _Record(key=key, parent=parent.identity, created=created, boot_id=self._boot_id)
+        record = _Record(key=key, parent=parent.identity, created=created, boot_id=self._boot_id, batch=batch)
         await in_thread(self._publish, entry, record)
         self.grown.set()
         return _layer(entry, record)
@@ -200,5 +202,10 @@ def _list_few_files(entries: Sequence[Path]) -> list[Path] | None:
 
 def _layer(entry: Path, record: _Record) -> Layer:
     return Layer(
-        id=entry.name, key=record.key, parent=record.parent, created=record.created, directory=entry / FILES
+        id=entry.name,
+        key=record.key,
+        parent=record.parent,
+        created=record.created,
+        directory=entry / FILES,
+        batch=record.batch,
     )

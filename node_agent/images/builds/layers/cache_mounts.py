@@ -66,13 +66,26 @@ class CacheMounts:
         with access.sharers:
             yield entry / FILES
 
-    async def discard(self, name: str) -> None:
-        """Delete all variants of a cache, each once no step uses it."""
-        for entry in await in_thread(lambda: list(self.directory.glob(f"{_digest(name)}-*"))):
-            access = self._access(entry)
-            async with access.lock:
-                await access.sharers.idle.wait()
-                await in_thread(delete_entry, entry, self._scratch)
+    async def discard(self, name: str, batch: str) -> None:
+        """Delete all variants of a cache, unless this batch of builds has done so already.
+
+        A later build of the batch does not repeat the common steps, and may need what they have put into the cache."""
+        # The note is on the disk, because each sandboxed build is a new process. It is collected like a cache.
+        note = self.directory / f"{_digest(name)}.discarded-{_digest(batch)}"
+        access = self._access(note)
+        async with access.lock:
+            if await in_thread(note.exists):
+                return
+            for entry in await in_thread(lambda: list(self.directory.glob(f"{_digest(name)}-*"))):
+                await self._delete_when_unused(entry)
+            await in_thread(self.directory.mkdir, mode=0o700, parents=True, exist_ok=True)
+            await in_thread(note.mkdir)
+
+    async def _delete_when_unused(self, entry: Path) -> None:
+        access = self._access(entry)
+        async with access.lock:
+            await access.sharers.idle.wait()
+            await in_thread(delete_entry, entry, self._scratch)
 
     def _access(self, entry: Path) -> _Access:
         return self._accesses.setdefault(entry, _Access())

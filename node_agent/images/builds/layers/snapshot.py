@@ -18,6 +18,8 @@ class Layer:
     created: float
     directory: Path
     """An upper directory of overlayfs, with its whiteouts and attributes."""
+    batch: str | None = None
+    """The `BuildImage.batch` of the build that executed the step."""
 
 
 @dataclass(frozen=True, slots=True)
