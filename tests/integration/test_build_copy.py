@@ -87,6 +87,8 @@ def archive(members: Sequence[Member], content: bytes = b"new") -> bytes:
         ("up/a.txt /new/", {}, "new new/a.txt"),
         ("x/* /", {}, "b.md c.txt"),
         ("*.none /new/", {}, ""),
+        ("a.txt missing/* /", {}, "a.txt"),
+        (". /", {"exclude": ("x",)}, "a.txt absolute up"),
         ("x /", {"exclude": ("*", "!y/c.txt")}, "y y/c.txt"),
         ("./x/y/c.txt /", {"parents": True}, "x x/y x/y/c.txt"),
         ("x/./y/*.txt /", {"parents": True}, "y y/c.txt"),
@@ -103,7 +105,9 @@ def test_selected_files(
     assert names(root) == expected
 
 
-@pytest.mark.parametrize("name", ["missing", "../outside", "up/outside", "absolute"])
+@pytest.mark.parametrize(
+    "name", ["missing", "missing/*", "a.txt missing", "../outside", "up/outside", "absolute"]
+)
 def test_a_source_must_be_inside_the_tree(source: Path, root: Path, name: str) -> None:
     with pytest.raises(Invalid, match="does not exist"):
         copy(source, root, f"{name} /")
@@ -156,6 +160,16 @@ def test_only_archives_are_unpacked(source: Path, root: Path, compress: Callable
     assert owner_and_mode(root / "same") == (7, 7, 0o4750)
     with pytest.raises(Invalid, match="cannot unpack cut"):
         copy(source, root, "cut /", unpack_files=True)
+
+
+def test_an_archives_unlisted_directories_do_not_inherit_set_group_id(source: Path, root: Path) -> None:
+    os.chown(root, 5, 6)
+    root.chmod(0o2775)
+    (source / "packed").write_bytes(archive([("d/e/file", tarfile.REGTYPE, "")]))
+    copy(source, root, "packed /new/", unpack_files=True)
+    assert owner_and_mode(root / "new") == (0, 6, 0o2755)
+    assert owner_and_mode(root / "new/d") == (0, 6, 0o755)
+    assert owner_and_mode(root / "new/d/e") == (0, 0, 0o755)
 
 
 def test_a_cancelled_copy_stops(source: Path, root: Path) -> None:

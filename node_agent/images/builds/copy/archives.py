@@ -19,7 +19,7 @@ from typing import BinaryIO
 import zstandard
 
 from node_agent.images.builds.copy.paths import file_type, locate
-from node_agent.images.builds.copy.writer import ROOT, Metadata, Owner, Writer, is_kept_attribute, set_time
+from node_agent.images.builds.copy.writer import Metadata, Owner, Writer, is_kept_attribute, set_time
 from node_agent.storage import confined
 from pyswarm.errors import Invalid
 
@@ -103,7 +103,8 @@ def _extract(archive: tarfile.TarFile, member: tarfile.TarInfo, destination: str
         writer.set_metadata(path, metadata)
         return
     if existing is None:
-        Writer(ROOT).make_directories(posixpath.dirname(path))  # --chown applies only to listed directories
+        # In Docker, a directory that the archive does not list ignores --chown, and always has the mode 755.
+        Writer().make_directories(posixpath.dirname(path), inherit_setgid=False)
     else:
         confined.remove(Path(path))
 

@@ -114,7 +114,9 @@ class SourceTree:
             if not _WILDCARD.search(source) and file_type(locate(self.root, source)) is None:
                 raise self._not_found(source)
             source, include = _split_pivot(source)
-        for name in self._glob(clean_path(source)):
+        # BuildKit always requires a pattern's directory, but releases up to 0.7.0 built `COPY file missing/* /`.
+        is_only_source = len(step.sources) + len(step.inline_files) == 1
+        for name in self._glob(clean_path(source), require_directory=is_only_source):
             yield Match(name, str(self.get(name)), include, step.exclude)
 
     def metadata(self, file: SourceFile) -> Metadata:
@@ -133,12 +135,12 @@ class SourceTree:
             digest.update(chunk)
         return digest.hexdigest()
 
-    def _glob(self, source: str) -> Sequence[str]:
+    def _glob(self, source: str, *, require_directory: bool) -> Sequence[str]:
         wildcard = _WILDCARD.search(source)
         if wildcard is None:
             return [source]
         directory = posixpath.dirname(source[: wildcard.start()])
-        top = self.get(directory)
+        top = self.get(directory) if require_directory else resolve(self.root, directory)
         names = [""]
         for part in source.removeprefix(directory).lstrip("/").split("/"):
             pattern = re.sub(r"\\(.)", r"[\1]", part).replace("[^", "[!")  # from Go's syntax to Python's

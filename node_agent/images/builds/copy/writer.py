@@ -52,7 +52,7 @@ class Writer:
         if self.stop is not None and self.stop.is_set():
             raise Unavailable("the build was cancelled")
 
-    def make_directories(self, path: str) -> None:
+    def make_directories(self, path: str, *, inherit_setgid: bool = True) -> None:
         """Create a directory that has no source, and its missing parents."""
         missing: list[str] = []
         while (kind := file_type(path)) is None:
@@ -62,7 +62,7 @@ class Writer:
             raise OSError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), path)
         # In Docker, an octal --chmod applies to these directories too, but under the daemon's umask of 022.
         permissions = self.chmod & 0o755 if isinstance(self.chmod, int) else 0o755
-        inherited = os.lstat(path).st_mode & stat.S_ISGID
+        inherited = os.lstat(path).st_mode & stat.S_ISGID if inherit_setgid else 0
         for directory in reversed(missing):
             os.mkdir(directory)
             if self.chown is not None:
