@@ -60,9 +60,7 @@ def _change_root(directory: Path, files: Path) -> None:
     for name in _DEVICES:
         _bind(Path("/dev", name), root / "dev" / name, MS_NOSUID)
     _bind(directory / WORK.name, root / WORK.relative_to("/"), MS_NOSUID | MS_NODEV)
-    # buildah mounts secrets from the store without nosuid and nodev, and a user namespace may not drop these flags.
-    # The store is safe without them: the build can create no device, and no file of a user outside the sandbox.
-    _bind(directory / STORE.name, root / STORE.relative_to("/"), 0)
+    _bind(directory / STORE.name, root / STORE.relative_to("/"), MS_NOSUID | MS_NODEV)
     for name in ("proc", "sys/fs/cgroup", "old"):
         (root / name).mkdir(parents=True)
     mounts.mount("proc", root / "proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC)
