@@ -91,6 +91,11 @@ def without_password(url: str) -> str:
     return f"{scheme}://{login.partition(':')[0]}:***@{host}" if ":" in login else url
 
 
+def without_login(url: str) -> str:
+    """Return an HTTP URL without its password and its user, which may be a token. Other text is unchanged."""
+    return re.sub(r"^(https?://)[^/?#]*@", r"\1", url)
+
+
 def certificate_directory(host: str) -> Path | None:
     """Return the directory with a registry's CAs (`*.crt`) and client certificate (`NAME.cert`, `NAME.key`), or None.
 

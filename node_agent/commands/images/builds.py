@@ -24,7 +24,7 @@ from node_agent.threads import in_thread
 from pyswarm.api import node_commands as ask
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.images.access import RegistryAccess
+from pyswarm.images.access import RegistryAccess, without_login
 from pyswarm.images.context_listing import MAIN
 from pyswarm.images.dockerfiles import PACKED
 
@@ -116,7 +116,7 @@ class BuildCommands:
                 await asyncio.to_thread(_download, request.source, work / "files.tar", self._library.access)
             metadata = ImageMetadata(
                 name=request.name,
-                comment=request.message or f"Imported from {request.source}",
+                comment=request.message or f"Imported from {without_login(request.source)}",
                 instructions=request.changes,
                 platform=request.platform,
             )

@@ -22,7 +22,7 @@ from node_agent.threads import in_thread
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.host.subprocesses import require_program, spawn
 from pyswarm.host.unpacking import unpack
-from pyswarm.images.access import RegistryAccess
+from pyswarm.images.access import RegistryAccess, without_login
 from pyswarm.images.registry_http import USER_AGENT, proxy_handler
 
 DOWNLOAD_TIMEOUT = 60.0
@@ -64,6 +64,7 @@ async def fetch_context(url: str, work: Path, access: RegistryAccess) -> Path:
 
 def download(url: str, target: Path, access: RegistryAccess, stop: Event | None = None) -> None:
     """Save the file behind an HTTP URL, and its time, unless `stop` is set. Blocking. Raises Unavailable."""
+    shown = without_login(url)
     try:
         with (
             urllib.request.build_opener(proxy_handler(access)).open(
@@ -73,18 +74,18 @@ def download(url: str, target: Path, access: RegistryAccess, stop: Event | None 
         ):
             while chunk := response.read1(_CHUNK):
                 if stop is not None and stop.is_set():
-                    raise Unavailable(f"the download of {url} was cancelled")
+                    raise Unavailable(f"the download of {shown} was cancelled")
                 file.write(chunk)
             announced = response.headers.get("Content-Length", "")
             if announced.isdecimal() and file.tell() < int(announced):
-                raise Unavailable(f"cannot download {url}: got only {file.tell()} of {announced} bytes")
+                raise Unavailable(f"cannot download {shown}: got only {file.tell()} of {announced} bytes")
         with suppress(ValueError):  # the header is missing or malformed
             modified = parsedate_to_datetime(response.headers.get("Last-Modified", "")).timestamp()
             os.utime(target, (modified, modified))
     except (OSError, HTTPException) as error:
         if isinstance(error, urllib.error.HTTPError):
             error.close()
-        raise Unavailable(f"cannot download {url}: {error}") from error
+        raise Unavailable(f"cannot download {shown}: {error}") from error
 
 
 def _request(url: str) -> urllib.request.Request:

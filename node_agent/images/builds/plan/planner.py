@@ -24,6 +24,7 @@ from node_agent.images.builds.plan.steps import (
 )
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
+from pyswarm.images.access import without_login
 from pyswarm.images.dockerfiles import sources
 from pyswarm.images.instructions import Instruction, instructions, naming_line
 
@@ -166,7 +167,7 @@ def _apply(instruction: Instruction, scope: Scope) -> tuple[Operation | None, st
     if keyword in ("COPY", "ADD"):
         copy = plan_copy(instruction, scope)
         documents = (f"<<{file.name}" for file in copy.inline_files)
-        return copy, " ".join((keyword, *copy.sources, *documents, copy.destination))
+        return copy, " ".join((keyword, *map(without_login, copy.sources), *documents, copy.destination))
     arguments = SETTERS[keyword](instruction, scope)
     history = f"{keyword} {arguments}"
     if keyword == "WORKDIR" and (path := scope.absolute(".")) != "/":

@@ -295,3 +295,8 @@ def test_base_images_are_named_with_the_defaults_of_arguments() -> None:
 def test_the_history_names_arguments_without_their_values() -> None:
     steps = plan("FROM a\nARG PASSWORD B=1\nRUN login $PASSWORD", args={"PASSWORD": "hunter2"}).target.steps
     assert [step.history for step in steps] == ["ARG PASSWORD B", "RUN /bin/sh -c login $PASSWORD"]
+
+
+def test_the_history_omits_the_login_of_a_url() -> None:
+    (step,) = plan("FROM a\nADD https://token@host/@a/b c@d /").target.steps
+    assert step.history == "ADD https://host/@a/b c@d /"

@@ -50,3 +50,8 @@ def test_a_wrong_checksum_fails(url: str, tmp_path: Path) -> None:
 def test_a_cut_off_download_fails(url: str, tmp_path: Path) -> None:
     with pytest.raises(Unavailable, match="only 4 of 9 bytes"):
         fetch(f"{url}/cut", None, tmp_path, RegistryAccess())
+
+
+def test_an_error_omits_the_login(url: str, tmp_path: Path) -> None:
+    with pytest.raises(Unavailable, match=f"^cannot download {url}/cut:"):
+        fetch(url.replace("//", "//ann:hunter2@") + "/cut", None, tmp_path, RegistryAccess())
