@@ -73,7 +73,7 @@ def image_configuration(
 
 def _platform(image: BuiltImage, base: Config) -> Config:
     """As in BuildKit, the requested platform wins, even after `FROM --platform=$BUILDPLATFORM`."""
-    keys = ("os", "architecture", "variant")
+    keys = ["os", "architecture", "variant"]
     inherited = {key: base[key] for key in keys if base.get(key)}
     wanted = dict(zip(keys, (image.platform or image.stage.platform).split("/"), strict=False))
     if "architecture" in inherited and (image.platform is None or wanted.items() <= inherited.items()):

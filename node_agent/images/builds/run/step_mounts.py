@@ -130,7 +130,7 @@ class StepMounts:
         # All steps take their locks in the same order, and each lock once, so they cannot deadlock.
         for mount in sorted(caches, key=lambda mount: names[mount]):
             if names[mount] not in directories:
-                initialize = partial(in_thread, self._initialize_cache, mount)
+                initialize = partial(in_thread, partial(self._initialize_cache, mount))
                 on_wait = partial(
                     self._progress, f"Waiting for another step to release the cache mount {mount.id}"
                 )
