@@ -181,6 +181,18 @@ async def test_repeated_cancelling_still_removes_the_container(steps):
     assert steps.containers() == []
 
 
+def test_a_cancelled_step_is_removed_although_the_event_loop_ends(steps):
+    async def cancel_and_exit() -> None:
+        started = asyncio.Event()
+        running = asyncio.create_task(steps.run(shell("echo started; sleep 99"), lambda line: started.set()))
+        await asyncio.wait_for(started.wait(), DEADLINE)
+        running.cancel()
+        await asyncio.sleep(0)
+
+    asyncio.run(cancel_and_exit())  # cancels all remaining tasks, as when the agent stops
+    assert steps.containers() == []
+
+
 @pytest.mark.extended
 async def test_a_step_dies_with_the_agent(steps):
     command = (sys.executable, "-u", "-m", __name__, str(steps.directory), steps.cgroup)

@@ -15,7 +15,7 @@ from node_agent.images.store.program import Progress
 from node_agent.runtime import host
 from node_agent.runtime.conmon import runtime_error_message
 from pyswarm.clock import RandomIds
-from pyswarm.concurrency import both, end, unbroken, within
+from pyswarm.concurrency import both, end, within
 from pyswarm.errors import Invalid
 from pyswarm.host.subprocesses import spawn
 
@@ -59,7 +59,7 @@ class StepContainer:
         try:
             code = await asyncio.shield(running)
         finally:
-            await unbroken(self._stop(running))
+            await self._stop_despite_cancelling(running)
         if code < 0:
             raise Invalid(f"the OCI runtime was killed by signal {-code}")
         if code:
@@ -75,6 +75,21 @@ class StepContainer:
                 _forward_lines(process.stdout, on_output), _forward_lines(process.stderr, on_error_output)
             )
             return await process.wait()
+
+    async def _stop_despite_cancelling(self, running: asyncio.Future[int]) -> None:
+        """`unbroken` is not enough: a stopping agent cancels a build repeatedly, and at last cancels every task."""
+        cancellation: asyncio.CancelledError | None = None
+        stopping = asyncio.create_task(self._stop(running))
+        while not stopping.done():
+            try:
+                await asyncio.wait({stopping})
+            except asyncio.CancelledError as error:
+                cancellation = error
+            if stopping.cancelled():
+                stopping = asyncio.create_task(self._stop(running))
+        stopping.result()
+        if cancellation is not None:
+            raise cancellation
 
     async def _stop(self, running: asyncio.Future[int]) -> None:
         await within(_STOP_TIMEOUT, self._kill(running))
