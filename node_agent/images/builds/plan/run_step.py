@@ -25,6 +25,12 @@ def plan_run(instruction: Instruction, scope: Scope) -> Run:
     if not argv:
         raise Invalid("RUN requires at least one argument")
     mounts = plan_mounts(flags.unexpanded("mount"), scope)
+    network = parse_choice("--network", flags.value("network") or "default", _NETWORKS)
+    if network == "host" and scope.outline.request.network not in ("", "default", "host"):
+        # BuildKit demands an entitlement. This only warns, because releases up to 0.7.0 allowed it on Debian 13.
+        scope.outline.warnings.append(
+            "RUN --network=host gives a step the node's network instead of the build's: remove the flag to isolate it"
+        )
     scope.spend_on(scope.variables)
     env = dict(scope.variables)
     for mount in mounts:
@@ -38,7 +44,7 @@ def plan_run(instruction: Instruction, scope: Scope) -> Run:
         user=scope.user,
         cwd=scope.absolute("."),
         mounts=mounts,
-        network=parse_choice("--network", flags.value("network") or "default", _NETWORKS),
+        network=network,
         script=script,
     )
 

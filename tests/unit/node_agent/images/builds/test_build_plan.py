@@ -219,6 +219,12 @@ def test_implicit_variables():
     assert run.proxy_env == {"NO_PROXY": "n", "no_proxy": "n"}
 
 
+@pytest.mark.parametrize(("network", "count"), [("", 0), ("host", 0), ("none", 1), ("ns:/task", 1)])
+def test_a_step_that_leaves_the_builds_network_causes_a_warning(network, count):
+    assert len(plan("FROM a\nRUN --network=host x", network=network).warnings) == count
+    assert plan("FROM a\nRUN --network=none x\nRUN x", network=network).warnings == ()
+
+
 def test_warnings():
     assert plan("FROM a AS b\nRUN --mount=from=b,Z x").warnings == (
         "--from=b is taken as an image: to use the stage, define it earlier",
