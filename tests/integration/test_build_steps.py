@@ -163,7 +163,7 @@ async def test_a_failure_has_a_reason(steps, step, reason):
 
 
 async def test_a_step_that_exceeds_its_memory_says_so(steps):
-    with pytest.raises(Invalid, match="ran out of memory"):
+    with pytest.raises(Invalid, match="The build ran out of memory"):
         await steps.run(
             shell("dd if=/dev/zero of=/dev/null bs=99M count=1"),
             limits={"memory": "32m", "memory-swap": "32m"},

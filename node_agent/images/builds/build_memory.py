@@ -18,14 +18,16 @@ _AT_LIMIT = (
 
 
 @asynccontextmanager
-async def explaining_oom_kills() -> AsyncGenerator[None]:
-    """Add the cause to the block's error if the kernel has killed a build's process meanwhile."""
+async def explaining_oom_kills(cgroup: str = "/") -> AsyncGenerator[None]:
+    """Add the cause to the block's error if the kernel has killed a build's process meanwhile.
+
+    `cgroup` has the step's memory limit, if there is one. crun puts the processes into a child of it."""
     with kernel_log.new_records() as records:
         try:
             yield
         except (Invalid, Fatal) as error:
             for kill in reversed(await in_thread(kernel_log.oom_kills, records)):
                 if kill.score == oom_score.BUILD:
-                    cause = NODE_RAN_OUT if kill.came_from_above(kill.cgroup) else _AT_LIMIT
+                    cause = NODE_RAN_OUT if kill.came_from_above(cgroup) else _AT_LIMIT
                     raise Invalid(f"{error}\n{cause}") from error
             raise

@@ -46,8 +46,10 @@ class StepConfigs:
 
     def write(
         self, directory: Path, step: Run, options: RunOptions, root: Path, mounts: Sequence[BindMount]
-    ) -> None:
-        """Write config.json into a bundle's directory, whose name is the container's id. Raises Invalid."""
+    ) -> str:
+        """Write config.json into a bundle's directory, whose name is the container's id. Raises Invalid.
+
+        Returns the path of the container's cgroup."""
         network = options.network_of(step)
         user = users.in_root(str(root), step.user)
         spec = TaskSpec(container=_container_spec(step, options), resources=options.resources)
@@ -70,6 +72,7 @@ class StepConfigs:
             _adapt_to_sandbox(bundle.config)
         profile = "" if bundle.seccomp is None else self._profiles.text(bundle.seccomp, bundle.capabilities)
         (directory / "config.json").write_text(bundle.text(profile), "utf-8", "surrogateescape")
+        return bundle.cgroup
 
 
 def _container_spec(step: Run, options: RunOptions) -> ContainerSpec:

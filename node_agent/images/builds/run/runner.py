@@ -55,7 +55,7 @@ class StepRunner:
         ):
             step_mounts = StepMounts(self._cache, options, sources, resources, bundle, scratch, progress)
             mounts = await step_mounts.prepare(step)
-            await in_thread(self._configs.write, bundle, step, options, root, mounts)
+            cgroup = await in_thread(self._configs.write, bundle, step, options, root, mounts)
             targets = [mount.target for mount in mounts]
-            async with entered(lambda: removing_mount_points(root, targets)), explaining_oom_kills():
+            async with entered(lambda: removing_mount_points(root, targets)), explaining_oom_kills(cgroup):
                 await container.run(progress, lambda line: progress(mark + line))
