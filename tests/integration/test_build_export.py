@@ -121,3 +121,12 @@ async def test_an_image_whose_deploy_is_cancelled_after_the_import_can_be_collec
         patch.setattr(library.buildah, "run", cancel_after_import)
         await library.ownership.record_build(request, lambda: images.builds.builder.build(request, print))
     assert library.ownership.is_from_deploy(library.store.images()[0].id)
+
+
+async def test_only_a_step_that_changes_something_adds_a_layer(lab, images):
+    await built(lab, images)
+    steps = ["RUN true", "RUN chmod 750 /etc", "RUN chown 7 /etc", "RUN rm /etc/group", "RUN true"]
+    await build(lab, images, "\n".join(["FROM demo:1", *steps]), tags=("app",))
+    library = images.store.library
+    history = library.store.raw_config(library.get("app"))["history"][-len(steps) :]
+    assert ["empty_layer" in entry for entry in history] == [True, False, False, False, True]

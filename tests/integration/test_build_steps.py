@@ -136,7 +136,7 @@ async def test_mounts_leave_nothing_in_the_layer_or_their_source(steps):
         "400 5",
         "hidden",
     ]
-    assert steps.changes() == {"a", "a/kept", "etc"}  # /etc/hosts was a mount point
+    assert steps.changes() == {"a", "a/kept"}
     assert {path.name: path.read_text() for path in steps.context.iterdir()} == {"file": "original\n"}
 
 

@@ -13,7 +13,11 @@ from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.layers.snapshot import Snapshot
 from node_agent.images.builds.plan.steps import Origin, Run
 from node_agent.images.builds.run.container import StepContainer
-from node_agent.images.builds.run.mount_points import removing_mount_points
+from node_agent.images.builds.run.mount_points import (
+    describe_etc,
+    remove_unchanged_etc,
+    removing_mount_points,
+)
 from node_agent.images.builds.run.oci_config import StepConfigs
 from node_agent.images.builds.run.options import RunOptions
 from node_agent.images.builds.run.step_mounts import StepMounts
@@ -56,6 +60,8 @@ class StepRunner:
             step_mounts = StepMounts(self._cache, options, sources, resources, bundle, scratch, progress)
             mounts = await step_mounts.prepare(step)
             cgroup = await in_thread(self._configs.write, bundle, step, options, root, mounts)
+            etc_before = await in_thread(describe_etc, root)
             targets = [mount.target for mount in mounts]
             async with entered(lambda: removing_mount_points(root, targets)), explaining_oom_kills(cgroup):
                 await container.run(progress, lambda line: progress(mark + line))
+        await in_thread(remove_unchanged_etc, upper, etc_before)
