@@ -9,6 +9,7 @@ import lzma
 import os
 import stat
 import struct
+import subprocess
 import tarfile
 import tempfile
 from collections.abc import Callable, Sequence
@@ -170,6 +171,27 @@ def test_an_archives_unlisted_directories_do_not_inherit_set_group_id(source: Pa
     assert owner_and_mode(root / "new") == (0, 6, 0o2755)
     assert owner_and_mode(root / "new/d") == (0, 6, 0o755)
     assert owner_and_mode(root / "new/d/e") == (0, 0, 0o755)
+
+
+@pytest.mark.parametrize("tar_format", ["gnu", "pax"])
+def test_entries_after_a_sparse_file_are_unpacked(source: Path, root: Path, tar_format: str) -> None:
+    long_name = "n" * 200
+    (source / long_name).write_text("last")
+    (source / "sparse").write_text("first")
+    os.truncate(source / "sparse", 100_001)
+    command = ["tar", "--sparse", f"--format={tar_format}", "-cf", "packed", "sparse", long_name]
+    subprocess.run(command, cwd=source, check=True)
+    copy(source, root, "packed /", unpack_files=True)
+    for name in ("sparse", long_name):
+        assert (root / name).read_bytes() == (source / name).read_bytes()
+
+
+@pytest.mark.parametrize("size", [600, 2048], ids=["in the padding", "after an extended header"])
+def test_an_archive_that_is_cut_between_files_is_refused(source: Path, root: Path, size: int) -> None:
+    packed = archive([("first", tarfile.REGTYPE, ""), ("n" * 200, tarfile.REGTYPE, "")])
+    (source / "cut").write_bytes(packed[:size])
+    with pytest.raises(Invalid, match="cannot unpack cut"):
+        copy(source, root, "cut /", unpack_files=True)
 
 
 def test_a_cancelled_copy_stops(source: Path, root: Path) -> None:

@@ -23,6 +23,7 @@ from node_agent.images.builds.copy.writer import Metadata, Owner, Writer, is_kep
 from node_agent.storage import confined
 from pyswarm.errors import Invalid
 
+_Stream = BufferedIOBase | BinaryIO
 _CHUNK = 1 << 18
 _ATTRIBUTE_HEADER = "SCHILY.xattr."
 _NODES = {tarfile.CHRTYPE: stat.S_IFCHR, tarfile.BLKTYPE: stat.S_IFBLK, tarfile.FIFOTYPE: stat.S_IFIFO}
@@ -42,7 +43,7 @@ def is_archive(path: str) -> bool:
     if file_type(path) != stat.S_IFREG:
         return False
     try:
-        with _open(path) as archive:
+        with _open(path) as (archive, _):
             return archive.next() is not None
     except (*_MALFORMED, OSError):  # gzip and bz2 raise OSError for bad data
         return False
@@ -53,13 +54,12 @@ def unpack(path: str, destination: str, writer: Writer) -> None:
     writer.make_directories(destination)
     directory_times: dict[str, int] = {}
     try:
-        with _open(path) as archive:
-            while (member := archive.next()) is not None:
+        with _open(path) as (archive, stream):
+            for member in _members(archive, stream):
                 writer.check_stop()
                 _extract(archive, member, destination, writer)
                 if member.isdir():
                     directory_times[member.name] = _metadata(member).mtime_ns
-                archive.members.clear()  # pyright: ignore - tarfile would keep every entry in memory
         for name, mtime_ns in directory_times.items():
             directory = locate(destination, name)  # again, since a later entry may have made a parent a link
             if file_type(directory) == stat.S_IFDIR:
@@ -69,16 +69,39 @@ def unpack(path: str, destination: str, writer: Writer) -> None:
 
 
 @contextmanager
-def _open(path: str) -> Generator[tarfile.TarFile]:
+def _open(path: str) -> Generator[tuple[tarfile.TarFile, _Stream]]:
     with (
         open(path, "rb") as file,
         _decompressed(file) as stream,
         tarfile.open(fileobj=stream, mode="r:") as archive,
     ):
-        yield archive
+        yield archive, stream
 
 
-def _decompressed(file: BufferedReader) -> BufferedIOBase | BinaryIO:
+def _members(archive: tarfile.TarFile, stream: _Stream) -> Iterator[tarfile.TarInfo]:
+    """Yield an archive's entries. The caller must read each file to its end.
+
+    `TarFile.next` would keep all of them in memory, and the option `stream=True` needs Python 3.13."""
+    member = archive.next()  # read when the archive was opened
+    while member is not None:
+        yield member
+        member = _read_member(archive, stream)
+
+
+def _read_member(archive: tarfile.TarFile, stream: _Stream) -> tarfile.TarInfo | None:
+    padding = -stream.tell() % tarfile.BLOCKSIZE
+    if len(stream.read(padding)) < padding:
+        raise tarfile.ReadError("unexpected end of data")
+    start = stream.tell()
+    try:
+        return tarfile.TarInfo.fromtarfile(archive)
+    except tarfile.HeaderError:
+        if stream.tell() > start + tarfile.BLOCKSIZE:  # an extended header lacks its entry
+            raise
+        return None  # a block that is not a header ends the archive
+
+
+def _decompressed(file: BufferedReader) -> _Stream:
     start = file.peek()
     if start.startswith(b"\x1f\x8b\x08"):
         return gzip.open(file)
