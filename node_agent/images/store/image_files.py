@@ -76,7 +76,7 @@ def file_contents(path: str, size: int) -> Iterator[bytes]:
     """Yield the contents of a file of known size in chunks. This uses `os.read` with the exact size, because for small
     files Python's `open` and a read of _READ_SIZE bytes would take twice as long.
     """
-    descriptor = os.open(path, os.O_RDONLY)
+    descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW)
     try:
         while size and (data := os.read(descriptor, min(size, _READ_SIZE))):
             size -= len(data)

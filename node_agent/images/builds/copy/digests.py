@@ -38,7 +38,7 @@ def _digest(tree: SourceTree, matches: Iterable[Match]) -> str:
 def _describe(tree: SourceTree, file: SourceFile) -> bytes:
     metadata = tree.metadata(file)
     if stat.S_ISREG(metadata.mode):
-        content = tree.content_digest(file.path)
+        content = tree.content_digest(file)
     elif stat.S_ISLNK(metadata.mode):
         content = os.readlink(file.path)
     else:

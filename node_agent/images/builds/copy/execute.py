@@ -16,9 +16,10 @@ from threading import Event
 from node_agent.images.builds.copy import archives
 from node_agent.images.builds.copy.downloads import Download
 from node_agent.images.builds.copy.paths import file_type, reporting_paths_in, resolve
-from node_agent.images.builds.copy.source_tree import Match, SourceFile, SourceTree, read_chunks
+from node_agent.images.builds.copy.source_tree import Match, SourceFile, SourceTree
 from node_agent.images.builds.copy.writer import ROOT, Metadata, Owner, Writer, set_time
 from node_agent.images.builds.plan.steps import URL, Copy, InlineFile, MakeDirectory
+from node_agent.images.store.image_files import file_contents
 from node_agent.runtime import users
 from pyswarm.errors import Invalid
 
@@ -108,6 +109,7 @@ class _Destination:
 
     def _copy_contents(self, tree: SourceTree, match: Match) -> None:
         top = resolve(self._root, self._name)
+        may_replace_files = file_type(top) is not None
         self._writer.make_directories(top)
         directory_times = {top: match.top().status.st_mtime_ns}
         first_copies: dict[tuple[int, int], str] = {}  # of files with several hard links
@@ -118,7 +120,8 @@ class _Destination:
                 self._copy_directory(file, tree.metadata(file), path)
                 directory_times[path] = status.st_mtime_ns
                 continue
-            _remove_file(path)
+            if may_replace_files:
+                _remove_file(path)
             inode = (status.st_dev, status.st_ino)
             if inode in first_copies:
                 os.link(first_copies[inode], path, follow_symlinks=False)
@@ -142,7 +145,7 @@ class _Destination:
 
     def _copy_file(self, file: SourceFile, metadata: Metadata, path: str) -> None:
         if stat.S_ISREG(metadata.mode):
-            self._writer.write_file(path, read_chunks(file.path), metadata)
+            self._writer.write_file(path, file_contents(file.path, file.status.st_size), metadata)
         elif stat.S_ISLNK(metadata.mode):
             self._writer.make_symlink(path, os.readlink(file.path), metadata)
         elif stat.S_ISSOCK(metadata.mode):  # a layer cannot hold sockets

@@ -19,13 +19,13 @@ from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.builds.copy.paths import file_type, locate, reporting_paths_in, resolve
 from node_agent.images.builds.copy.writer import ROOT, Metadata, Owner, is_kept_attribute
 from node_agent.images.builds.plan.steps import Copy
+from node_agent.images.store.image_files import file_contents
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import Pattern, excluded, ignored_by
 from pyswarm.objects.anonymous_volumes import clean_path
 
 _WILDCARD = re.compile(r"[*?\[]")
 _PATTERN_SYNTAX = re.compile(r"[*?\[\\]")
-_CHUNK = 1 << 18
 
 
 class SourceFile(NamedTuple):
@@ -126,12 +126,12 @@ class SourceTree:
         owner = Owner(status.st_uid, status.st_gid)
         return Metadata(status.st_mode, owner, status.st_mtime_ns, _extended_attributes(file.path))
 
-    def content_digest(self, path: str) -> str:
+    def content_digest(self, file: SourceFile) -> str:
         """Return the SHA-256 of a regular file."""
-        if self.files and (listed := self.files.content_digest(path)):
+        if self.files and (listed := self.files.content_digest(file.path)):
             return listed
         digest = hashlib.sha256()
-        for chunk in read_chunks(path):
+        for chunk in file_contents(file.path, file.status.st_size):
             digest.update(chunk)
         return digest.hexdigest()
 
@@ -155,16 +155,6 @@ class SourceTree:
     def _not_found(self, name: str) -> Invalid:
         hint = "" if self.keep_owners else ", or is excluded by .dockerignore"
         return Invalid(f"{clean_path(name)} does not exist{hint}")
-
-
-def read_chunks(path: str) -> Iterator[bytes]:
-    """Yield the content of a regular file."""
-    descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW)
-    try:
-        while chunk := os.read(descriptor, _CHUNK):
-            yield chunk
-    finally:
-        os.close(descriptor)
 
 
 def _names_in(path: str) -> list[str]:
