@@ -25,8 +25,8 @@ MOUNTS = {
     "secret": "id target env required uid gid mode",
     "ssh": "",
 }
-NOT_COMPARED = {"--keep-git-dir", "--security"}
-"""pyswarm refuses git sources, and Docker 28 has --security only in a downloaded frontend."""
+NOT_COMPARED = {"--keep-git-dir", "--security", "--device"}
+"""pyswarm refuses git sources, and Docker 28 has --security and --device only in a downloaded frontend."""
 
 
 @pytest.fixture(scope="module")
