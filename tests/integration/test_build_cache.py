@@ -8,7 +8,7 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -16,6 +16,7 @@ from compose.builds import Build
 from deployer.builds import images as deploy_images
 from deployer.builds.context_sync import LocalContext
 from node_agent.images.assembly import Images
+from node_agent.images.builds import operations
 from node_agent.images.builds.operations import Operations
 from node_agent.images.store.cache_use import KEPT_BUILDS
 from node_agent.images.store.program import Buildah
@@ -119,6 +120,16 @@ async def test_concurrent_builds_run_a_common_step_once(
     await asyncio.gather(*(build_from_client(lab, images, request) for request in requests))
     assert executed.count("Copy") == 1
     assert [await _file(images, "out", name) for name in "ab"] == ["a\n", "b\n"]
+
+
+async def test_concurrent_builds_hash_a_common_stage_once(lab: Lab, images: Images, monkeypatch) -> None:
+    digest = Mock(wraps=operations.copy_digest)
+    monkeypatch.setattr(operations, "copy_digest", digest)
+    text = f"{SHELL}RUN sleep 1\nFROM scratch\nCOPY --from=0 /bin /bin"
+    requests = [_request(lab, text, name) for name in "abc"]
+    await asyncio.gather(*(build_from_client(lab, images, request) for request in requests))
+    trees = [call.args[1] for call in digest.call_args_list]
+    assert len([tree for tree in trees if tree.identity]) == 1
 
 
 async def test_stages_run_together_until_one_fails(lab: Lab, images: Images) -> None:

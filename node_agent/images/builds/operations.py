@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
+from weakref import WeakValueDictionary
 
 from node_agent.images.builds.copy.digests import copy_digest, mount_digest
 from node_agent.images.builds.copy.downloads import Download, fetch
@@ -43,6 +45,7 @@ class SourceReader:
     def __init__(self, cache: LayerCache) -> None:
         self._cache = cache
         self._digests: dict[tuple[str, str], str] = {}
+        self._locks = WeakValueDictionary[tuple[str, str], asyncio.Lock]()
 
     @asynccontextmanager
     async def open(self, source: Source) -> AsyncGenerator[SourceTree]:
@@ -62,11 +65,12 @@ class SourceReader:
         if isinstance(source, SourceTree):
             return await in_thread(compute, source)
         key = (source.identity, selection)
-        digest = self._digests.pop(key, None)
-        if digest is None:
-            async with self.open(source) as tree:
-                digest = await in_thread(compute, tree)
-        self._digests[key] = digest
+        async with self._locks.setdefault(key, asyncio.Lock()):  # services that share a stage arrive together
+            digest = self._digests.pop(key, None)
+            if digest is None:
+                async with self.open(source) as tree:
+                    digest = await in_thread(compute, tree)
+            self._digests[key] = digest
         if len(self._digests) > _KEPT_DIGESTS:
             least_recently_used = next(iter(self._digests))
             del self._digests[least_recently_used]
