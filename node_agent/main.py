@@ -457,6 +457,7 @@ async def restart_on_resource_error(part: Part) -> None:
 
 
 def main() -> int:
+    heap.share_between_threads()
     state = Path(sys.argv[1])
     telemetry.setup("node_agent", nodeconfig.log_format(state), queued=True)
     BULK_SOCKETS.enable()

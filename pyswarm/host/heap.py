@@ -10,7 +10,14 @@ import ctypes
 from pyswarm.clock import in_step
 
 TRIM_PERIOD = 10.0
+_M_ARENA_MAX = -8
 _libc = ctypes.CDLL(None)
+
+
+def share_between_threads() -> None:
+    """Let new threads use the existing heaps. With a heap of its own, each would keep its freed buffers to itself."""
+    if hasattr(_libc, "mallopt"):
+        _libc.mallopt(_M_ARENA_MAX, 1)
 
 
 def trim() -> None:
