@@ -9,6 +9,9 @@ from typing import Any
 
 from pyswarm.validation.constraints import WIDER_ARCHITECTURES, normal_architecture
 
+_WITHOUT_DEFAULT_VARIANT = {"linux/amd64/v1": "linux/amd64", "linux/arm64/v8": "linux/arm64"}
+"""BuildKit omits these variants, so Dockerfiles do not expect them in TARGETPLATFORM."""
+
 
 def node_architecture() -> str:
     return normal_architecture(platform.machine())
@@ -23,7 +26,8 @@ def normal_platform(text: str) -> str:
     parts = text.lower().split("/")
     if len(parts) == 1:
         parts = ["linux", node_architecture() if parts == ["linux"] else parts[0]]
-    return "/".join((parts[0], normal_architecture(parts[1]), *parts[2:]))
+    full = "/".join((parts[0], normal_architecture(parts[1]), *parts[2:]))
+    return _WITHOUT_DEFAULT_VARIANT.get(full, full)
 
 
 def known_platforms(described: Iterable[Mapping[str, Any]]) -> Sequence[Mapping[str, str]]:

@@ -97,6 +97,15 @@ def test_scopes_of_arguments(text, value):
 
 
 @pytest.mark.parametrize(
+    ("platform", "value"),
+    [("linux/arm64/v8", "linux/arm64"), ("linux/x86_64/v1", "linux/amd64"), ("linux/arm/v8", "linux/arm/v8")],
+)
+def test_the_target_platform_omits_a_default_variant(platform, value):
+    run = plan("FROM a\nARG TARGETPLATFORM\nRUN x", platforms=(platform,)).target.steps[-1].operation
+    assert run.env["TARGETPLATFORM"] == value
+
+
+@pytest.mark.parametrize(
     ("text", "problem"),
     [
         ("", "cannot be empty"),
