@@ -57,7 +57,7 @@ class StepMounts:
         mounts = await self._take_caches([mount for mount in step.mounts if isinstance(mount, CacheMount)])
         for mount in step.mounts:
             if isinstance(mount, BindMount):
-                mounts.append(await self._bind_files(mount))
+                mounts.append(await self._bind_files(mount, step))
             elif isinstance(mount, TmpfsMount):
                 mounts.append(_tmpfs(mount))
             elif isinstance(mount, SecretMount):
@@ -102,9 +102,10 @@ class StepMounts:
         set_owner_and_mode(socket, mount.uid, mount.gid, mount.mode)
         return [_bind(socket, mount.target, read_only=False)]
 
-    async def _bind_files(self, mount: BindMount) -> OciMount:
+    async def _bind_files(self, mount: BindMount, step: Run) -> OciMount:
         source = await in_thread(self._find_source, mount.origin, mount.source)
-        if not mount.read_only:
+        # crun creates missing mount points even inside a read-only mount, which would change the context for good.
+        if not mount.read_only or _has_mount_below(step, mount.target):
             source = await self._writable_view(source)
         return _bind(source, mount.target, read_only=mount.read_only)
 
@@ -155,6 +156,10 @@ class StepMounts:
         if not source.is_dir():
             raise Invalid(f"cannot fill the cache {mount.target} from {mount.source}: it is not a directory")
         copy_tree(source, directory)
+
+
+def _has_mount_below(step: Run, directory: str) -> bool:
+    return any(mount.target and mount.target.startswith(f"{directory}/") for mount in step.mounts)
 
 
 def _new_name(directory: Path) -> Path:
