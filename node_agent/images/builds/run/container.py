@@ -25,6 +25,10 @@ _KILL_INTERVAL = 0.1
 _STOP_TIMEOUT = 30.0
 _WATCHDOG = 'bundle=$1; shift; read -r _; sleep 1; "$@"; rm -rf "$bundle"'
 """A shell script: when its input ends, lets a starting container appear, runs a command and removes the bundle."""
+_FOREIGN_PROGRAM = (
+    "The command is a script without a `#!` line, or was built for another processor: build on a node of that "
+    "platform, use FROM --platform=$BUILDPLATFORM, or install an emulator (qemu-user-static) on this node"
+)
 
 
 class StepContainer:
@@ -38,6 +42,7 @@ class StepContainer:
         self._runtime = (program, f"--root={self._state}", *(["--systemd-cgroup"] if systemd else ()))
         # The runtime would act on other variables of the agent, such as NOTIFY_SOCKET.
         self._environment = {"PATH": os.environ.get("PATH", os.defpath)}
+        self._last_error_line = ""
 
     @asynccontextmanager
     async def create_bundle(self) -> AsyncGenerator[Path]:
@@ -63,16 +68,23 @@ class StepContainer:
         if code < 0:
             raise Invalid(f"the OCI runtime was killed by signal {-code}")
         if code:
-            raise Invalid(self._start_error() or f"exit status {code}")
+            reason = self._start_error() or f"exit status {code}"
+            if "exec format error" in self._last_error_line.lower():  # the runtime's log lacks this error
+                reason += f"\n{_FOREIGN_PROGRAM}"
+            raise Invalid(reason)
 
     async def _run(self, on_output: Progress, on_error_output: Progress) -> int:
+        def on_error_line(line: str) -> None:
+            self._last_error_line = line
+            on_error_output(line)
+
         command = (*self._runtime, f"--log={self._log}", "--log-format=json", "run", self._id)
         async with spawn(
             *command, cwd=self.bundle, env=self._environment, umask=0o022, group=True
         ) as process:
             assert process.stdout is not None and process.stderr is not None
             await both(
-                _forward_lines(process.stdout, on_output), _forward_lines(process.stderr, on_error_output)
+                _forward_lines(process.stdout, on_output), _forward_lines(process.stderr, on_error_line)
             )
             return await process.wait()
 
