@@ -2,9 +2,11 @@
 
 import asyncio
 import json
+import os
 import shutil
 import sys
 import tempfile
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -41,6 +43,7 @@ from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
 
+USES_CRUN = os.environ.get("PYSWARM_TEST_RUNTIME") == "crun"
 SECRETS = ({"id": "token", "value": "hidden"},)
 
 
@@ -57,7 +60,7 @@ class Steps:
         self.context.mkdir(exist_ok=True)
         (self.base / "bin").mkdir(parents=True, exist_ok=True)
         shutil.copy("/bin/busybox", self.base / "bin/sh")
-        self.node = BuildNode(memory_limit=0, apparmor_profile="", cgroup_parent=cgroup)
+        self.node = BuildNode(memory_limit=0, apparmor_profile="", cgroup_parent=cgroup, uses_crun=USES_CRUN)
         buildah = Buildah(Paths(state=directory / "state", run=directory / "run"), RegistryAccess())
         self.runner = StepRunner(
             self.node, buildah, LayerCache(directory / "cache", buildah.tmp, SystemClock())
@@ -66,7 +69,7 @@ class Steps:
     async def run(self, step: Run, progress=None, **request) -> list[str]:
         self.upper = Path(tempfile.mkdtemp(dir=self.directory))
         self.upper.chmod(0o755)
-        options, lines = read_options(BuildImage(context=".", **request), self.node), []
+        options, lines = read_options(BuildImage(context=".", **request), self.node, RegistryAccess()), []
         sources = {FromContext(): SourceTree(self.context)}
         await self.runner.run(
             step, Snapshot(base=(self.base,)), self.upper, options, sources, progress or lines.append
@@ -103,7 +106,7 @@ async def test_a_step_is_confined(steps):
 def test_a_step_has_the_nodes_apparmor_profile_unless_it_is_privileged(tmp_path):
     node = BuildNode(memory_limit=0, apparmor_profile="default")
     for privileged, profile in ((False, "default"), (True, None)):
-        options = read_options(BuildImage(context=".", privileged=privileged), node)
+        options = read_options(BuildImage(context=".", privileged=privileged), node, RegistryAccess())
         StepConfigs(node).write(tmp_path, shell("true"), options, tmp_path, ())
         process = json.loads((tmp_path / "config.json").read_text())["process"]
         assert process.get("apparmorProfile") == profile
@@ -138,6 +141,20 @@ async def test_mounts_leave_nothing_in_the_layer_or_their_source(steps):
     ]
     assert steps.changes() == {"a", "a/kept"}
     assert {path.name: path.read_text() for path in steps.context.iterdir()} == {"file": "original\n"}
+
+
+async def test_a_mount_inside_a_read_only_mount_leaves_the_context_unchanged(steps):
+    step = shell("! touch /src/new", mounts=(BindMount(target="/src"), TmpfsMount(target="/src/out")))
+    with nullcontext() if USES_CRUN else pytest.raises(Invalid, match="read-only file system"):
+        await steps.run(step)
+    assert list(steps.context.iterdir()) == []
+
+
+async def test_a_program_that_the_node_cannot_execute_gets_a_hint(steps):
+    (steps.base / "foreign").write_bytes(b"\x7fELF")
+    (steps.base / "foreign").chmod(0o755)
+    with pytest.raises(Invalid, match="install an emulator"):
+        await steps.run(Run(argv=("/foreign",), platform="linux/s390x"))
 
 
 async def test_a_user_can_write_long_lines_and_errors(steps):

@@ -21,6 +21,7 @@ from node_agent.images.assembly import Images
 from node_agent.images.builds.commits import Commit
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
+from pyswarm.images.access import RegistryAccess
 from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, describe
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, open_images
@@ -97,6 +98,22 @@ async def _compare_with_buildkit(title: str, lab: Lab, images: Images, base_arch
             differences += [f"build {number}: {each}" for each in _differences(found, expected)]
     assert not differences, "\n".join(differences)
     assert next(recorded, None) is None, "the corpus has changed: run `make record-builds`"
+
+
+async def test_steps_get_the_nodes_proxy_but_the_image_does_not(lab, base_archive, monkeypatch):
+    monkeypatch.setenv("ftp_proxy", "inherited")
+    images = open_images(lab.paths, access=RegistryAccess(proxy="http://127.0.0.1:1"))
+    await _provide_base(lab, images, base_archive)
+    text = """FROM base
+        ARG HTTP_PROXY
+        ENV COPIED=$HTTP_PROXY no_proxy=own
+        RUN echo $HTTP_PROXY,$ftp_proxy,$no_proxy,$https_proxy
+    """
+    request = BuildImage(context=str(lab.context), dockerfile_inline=text, args={"HTTPS_PROXY": ""})
+    lines: list[str] = []
+    image_id = await images.builds.builder.build(request, lines.append)
+    assert "http://127.0.0.1:1,inherited,own," in lines
+    assert "COPIED=" in (await images.store.listing.inspect(image_id))["Config"]["Env"]
 
 
 async def test_an_unchanged_build_gives_the_same_image_after_a_restart(

@@ -63,7 +63,7 @@ class Builder:
         `on_layers` gets the ids of images whose layers the result will have. Raises Invalid, naming the failed step.
         """
         library, request = self._library, _normalize(request)
-        options = await in_thread(read_options, request, self._node)
+        options = await in_thread(read_options, request, self._node, library.access)
         registries = RegistryCache(library, self._cache, self._exporter, request, progress)
         async with library.ownership.building() as protect, library.buildah.scratch("build") as scratch:
             contexts = BuildContexts(

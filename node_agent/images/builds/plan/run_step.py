@@ -9,11 +9,10 @@ from node_agent.images.builds.plan.documents import inline_file, written_documen
 from node_agent.images.builds.plan.flags import Flags, parse_choice
 from node_agent.images.builds.plan.mounts import plan_mounts
 from node_agent.images.builds.plan.scope import Scope
-from node_agent.images.builds.plan.steps import SCRIPT_DIRECTORY, InlineFile, Run, SshMount
+from node_agent.images.builds.plan.steps import PROXY_VARIABLES, SCRIPT_DIRECTORY, InlineFile, Run, SshMount
 from pyswarm.errors import Invalid
 from pyswarm.images.instructions import HEREDOC, Instruction
 
-_PROXY_VARIABLES = ("http_proxy", "https_proxy", "ftp_proxy", "no_proxy", "all_proxy")
 _NETWORKS: Sequence[Literal["default", "none", "host"]] = ("default", "none", "host")
 
 
@@ -67,7 +66,7 @@ def _proxy_env(scope: Scope) -> Mapping[str, str]:
     """Return the proxies among the build arguments in both spellings, except those that the Dockerfile sets."""
     arguments = scope.outline.request.args
     proxies: dict[str, str] = {}
-    for name in _PROXY_VARIABLES:
+    for name in PROXY_VARIABLES:
         if value := arguments.get(name) or arguments.get(name.upper()):
             proxies[name] = value
             proxies[name.upper()] = arguments.get(name.upper()) or value

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any, Literal
 
 URL = re.compile(r"https?://")
+PROXY_VARIABLES = ("http_proxy", "https_proxy", "ftp_proxy", "no_proxy", "all_proxy")
 SCRIPT_DIRECTORY = "/dev/pipes"
 """The directory in which a step finds its `Run.script`."""
 ImageConfig = Mapping[str, Any]  # Any: JSON, whose unknown keys a built image inherits

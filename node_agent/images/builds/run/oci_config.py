@@ -76,7 +76,7 @@ class StepConfigs:
 
 
 def _container_spec(step: Run, options: RunOptions) -> ContainerSpec:
-    variables = {**step.env, **step.proxy_env, **_secret_variables(step, options)}
+    variables = {**options.node_proxy_env, **step.env, **step.proxy_env, **_secret_variables(step, options)}
     ulimits = {limit.name: limit for limit in (*_default_ulimits(), *options.container.ulimits)}
     return replace(
         options.container,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import os
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -10,10 +11,11 @@ from pathlib import Path
 from typing import Literal, TypeVar
 
 from node_agent.images.builds.build_node import BuildNode
-from node_agent.images.builds.plan.steps import Run, SecretMount
+from node_agent.images.builds.plan.steps import PROXY_VARIABLES, Run, SecretMount
 from pyswarm.api.node_commands import BuildImage, BuildSecret
 from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid
+from pyswarm.images.access import RegistryAccess
 from pyswarm.specs import ContainerSpec, ResourceRequirements, Resources, Ulimit
 from pyswarm.validation.validate import ULIMITS
 
@@ -48,6 +50,8 @@ class RunOptions:
     """An agent's socket or the files of keys, by id."""
     mark_errors: bool
     warnings: Sequence[str]
+    node_proxy_env: Mapping[str, str] = field(repr=False)
+    """The node's proxy. It is not a build argument, which ARG and ENV could copy into the image with its password."""
 
     def network_of(self, step: Run) -> Network:
         return self.network if step.network == "default" else step.network
@@ -59,7 +63,7 @@ class RunOptions:
         return self.secrets.get(mount.id)
 
 
-def read_options(request: BuildImage, node: BuildNode) -> RunOptions:
+def read_options(request: BuildImage, node: BuildNode, access: RegistryAccess) -> RunOptions:
     """Return a request's options with the node's defaults. Raises Invalid."""
     if unknown := sorted(set(request.limits) - set(_LIMITS)):
         raise Invalid(
@@ -93,6 +97,7 @@ def read_options(request: BuildImage, node: BuildNode) -> RunOptions:
             f"this node has no {_CONTROLLERS[name]} cgroup controller: --{name} is ignored"
             for name in ignored
         ],
+        node_proxy_env=_node_proxy_env(request, access),
     )
 
 
@@ -103,6 +108,13 @@ def with_host_gateway(request: _Request, address: str) -> _Request:
     """
     hosts = (_parse_host(entry, gateway=address) for entry in request.extra_hosts)
     return replace(request, extra_hosts=tuple(":".join(host) for host in hosts))
+
+
+def _node_proxy_env(request: BuildImage, access: RegistryAccess) -> Mapping[str, str]:
+    """Return the node's proxy variables, except those that a build argument sets or empties in either spelling."""
+    names = set(PROXY_VARIABLES) - {name.lower() for name in request.args}
+    environment = {**os.environ, **access.environment()}
+    return {name: value for name, value in environment.items() if name.lower() in names}
 
 
 def _read_secret(secret: BuildSecret) -> bytes:

@@ -11,13 +11,14 @@ from node_agent.images.builds.run.network_files import network_files
 from node_agent.images.builds.run.options import read_options
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
+from pyswarm.images.access import RegistryAccess
 
 NODE = BuildNode(memory_limit=9, apparmor_profile="default")
 STEP = Run(argv=("true",), platform="linux/amd64")
 
 
 def options(node=NODE, **request):
-    return read_options(BuildImage(context=".", **request), node)
+    return read_options(BuildImage(context=".", **request), node, RegistryAccess())
 
 
 @pytest.mark.parametrize(
