@@ -1,7 +1,7 @@
 """Runs `make test-all` in parts of at most 30 minutes, and continues where the last run for this commit stopped.
 
 A part is one run of a make target, in which this module is a pytest plugin. It leaves out the tests that earlier parts
-have finished, and postpones a test whose timeout would end after the part. Each part writes a journal with one line for
+have passed, and postpones a test whose timeout would end after the part. Each part writes a journal with one line for
 each test: its outcome and its id."""
 
 from __future__ import annotations
@@ -24,9 +24,15 @@ POSTPONED = "postponed to the next part"
 
 
 def outcomes(journals: Iterable[Path]) -> dict[str, str]:
-    """Return the latest outcome of each test."""
-    lines = (line for journal in sorted(journals) for line in journal.read_text().splitlines())
-    return {test: outcome for outcome, _, test in (line.partition(" ") for line in lines)}
+    """Return the latest outcome of each test, and of each module that was skipped as a whole."""
+    latest: dict[str, str] = {}
+    for journal in sorted(journals):
+        for line in journal.read_text().splitlines():
+            outcome, _, test = line.partition(" ")
+            module, _, _ = test.partition("::")
+            latest.pop(module, None)
+            latest[test] = outcome
+    return latest
 
 
 class Part:
@@ -35,7 +41,7 @@ class Part:
     def __init__(self, journal: Path, ends_at: float, *, writes: bool) -> None:
         self._journal, self._ends_at, self._writes = journal, ends_at, writes
         earlier = outcomes(set(journal.parent.glob("*.journal")) - {journal})
-        self._finished = {test for test, outcome in earlier.items() if outcome in ("passed", "skipped")}
+        self._finished = {test for test, outcome in earlier.items() if outcome in ("passed", "xfailed")}
         self._running: dict[str, str] = {}
 
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
@@ -49,12 +55,22 @@ class Part:
             pytest.skip(POSTPONED)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        if not report.passed:
+        if report.skipped and hasattr(report, "wasxfail"):
+            self._running[report.nodeid] = "xfailed"
+        elif not report.passed:
             postponed = report.skipped and POSTPONED in str(report.longrepr)
             self._running[report.nodeid] = "postponed" if postponed else report.outcome
-        if report.when == "teardown" and self._writes:  # a test can still fail in its teardown
+        if report.when == "teardown":  # a test can still fail in its teardown
+            self._write(self._running.pop(report.nodeid, "passed"), report.nodeid)
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        if report.skipped:
+            self._write("skipped", report.nodeid)
+
+    def _write(self, outcome: str, test: str) -> None:
+        if self._writes:
             with self._journal.open("a") as journal:
-                print(self._running.pop(report.nodeid, "passed"), report.nodeid, file=journal)
+                print(outcome, test, file=journal)
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         if session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and self._finished:
@@ -88,7 +104,12 @@ def checkout_id(root: Path) -> str:
 
 
 def _counted(tests: dict[str, str]) -> str:
-    return ", ".join(f"{count} {outcome}" for outcome, count in sorted(Counter(tests.values()).items()))
+    counts = sorted(Counter(tests.values()).items())
+    return ", ".join(f"{count} {'not run' if outcome == 'skipped' else outcome}" for outcome, count in counts)
+
+
+def _with_outcome(wanted: str, journals: Iterable[Path]) -> list[str]:
+    return [test for test, outcome in outcomes(journals).items() if outcome == wanted]
 
 
 def run_part(root: Path, directory: Path) -> bool:
@@ -103,34 +124,45 @@ def run_part(root: Path, directory: Path) -> bool:
     print(
         f"{suite}, part {number}: {_counted(tests) or 'no tests'} in {(time.time() - started_at) / 60:.0f} min"
     )
-    if set(tests.values()) == {"postponed"}:
-        print(f"these tests' timeouts do not fit into a part: {', '.join(tests)}")
+    if set(tests.values()) - {"skipped"} == {"postponed"}:
+        print("these tests' timeouts do not fit into a part:", *_with_outcome("postponed", [journal]))
         return False
     if not failed and "postponed" not in tests.values():
-        (directory / "passed").touch()
+        (directory / "finished").touch()
     return not failed
 
 
+def _report(directory: Path) -> None:
+    journals = list(directory.glob("*.journal"))
+    skipped = _with_outcome("skipped", journals)
+    state = "incomplete" if skipped else "passed"
+    if not (directory / "finished").exists():
+        state = "unfinished"
+    print(f"  {directory.name:<14} {state:<11} {_counted(outcomes(journals))}")
+    for test in sorted({test for journal in journals for test in _with_outcome("failed", [journal])}):
+        print(f"    has failed: {test}")
+    for test in sorted(skipped):
+        print(f"    not run: {test}")
+
+
 def run(root: Path, suites: Sequence[str] = SUITES, parts: int = sys.maxsize) -> int:
-    """Run at most `parts` of the remaining parts, and report each suite. Returns 0 only if all suites have passed."""
+    """Run at most `parts` of the remaining parts, and report each suite. Returns 0 only if no part remains."""
     checkout = checkout_id(root)
     directories = [root / "build/test-all" / checkout / suite for suite in suites]
 
     def remaining() -> list[Path]:
-        return [directory for directory in directories if not (directory / "passed").exists()]
+        return [directory for directory in directories if not (directory / "finished").exists()]
 
+    if not remaining():  # the machine may now have what the skipped tests lacked
+        for directory in directories:
+            if _with_outcome("skipped", directory.glob("*.journal")):
+                (directory / "finished").unlink()
     for _ in range(parts):
         if not remaining() or not run_part(root, remaining()[0]):
             break
     print(f"\ntest-all for {checkout}:")
     for directory in directories:
-        journals = list(directory.glob("*.journal"))
-        state = "unfinished" if directory in remaining() else "passed"
-        print(f"  {directory.name:<14} {state:<11} {_counted(outcomes(journals))}")
-        for test in sorted(
-            {t for j in journals for t, outcome in outcomes([j]).items() if outcome == "failed"}
-        ):
-            print(f"    has failed: {test}")
+        _report(directory)
     if remaining():
         print("`make test-all` continues from here.")
     return 1 if remaining() else 0

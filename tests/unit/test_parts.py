@@ -91,3 +91,27 @@ def test_every_timeout_fits_into_a_part():
         int(seconds) for source in sources for seconds in re.findall(r"mark\.timeout\((\d+)\)", source)
     ]
     assert min(timeouts) > 0 and max(timeouts) <= parts.PART - 240
+
+
+@pytest.mark.parametrize(
+    ("suite", "source", "name"),
+    [
+        ("one", "def test_last():\n    {check}", "test_it.py::test_last"),
+        ("two", "{check}\ndef test_last(): pass", "test_it.py"),
+    ],
+    ids=["test", "module"],
+)
+def test_a_skipped_test_has_not_run_until_a_later_run_passes_it(checkout, capsys, suite, source, name):
+    check = "os.path.exists('build/program') or pytest.skip('no program', allow_module_level=True)"
+    (checkout / "test_it.py").write_text("import os, pytest\n" + source.format(check=check))
+    (checkout / "test_other.py").write_text("def test_last(): pass")
+    assert parts.run(checkout, [suite]) == 0
+    report = capsys.readouterr().out
+    assert "incomplete  1 passed, 1 not run" in report
+    assert f"not run: {name}\n" in report
+
+    (checkout / "build/program").touch()
+    assert parts.run(checkout, [suite]) == 0
+    report = capsys.readouterr().out
+    assert "passed      2 passed" in report
+    assert "not run" not in report
