@@ -233,13 +233,14 @@ soak: deps-dev .venv/installed-dev ## Run releases, crashes and power cuts on a 
 BENCHMARKS = $(filter-out deploy_links deploy_project docker_swarm network_traffic rounds simulated_agents,$(basename $(notdir $(wildcard benchmarks/*.py))))
 # Only the command line overrides this: some systems export NAME as the host's name.
 NAME := task
+BENCHMARK = $(or $(filter $(NAME),$(BENCHMARKS)),$(ALIAS_$(NAME)))
 ARGS_scale = --nodes $(or $(NODES),1000) --tasks $(or $(TASKS),30000)
 ARGS_load = --for $(or $(LOAD),1h)
 
 bench: ## Run benchmarks/NAME.py: make bench NAME=recovery ARGS=--peer (default: task; as root, with the packages of test-all)
-	$(if $(filter $(NAME),$(BENCHMARKS)),,$(error no such benchmark: $(NAME). Use one of: $(BENCHMARKS)))
-	@$(MAKE) -s $(if $(filter web_ui,$(NAME)),,deps-dev) .venv/installed-dev
-	$(BIN)/python -m benchmarks.$(NAME) $(ARGS_$(NAME)) $(ARGS)
+	$(if $(BENCHMARK),,$(error no such benchmark: $(NAME). Use one of: $(BENCHMARKS)))
+	@$(MAKE) -s $(if $(filter web_ui,$(BENCHMARK)),,deps-dev) .venv/installed-dev
+	$(BIN)/python -m benchmarks.$(BENCHMARK) $(ARGS_$(BENCHMARK)) $(ARGS)
 
 # `make bench-X` is `make bench NAME=X`, with these short names.
 ALIAS_docker := docker_clients
@@ -247,6 +248,7 @@ ALIAS_freeze := volume_freeze
 ALIAS_lab := lab50
 ALIAS_network := network_speed
 ALIAS_page := web_ui
+ALIAS_requests := largest_requests
 ALIAS_update := update_downtime
 ALIAS_web-ui := web_ui
 
