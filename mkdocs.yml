@@ -96,14 +96,20 @@ nav:
       - Rules and limits:
           - reference/bind-mounts.md
           - reference/domains.md
+          - reference/sign-in.md
           - reference/traefik-labels.md
+          - reference/coolify-templates.md
           - reference/releases.md
+          - reference/previews.md
           - reference/risks.md
           - reference/volumes.md
           - reference/backups.md
           - reference/alarms.md
           - reference/builds.md
           - reference/nodes.md
+          - reference/failures.md
+          - reference/monitoring.md
+          - reference/web-ui.md
           - reference/notifications.md
           - reference/labels.md
           - reference/routines.md
