@@ -17,7 +17,7 @@ from pyswarm.errors import Invalid, NotFound
 from pyswarm.self_update import packing
 
 _PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "-q", "--retries=2")
-_PYTHONS = ("3.11", "3.12", "3.13", "3.14")
+_PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 _WHEEL_ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
 _GLIBC_MINORS = range(36, 16, -1)
 """The glibc versions in manylinux tags: from that of Debian 12, the oldest supported release, to manylinux2014."""

@@ -1,0 +1,19 @@
+"""The places that list the supported versions of Python agree."""
+
+import tomllib
+from pathlib import Path
+
+import yaml
+
+from pyswarm.operations.upgrades import fetching
+
+ROOT = Path(__file__).parents[2]
+
+
+def test_the_workflow_the_classifiers_and_upgrades_name_the_same_versions():
+    workflow = yaml.safe_load((ROOT / ".github/workflows/ci.yml").read_text())
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    prefix = "Programming Language :: Python :: "
+    declared = [line.removeprefix(prefix) for line in project["classifiers"] if line.startswith(prefix)]
+    assert workflow["jobs"]["check"]["strategy"]["matrix"]["python"] == declared == list(fetching._PYTHONS)
+    assert project["requires-python"] == f">={declared[0]}"
