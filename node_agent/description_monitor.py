@@ -144,6 +144,7 @@ class DescriptionMonitor:
                 ),
                 hostname=self._description.hostname,
                 findings=self._description.findings,
+                missing_controllers=self._description.missing_controllers,
             )
             if found != self._description:
                 self._description = found
