@@ -3,6 +3,7 @@ and `version`."""
 
 from __future__ import annotations
 
+import os
 import platform
 import sys
 from collections.abc import Mapping, Sequence
@@ -364,8 +365,11 @@ def join(
     )
     config = joining.join(options)
     click.echo(f"This node ({config.node_id}) joined a swarm as a {config.role}.")
-    for line in asyncio.run(tunnels.own_paths(config)):
-        click.echo(line, err=True)
+    if not os.environ.get(
+        "PYSWARM_NO_PATHS"
+    ):  # `node add` prints them itself, once all its nodes have joined
+        for line in asyncio.run(tunnels.own_paths(config)):
+            click.echo(line, err=True)
     warn_of_listeners(config.role, flags)
 
 

@@ -148,5 +148,5 @@ def test_a_worker_with_only_ipv6_is_added_over_ssh_through_firewalls(dual_stack:
         manager = "server1" if dual_stack else "[2001:db8::1]"
         site.pyswarm(f"init ssh://root@{manager} --open-firewall 2001:db8::/64")
         added = site.pyswarm("node add ssh://root@[2001:db8::2] --open-firewall 2001:db8::/64")
-        assert "Path to server1: direct, encrypted" in added
+        assert added.count("Path to server1: direct, encrypted") == 1
         assert site.pyswarm("node ls").count("Ready") == 2

@@ -1,0 +1,19 @@
+"""What `join` prints when a user runs it, and when `node add` does."""
+
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+from click.testing import CliRunner
+
+from cli.commands import cluster
+from cli.machine import joining, tunnels
+
+
+@pytest.mark.parametrize(("variables", "count"), [({}, 1), ({"PYSWARM_NO_PATHS": "1"}, 0)])
+def test_join_leaves_the_paths_to_node_add(variables, count, monkeypatch):
+    monkeypatch.setattr(cluster, "current_app", lambda: Mock(host=""))
+    monkeypatch.setattr(joining, "join", Mock())
+    monkeypatch.setattr(tunnels, "own_paths", AsyncMock(return_value=["Path to m1: direct"]))
+    result = CliRunner().invoke(cluster.join, ["--token", "t", "127.0.0.1"], env=variables)
+    assert result.exit_code == 0, result.exception
+    assert result.stderr.count("Path to m1") == count
