@@ -17,6 +17,7 @@ from pyswarm.errors import Fatal, PyswarmError, Unavailable
 from pyswarm.host import durable, interpreter, manager_findings, nodeconfig, startup, supervisor
 from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig, record_registration_problem
+from pyswarm.host.unit_files import UNIT_DIR, quote_argument, systemd_runs
 
 START_TIMEOUT = 60.0
 """Seconds to wait for the daemons to become ready. Only idle time counts: the timer does not run while they use the CPU
@@ -25,17 +26,11 @@ or wait for the disk.
 STOP_TIMEOUT = 60.0
 POLL_PERIOD = 0.02
 UNITS = ("pyswarm-manager.service", "pyswarm-agent.service")
-UNIT_DIR = Path("/etc/systemd/system")
 NEEDRESTART = Path("/etc/needrestart/conf.d/pyswarm.conf")
 _NEEDRESTART_EXEMPTION = b"""\
 # Added by pyswarm. With autolock, a restarted manager waits for `pyswarm unlock`, so the cluster could lose its quorum.
 $nrconf{override_rc}{qr(^pyswarm-)} = 0;
 """
-
-
-def systemd_runs() -> bool:
-    """Return whether systemd is this machine's init."""
-    return Path("/run/systemd/system").is_dir()
 
 
 def choose_service_manager() -> str:
@@ -87,15 +82,8 @@ def units(config: NodeConfig) -> Mapping[str, str]:
     return {f"pyswarm-{name}.service": _unit(config, name) for name in supervisor.daemons_of(config.role)}
 
 
-def _quote_argument(text: str) -> str:
-    """Quote one argument of a unit's command line, so that systemd expands nothing in it."""
-    for special, plain in (("\\", "\\\\"), ('"', '\\"'), ("%", "%%"), ("$", "$$")):
-        text = text.replace(special, plain)
-    return f'"{text}"'
-
-
 def _unit(config: NodeConfig, name: str) -> str:
-    python, state = _quote_argument(sys.executable), _quote_argument(config.state_dir)
+    python, state = quote_argument(sys.executable), quote_argument(config.state_dir)
     after_stop = f"ExecStopPost=-{python} -m node_agent.after_stop {state}\n" if name == "agent" else ""
     keep_python = f"ExecStartPre=-/bin/bash {interpreter.SCRIPT}\n" if interpreter.is_managed() else ""
     return f"""[Unit]
@@ -105,7 +93,7 @@ Wants=network-online.target
 StartLimitIntervalSec=0
 
 [Service]
-{keep_python}ExecStartPre={python} -m pyswarm.host.tmpfs {_quote_argument(config.run_dir)}
+{keep_python}ExecStartPre={python} -m pyswarm.host.tmpfs {quote_argument(config.run_dir)}
 ExecStart={python} -m {supervisor.MODULES[name]} {state}
 {after_stop}Restart=always
 RestartSec=100ms

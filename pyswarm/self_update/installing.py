@@ -24,7 +24,7 @@ from typing import Literal
 from pyswarm.host import durable, json_records, startup
 from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.supervisor import hold, holder
-from pyswarm.self_update import packing
+from pyswarm.self_update import dpkg_recovery, packing, staging
 
 RECONNECT_TIMEOUT = 180.0
 """Seconds within which the upgraded agent must reconnect to a manager. The upgrade must be confirmed within
@@ -35,16 +35,21 @@ LOCK = 120
 _QUIET = {"DEBIAN_FRONTEND": "noninteractive", "PIP_ROOT_USER_ACTION": "ignore", "PYSWARM_NO_RESTART": "1"}
 """PYSWARM_NO_RESTART keeps the Debian package from restarting the daemons itself."""
 _APT = ("apt-get", "install", "-y", "--no-remove", "--allow-downgrades", "--reinstall")
-_PIP = (sys.executable, "-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-index")
+_PIP = ("-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-index")
 """pip runs without an index, because nodes need not be able to reach one."""
 Phase = Literal["none", "installing", "trying", "done", "taken back", "failed"]
 
 _RESTART = """
-import sys
+import subprocess, sys
 from pathlib import Path
 from pyswarm import daemons, nodeconfig, tmpfs
 config = nodeconfig.load(Path(sys.argv[1]))
-daemons.stop(config)
+if config.service_manager == "systemd":
+    # `daemons.stop` also removes the units, so nothing would start after a power cut.
+    units = [name for name in daemons.units(config) if (daemons.UNIT_DIR / name).exists()]
+    subprocess.run(["systemctl", "stop", *units], check=True)
+else:
+    daemons.stop(config)
 config.session_file.unlink(missing_ok=True)
 tmpfs.ensure(config.run)
 daemons.start(config)
@@ -134,7 +139,7 @@ def _pack_previous(installed: packing.Installed, packages: Sequence[str], direct
     previous = {packing.pack(installed.kind, target)}
     if installed.kind != "deb":
         report = directory / "report.json"  # also names what pip takes from `find-links`
-        _run(*_PIP, "--dry-run", "--report", str(report), *packages)
+        _run(sys.executable, *_PIP, "--dry-run", "--report", str(report), *packages)
         names = {entry["metadata"]["name"] for entry in json.loads(report.read_bytes())["install"]}
         for name in names.union(Path(file).name.partition("-")[0] for file in packages) - {"pyswarm"}:
             # A dependency that is new, incomplete or not from pip has no wheel to go back to.
@@ -164,28 +169,54 @@ def check(packages: Sequence[str]) -> None:
     if packages[0].endswith(".deb"):
         _run(*_APT, "--simulate", *packages)
     else:
-        _run(*_PIP, "--dry-run", *packages)
+        _run(sys.executable, *_PIP, "--dry-run", *packages)
 
 
 def install(packages: Sequence[str], *, is_rollback: bool = False) -> str:
     """Install the packages, and return the interpreter that has the new version."""
-    if packages[0].endswith(".deb"):
-        wait = f"DPkg::Lock::Timeout={LOCK}"
-        _run(*_APT, "-o", wait, *packages)
-        _run("sync", "--file-system", str(packing.PACKAGED))  # dpkg syncs only the files that it unpacks
-        return f"{packing.PACKAGED}/bin/python"
-    origin = packing.origin()
-    _run(*_PIP, "--force-reinstall", "--no-deps", *packages)
-    if not is_rollback:  # `check` also accepts dependencies from this machine's `find-links`
-        _run(*_PIP, *packages)
-    packing.keep_origin(origin)
-    _run("sync", "--file-system", sys.prefix)  # pip does not sync what it installs
+    try:
+        if packages[0].endswith(".deb"):
+            _install_deb(packages)
+            return f"{packing.PACKAGED}/bin/python"
+        _install_wheels(packages, is_rollback=is_rollback)
+    except (OSError, subprocess.CalledProcessError) as error:  # a full disk, for example
+        raise Failure(str(error)) from error
     return sys.executable
+
+
+def _install_deb(packages: Sequence[str]) -> None:
+    with dpkg_recovery.finishing_at_boot(packages[0]):
+        _run(*_APT, "-o", f"DPkg::Lock::Timeout={LOCK}", *packages)
+        _run("sync", "--file-system", packing.PACKAGED)  # dpkg syncs only the files that it unpacks
+
+
+def _install_wheels(wheels: Sequence[str], *, is_rollback: bool) -> None:
+    real = staging.current()
+    try:
+        with staging.replacing(real) as copy:
+            _run_pip(copy, wheels, is_rollback=is_rollback)
+            _check_imports(str(copy.python))  # after a power cut, no installer is left to roll back
+    except staging.Unsupported as reason:
+        sys.stderr.write(f"installing in place, because {reason}\n")
+        _run_pip(real, wheels, is_rollback=is_rollback)
+        _run("sync", "--file-system", sys.prefix)  # pip does not sync what it installs
+
+
+def _run_pip(target: staging.Environment, wheels: Sequence[str], *, is_rollback: bool) -> None:
+    origin = packing.origin()
+    _run(str(target.python), *_PIP, "--force-reinstall", "--no-deps", *wheels)
+    if not is_rollback:  # `check` also accepts dependencies from this machine's `find-links`
+        _run(str(target.python), *_PIP, *wheels)
+    packing.keep_origin(origin, target.site_packages)
+
+
+def _check_imports(python: str) -> None:
+    _run(python, "-c", "import manager.main, node_agent.main")
 
 
 def _restart(python: str, job: Job) -> None:
     # No daemon is stopped for a version that does not import. After a manual install, that may be the previous one too.
-    _run(python, "-c", "import manager.main, node_agent.main")
+    _check_imports(python)
     _run(python, "-c", _RESTART, job.state)
 
 

@@ -68,13 +68,13 @@ def origin() -> Mapping[str, Any]:
     return json.loads(found.read_text(_ORIGIN) or found.read_text("direct_url.json") or "{}")
 
 
-def keep_origin(origin: Mapping[str, Any]) -> None:
+def keep_origin(origin: Mapping[str, Any], site_packages: Path) -> None:
     """After an upgrade, restore pip's note of where pyswarm was originally installed from.
 
     This writes `origin` to the new version's direct_url.json, and lists that file in the distribution's RECORD.
     """
     importlib.invalidate_caches()
-    found = metadata.distribution("pyswarm")
+    found, *_ = metadata.distributions(name="pyswarm", path=[str(site_packages)])
     (record,) = (Path(str(found.locate_file(file))) for file in found.files or () if file.name == "RECORD")
     record.with_name(_ORIGIN).write_text(json.dumps(origin))
     with record.open("a") as file:

@@ -13,6 +13,8 @@ _FILES = (
     "pyswarm/self_update/legacy_launcher.py",
     "pyswarm/self_update/installing.py",
     "pyswarm/self_update/packing.py",
+    "pyswarm/self_update/staging.py",
+    "pyswarm/self_update/dpkg_recovery.py",
     "pyswarm/errors.py",
     "pyswarm/host/__init__.py",
     "pyswarm/host/deadline.py",
@@ -21,6 +23,7 @@ _FILES = (
     "pyswarm/host/startup.py",
     "pyswarm/host/supervisor.py",
     "pyswarm/host/tmpfs.py",
+    "pyswarm/host/unit_files.py",
 )
 
 

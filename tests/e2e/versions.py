@@ -31,7 +31,7 @@ def previous_wheel(directory: Path, code: Path = PREVIOUS_CODE) -> Path:
             for member in archive.getmembers()
             if member.isfile()
         }
-    return _wheel(directory, code.name.removeprefix("code-").removesuffix(".tar.xz"), files)
+    return build_wheel(directory, code.name.removeprefix("code-").removesuffix(".tar.xz"), files)
 
 
 def current_wheel(directory: Path, version: str = "", needs: str = "", **changed: str) -> Path:
@@ -44,15 +44,15 @@ def current_wheel(directory: Path, version: str = "", needs: str = "", **changed
     first = files["pyswarm/__init__.py"].replace(f'"{__version__}"'.encode(), f'"{version}"'.encode())
     files["pyswarm/__init__.py"] = first
     files |= {f"{name.replace('__', '/')}.py": text.encode() for name, text in changed.items()}
-    return _wheel(directory, version, files, needs=needs)
+    return build_wheel(directory, version, files, needs=needs)
 
 
 def library_wheel(directory: Path, name: str) -> Path:
     """A package with one empty module."""
-    return _wheel(directory, "1.0", {f"{name}.py": b""}, project=name)
+    return build_wheel(directory, "1.0", {f"{name}.py": b""}, project=name)
 
 
-def _wheel(
+def build_wheel(
     directory: Path, version: str, files: Mapping[str, bytes], project: str = "pyswarm", needs: str = ""
 ) -> Path:
     """Build the wheel that setuptools would build from the files, in a tenth of the time."""

@@ -152,12 +152,15 @@ class Upgrade:
         Nothing is installed yet. If any nodes cannot install the packages, raises Invalid with each node's reason.
         """
         named = {(await self._client.get(Node, name)).id for name in only}
-        nodes, unconfirmed = await self._survey_nodes(named)
+        nodes, phases = await self._survey_nodes(named)
+        current = [node for node in nodes if node.description.engine_version == self._packages.version]
+        unconfirmed = [node for node in current if phases.get(node.id) == "trying"]
         chosen = [node for node in nodes if node.id in named] if only else nodes
         outdated = [
             node
             for node in upgrade_order(chosen)
-            if reinstall or node.description.engine_version != self._packages.version
+            # After a power cut, a node may run the new version without having passed its checks.
+            if reinstall or node not in current or phases.get(node.id) == "failed"
         ]
         for node in nodes:
             if outdated and (problem := health_problem(node, nodes)) and (not only or node in outdated):
@@ -175,10 +178,10 @@ class Upgrade:
         # Unconfirmed nodes come first, because they roll back when their time runs out.
         return [Step(node, ()) for node in unconfirmed] + [step for step in results if isinstance(step, Step)]
 
-    async def _survey_nodes(self, named: set[str]) -> tuple[Sequence[Node], Sequence[Node]]:
+    async def _survey_nodes(self, named: set[str]) -> tuple[Sequence[Node], Mapping[str, str]]:
         """Wait for the agents of the managers and the `named` nodes (by default, all), unless they are down.
 
-        Returns all nodes, and those of the awaited ones that run the new version unconfirmed."""
+        Returns all nodes, and the phase of each awaited node's installer by node id."""
         end = self._clock.monotonic() + REJOIN_TIMEOUT
         while True:
             nodes = await self._client.nodes()
@@ -193,8 +196,7 @@ class Upgrade:
                     if busy := next((node for node in ready if phases[node.id] == "installing"), None):
                         await self._wait_installed(busy)
                         return await self._survey_nodes(named)
-                    new = [n for n in ready if n.description.engine_version == self._packages.version]
-                    return nodes, [node for node in new if phases[node.id] == "trying"]
+                    return nodes, phases
                 except Unavailable:
                     if is_late:
                         raise

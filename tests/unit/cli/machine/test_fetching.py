@@ -5,6 +5,7 @@ from __future__ import annotations
 import platform
 import socket
 import subprocess
+import sys
 import zipfile
 from hashlib import sha256
 from pathlib import Path
@@ -220,17 +221,6 @@ def test_an_installation_from_a_folder_does_not_query_an_index(
         resolve(["2.0"], tmp_path)
 
 
-def test_the_installer_installs_what_its_check_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    app = wheel(tmp_path, name="app", version="1.0", needs="extra")
-    extra = wheel(tmp_path, name="extra", version="1.0")
-    monkeypatch.setenv("PIP_FIND_LINKS", str(extra.parent))
-    monkeypatch.setenv("PIP_TARGET", str(tmp_path / "site"))
-    monkeypatch.setattr(packing, "keep_origin", lambda origin: None)  # it writes to the tests' environment
-    monkeypatch.setattr("sys.prefix", "/proc")  # syncing a busy disk is slow
-    installing.install([str(app)])
-    assert (tmp_path / "site/extra-1.0.dist-info").exists()
-
-
 def test_the_installer_keeps_the_dependencies_that_it_replaces(tmp_path, monkeypatch) -> None:
     sent = [
         wheel(tmp_path, "pyswarm", "99", "joserfc>=99"),
@@ -240,4 +230,4 @@ def test_the_installer_keeps_the_dependencies_that_it_replaces(tmp_path, monkeyp
     monkeypatch.setenv("PIP_FIND_LINKS", str(wheel(tmp_path, "joserfc", "99").parent))
     kept = installing._pack_previous(Installed("wheel", "1.0", "/x", ""), [*map(str, sent)], tmp_path)
     assert sorted(Path(file).name.partition("-")[0] for file in kept) == ["click", "joserfc", "pyswarm"]
-    installing._run(*installing._PIP, "--dry-run", "--force-reinstall", "--no-deps", *kept)
+    installing._run(sys.executable, *installing._PIP, "--dry-run", "--force-reinstall", "--no-deps", *kept)

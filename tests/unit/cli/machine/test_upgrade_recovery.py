@@ -8,6 +8,7 @@ import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -20,7 +21,7 @@ from pyswarm.errors import Conflict, Locked, Unavailable
 from pyswarm.objects import Generation, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, Task
 from pyswarm.operations.events import ignore
 from pyswarm.operations.upgrades.packages import Packages
-from pyswarm.operations.upgrades.rolling import Upgrade, UpgradeFailed
+from pyswarm.operations.upgrades.rolling import Step, Upgrade, UpgradeFailed
 from pyswarm.rules.generations import StoredData
 from pyswarm.self_update import installing
 
@@ -70,6 +71,15 @@ def test_a_repeated_upgrade_confirms_the_node(locked: bool) -> None:
     manager = UnconfirmedManager("done")
     asyncio.run(repeat_upgrade(manager, locked=locked))
     assert manager.phase == "done"
+
+
+@pytest.mark.parametrize(("phase", "count"), [("failed", 1), ("done", 0)])
+async def test_a_repeated_upgrade_includes_a_node_whose_installer_died(phase, count, monkeypatch) -> None:
+    manager = UnconfirmedManager("done")
+    manager.phase = phase
+    run = Upgrade(manager, Packages("2.0", ()), SystemClock(), timeout=30, scratch=Path(), on_event=ignore)
+    monkeypatch.setattr(run, "_step", AsyncMock(side_effect=lambda node: Step(node, ())))
+    assert len(await run.plan((), reinstall=False)) == count
 
 
 class InstallingManager(UnconfirmedManager):

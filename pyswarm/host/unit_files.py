@@ -1,0 +1,19 @@
+"""The basics for writing systemd units. Uses only the standard library, because the upgrade installer bundles it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+UNIT_DIR = Path("/etc/systemd/system")
+
+
+def systemd_runs() -> bool:
+    """Return whether systemd is this machine's init."""
+    return Path("/run/systemd/system").is_dir()
+
+
+def quote_argument(text: str) -> str:
+    """Quote one argument of a unit's command line, so that systemd expands nothing in it."""
+    for special, plain in (("\\", "\\\\"), ('"', '\\"'), ("%", "%%"), ("$", "$$")):
+        text = text.replace(special, plain)
+    return f'"{text}"'
