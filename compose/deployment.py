@@ -72,7 +72,9 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
     in_stack = await managers.services([stack_filter(request.stack)])
     deployed = {each.spec.name: each.spec for each in in_stack}
     services = tuple(_with_deployed_digests(s, deployed.get(s.name, s)) for s in request.services)
-    trial = replace(request, services=services, dry_run=True, resolve_image="never", built_images=())
+    trial = replace(
+        request, services=services, dry_run=True, resolve_image="never", built_images=(), unbuilt_images=()
+    )
     try:
         answer = await managers.deploy(trial)
     except Invalid as error:

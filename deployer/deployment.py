@@ -140,6 +140,8 @@ class Deployment:
     _loaded: InitVar[object] = field(default=None, kw_only=True)  # ignored: 0.6.0 took this argument
     _digests: Mapping[str, str] | None = field(default=None, init=False, repr=False)
     """The result of `build`."""
+    _unbuilt_images: tuple[str, ...] = field(default=(), init=False, repr=False)
+    """The images whose builds are skipped."""
     risks: Sequence[Reason] = field(default=(), init=False)
     """The risks that `check` has announced."""
     notes: Sequence[Reason] = field(default=(), kw_only=True, repr=False)
@@ -184,7 +186,11 @@ class Deployment:
                 on_event(notice)
         specs, self.files = await project_files.convert(client, stack, running, options.binds, on_event)
         specs = previews.restricted(specs, stack.preview) if stack.preview else specs  # it has new volumes
-        specs = await with_build_platforms(client, specs) if options.build else replace(specs, builds=())
+        if options.build:
+            specs = await with_build_platforms(client, specs)
+        else:
+            self._unbuilt_images = requests.request_of(specs).built_images
+            specs = replace(specs, builds=())
         specs = await nodes.place(client, specs, running, on_event, stack.project)
         renewed = await client.volumes([stack_filter(stack.name)]) if options.renew_anon_volumes else None
         specs = with_renewal(specs, running, renewed)
@@ -206,6 +212,8 @@ class Deployment:
         from compose.plan import plan_stack
 
         request = replace(self.request, skips_builds=skips_builds)
+        if skips_builds:
+            request = replace(request, unbuilt_images=request.unbuilt_images + request.built_images)
         planner = partial(asyncio.to_thread, plan_stack)
         planned = await requests.planned(self.client, self.stack.specs, self.options.prune, planner, request)
         planned = replace(
@@ -234,7 +242,9 @@ class Deployment:
         if not self.options.release.git_attempt:  # only the leader opens a branch's preview
             steps.append(self.open_preview)
         steps.append(self.generate)  # before the builds, whose arguments may use the values
-        if not skips_builds:
+        if skips_builds:
+            self._unbuilt_images += self.request.built_images
+        else:
             steps.append(self.build)
         for step in steps:
             if outlasts_outages:
@@ -419,7 +429,7 @@ class Deployment:
         )
         preview = self.stack.preview
         identity = preview and PreviewRequest(stack=preview.of, name=preview.name, settings=preview.settings)
-        return replace(request, release=release, preview=identity)
+        return replace(request, release=release, preview=identity, unbuilt_images=self._unbuilt_images)
 
     @property
     def _rollout(self) -> Rollout:

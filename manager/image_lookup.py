@@ -17,6 +17,7 @@ from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import Answer, InspectImage, NodeRequest, Resolved, ResolveImage
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.images.references import registry_of
 from pyswarm.objects import Node, Reason, Service, TaskState
 from pyswarm.specs import Platform, ServiceSpec, with_container
 from pyswarm.status.codes import Code
@@ -145,6 +146,16 @@ class Images:
                 return current, f"service {spec.name} keeps its image, which is newer than {pin}"
         drops_build = service.spec.task.built_image and not spec.task.built_image
         return pin, f"{pin} replaces the build of {spec.name}" if drops_build else None
+
+    async def find_deploys_build(self, name: str, spec: ServiceSpec, resolve: str) -> Resolved | None:
+        """Resolve the name of one of the spec's images. Returns None unless it names a deploy's build."""
+        service = await self._controller.read(lambda view: view.by_name(Service, spec.name))
+        task = with_login(spec, service).task
+        # The service's login must not be sent to another registry.
+        auth = task.registry_auth if registry_of(name) == registry_of(task.container.image) else ""
+        local = resolve != "always" or task.container.pull_policy == "never"
+        answer = await self._resolve(name, auth, local)
+        return None if isinstance(answer, PyswarmError) or not answer.get("from_deploy") else answer
 
     async def newest(self, specs: Sequence[ServiceSpec]) -> list[ServiceSpec]:
         """Pin specs that share a tag to its current digest. There is one lookup, since the tag may move between two.

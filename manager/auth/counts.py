@@ -63,6 +63,7 @@ def check_request(view: View, request: object, visible: Callable[[Object], bool]
             )
             _check(f"stack {stack}", specs, lambda: _specs(filter(visible, _objects(view)), stack))
             _check_length("built images", request.built_images, MAX_FILTERS)
+            _check_length("unbuilt images", request.unbuilt_images, MAX_FILTERS)
         case api.CreateRequest(spec=box) | api.UpdateRequest(spec=box):
             for spec in filter(None, (box.service, box.network, box.volume, box.secret, box.config)):
                 stored = (obj for obj in _objects(view) if unique_name(obj) == spec.name and visible(obj))

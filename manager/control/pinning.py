@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.control.permissions import Permissions
+from manager.control.skipped_builds import keep_running_builds
 from manager.controller import Controller
 from manager.image_lookup import ImageMissing, ImageRefused, Images, marked_as_built
 from manager.releases.digests import Choice, choose_digests, image_of, mention_newer_image, read_candidate
@@ -45,15 +46,17 @@ class ImagePinning:
         credentials, no lookup is done unless the caller has the operator role for every existing service in `specs`. A
         caller without that role loses nothing, because the request is rejected later anyway.
         """
+        allowed = await self._may_look_up(peer, specs)
+        return await self.images.pinned(
+            specs, resolve if allowed else "never", keep=keep, to_build=to_build, is_automatic=is_automatic
+        )
 
+    async def _may_look_up(self, peer: Peer, specs: Sequence[ServiceSpec]) -> bool:
         def caller_owns_all(view: View) -> bool:
             found = filter(None, (view.service_named(spec.name) for spec in specs))
             return all(self.permissions.access(view, peer).may("operator", stack_of(each)) for each in found)
 
-        allowed = peer.role != "user" or await self.controller.read(caller_owns_all)
-        return await self.images.pinned(
-            specs, resolve if allowed else "never", keep=keep, to_build=to_build, is_automatic=is_automatic
-        )
+        return peer.role != "user" or await self.controller.read(caller_owns_all)
 
     async def pinned_for_deploy(
         self, peer: Peer, request: DeployRequest
@@ -63,7 +66,10 @@ class ImagePinning:
         the image in a registry. A dry run may come before the builds, so it asks no registry for their images."""
         to_build = request.built_images if request.dry_run and not request.skips_builds else ()
         pin = partial(self.pinned, peer, keep=True, to_build=to_build)
-        services = [marked_as_built(spec, request.built_images) for spec in request.services]
+        services, kept_builds = request.services, list[Reason]()
+        if request.unbuilt_images and await self._may_look_up(peer, services):
+            services, kept_builds = await keep_running_builds(self.controller, self.images, request)
+        services = [marked_as_built(spec, request.built_images) for spec in services]
         if request.resolve_image == "always":
             is_automatic = await self.controller.read(partial(_is_automatic, request))
             try:
@@ -78,14 +84,14 @@ class ImagePinning:
                 specs, held_back = await self._hold_back(request, specs)
                 warnings += held_back
             for index, spec in enumerate(specs):
-                tag, _, digest = services[index].task.container.image.partition("@")
+                tag, _, digest = request.services[index].task.container.image.partition("@")
                 has_tag = ":" in tag.rpartition("/")[2]  # validation refuses `auto_update` without one
                 if spec.auto_update and digest and has_tag and tag not in request.built_images:
                     # Otherwise each check would undo the file's digest, and each deploy would restore it.
                     specs[index] = replace(spec, auto_update=None)
                     text = f"service {spec.name}: auto_update is off while its `image` has a digest"
                     warnings.append(reason(Code.ERROR, detail=text))
-            return specs, warnings
+            return specs, [*kept_builds, *warnings]
         built = [
             spec for spec in services if spec.task.container.image.partition("@")[0] in request.built_images
         ]
@@ -93,7 +99,7 @@ class ImagePinning:
         by_name = {spec.name: spec for spec in pinned}
         specs = [by_name.get(spec.name, spec) for spec in services]
         specs, more = await pin(specs, request.resolve_image)
-        return specs, [*warnings, *more]
+        return specs, [*kept_builds, *warnings, *more]
 
     async def _hold_back(
         self, request: DeployRequest, newest: Sequence[ServiceSpec]

@@ -288,6 +288,9 @@ class DeployRequest(Message):
     """Set if `stack` is a preview. Only a dry run accepts one that does not exist yet."""
     accepted_risks: tuple[str, ...] | None = None
     """As in CreateRequest."""
+    unbuilt_images: tuple[str, ...] = ()
+    """The images whose builds the deploy skips. No unused build of another deploy replaces the running ones. Leaders
+    before 0.8.0 ignore this."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -252,7 +252,7 @@ class JoinTokensResponse(_message.Message):
     def __init__(self, worker: _Optional[str] = ..., manager: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DeployRequest(_message.Message):
-    __slots__ = ("stack", "services", "networks", "volumes", "secrets", "configs", "prune", "dry_run", "resolve_image", "built_images", "release", "skips_builds", "previews", "preview", "accepted_risks")
+    __slots__ = ("stack", "services", "networks", "volumes", "secrets", "configs", "prune", "dry_run", "resolve_image", "built_images", "release", "skips_builds", "previews", "preview", "accepted_risks", "unbuilt_images")
     STACK_FIELD_NUMBER: _ClassVar[int]
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
@@ -268,6 +268,7 @@ class DeployRequest(_message.Message):
     PREVIEWS_FIELD_NUMBER: _ClassVar[int]
     PREVIEW_FIELD_NUMBER: _ClassVar[int]
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
+    UNBUILT_IMAGES_FIELD_NUMBER: _ClassVar[int]
     stack: str
     services: _containers.RepeatedCompositeFieldContainer[_objects_pb2.ServiceSpec]
     networks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.NetworkSpec]
@@ -283,7 +284,8 @@ class DeployRequest(_message.Message):
     previews: _objects_pb2.PreviewSettings
     preview: PreviewRequest
     accepted_risks: _objects_pb2.StringList
-    def __init__(self, stack: _Optional[str] = ..., services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.SecretSpec, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.ConfigSpec, _Mapping]]] = ..., prune: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., built_images: _Optional[_Iterable[str]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., skips_builds: _Optional[bool] = ..., previews: _Optional[_Union[_objects_pb2.PreviewSettings, _Mapping]] = ..., preview: _Optional[_Union[PreviewRequest, _Mapping]] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
+    unbuilt_images: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, stack: _Optional[str] = ..., services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.SecretSpec, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.ConfigSpec, _Mapping]]] = ..., prune: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., built_images: _Optional[_Iterable[str]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., skips_builds: _Optional[bool] = ..., previews: _Optional[_Union[_objects_pb2.PreviewSettings, _Mapping]] = ..., preview: _Optional[_Union[PreviewRequest, _Mapping]] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., unbuilt_images: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DeployAction(_message.Message):
     __slots__ = ("kind", "name", "id", "action", "image", "retry")

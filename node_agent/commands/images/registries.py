@@ -77,6 +77,7 @@ class RegistryCommands:
             "outage": pin.outage,
             "built": build is not None,
             "members": self._lookups.known_members(pin.digest),
+            "from_deploy": pin.from_deploy,
         }
 
     async def _locate(self, request: ask.LocateImages, exchange: Exchange) -> ask.Located:

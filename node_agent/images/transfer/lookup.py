@@ -35,6 +35,8 @@ class Pin:
     """If `digest` is that of this node's image, the Unix time at which it got the name."""
     outage: bool = False
     """Whether the registry was unavailable, so that a later lookup may succeed."""
+    from_deploy: bool = False
+    """Whether `digest` is that of this node's image, and that image belongs to a deploy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +85,8 @@ class Lookups:
         if image is None or wanted.digest:
             return None
         named_at = max(self._library.names.since(image, name) for name in wanted.local_names)
-        return Pin(self._library.origins.digest(image, wanted), named_at=named_at)
+        from_deploy = self._library.ownership.is_from_deploy(image.id)
+        return Pin(self._library.origins.digest(image, wanted), named_at=named_at, from_deploy=from_deploy)
 
     async def platforms(self, reference: str, auth: str = "") -> Sequence[str]:
         """Return the node platforms, such as `linux/amd64`, that can run an image.

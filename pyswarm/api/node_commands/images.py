@@ -147,6 +147,8 @@ class Resolved(TypedDict):
     built: NotRequired[bool]
     members: NotRequired[dict[str, str]]
     """For a multi-platform image: each member's architecture, by its digest. Agents before 0.8.0 do not send it."""
+    from_deploy: NotRequired[bool]
+    """Whether the tag names a deploy's build, which no user has built, loaded or tagged. Sent since 0.8.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
