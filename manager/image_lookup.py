@@ -14,7 +14,14 @@ from manager.changes.desired import with_login
 from manager.controller import Controller
 from manager.state import View
 from pyswarm.api import NodeCommand, NodeReply
-from pyswarm.api.node_commands import Answer, InspectImage, NodeRequest, Resolved, ResolveImage
+from pyswarm.api.node_commands import (
+    Answer,
+    IdentifyImages,
+    InspectImage,
+    NodeRequest,
+    Resolved,
+    ResolveImage,
+)
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.images.references import registry_of
@@ -156,6 +163,18 @@ class Images:
         local = resolve != "always" or task.container.pull_policy == "never"
         answer = await self._resolve(name, auth, local)
         return None if isinstance(answer, PyswarmError) or not answer.get("from_deploy") else answer
+
+    async def find_aliases(self, references: Collection[str]) -> dict[str, set[str]]:
+        """Return the names and digests of the images that each reference leads to, on all nodes that answer."""
+        request = IdentifyImages(references=tuple(sorted(references)))
+        node_ids = await self._controller.read(_ready)
+        calls = _limited(partial(self.ask_node, id, request, BUILT_TIMEOUT) for id in node_ids)
+        aliases: dict[str, set[str]] = {}
+        for answer in await asyncio.gather(*calls):
+            if not isinstance(answer, PyswarmError):
+                for reference, names in answer.items():
+                    aliases.setdefault(reference, set()).update(names)
+        return aliases
 
     async def newest(self, specs: Sequence[ServiceSpec]) -> list[ServiceSpec]:
         """Pin specs that share a tag to its current digest. There is one lookup, since the tag may move between two.

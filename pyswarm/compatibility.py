@@ -199,5 +199,6 @@ class Feature:
     VOLUME_READERS = _by_version("0.8.0", "a node on which a task reads a volume gets no replica of it")
     DRAIN_CHECKS = Refused("0.8.0", "a drain waits neither for routes nor for images", UnknownRequest)
     REBOOTS = _by_version("0.8.0", "`node reboot` is refused for the node, and with such a manager for all")
+    IMAGE_ALIASES = Refused("0.8.0", "a preview's images are checked only as they are written", Invalid)
     RISK_CHECKS = Refused("0.8.0", "the client estimates the risks from what it can read", UnknownRequest)
     BUILD_BATCHES = _by_version("0.8.0", "with `--no-cache`, each service runs the common steps itself")

@@ -43,6 +43,7 @@ _RULES = {
     "ipam": "has no fixed subnets",
 }
 """Why a field of a spec is refused. Any other field is named."""
+_USES_BUILD = "would use production's build {}: give it a `build`"
 
 
 def changes_by_preview(view: View, changes: Iterable[Changed]) -> dict[str, list[Changed]]:
@@ -97,8 +98,8 @@ def _find_objections(view: View, preview: Preview, spec: Message) -> Iterator[tu
             yield f"cannot have the domain {host}: its own is {preview.host}", host
         if len(hosts.union(_hosts(view, preview))) > rules.MAX_HOSTS:
             yield f"has at most {rules.MAX_HOSTS} hosts", hosts
-        for image in _find_production_builds(view, preview, spec):
-            yield f"would use production's build {image}: give it a `build`", image
+        for image in _find_production_builds(view, preview, images_of(spec), aliases={}):
+            yield _USES_BUILD.format(image), image
         restricted, access = rules.restricted_service(spec, preview, is_own), privileges.of_task(spec.task)
     elif isinstance(spec, VolumeSpec):
         restricted, access = rules.restricted_volume(spec), privileges.of_driver(spec.driver)
@@ -109,7 +110,46 @@ def _find_objections(view: View, preview: Preview, spec: Message) -> Iterator[tu
     yield from _find_differences(spec, restricted, "spec")
 
 
-def _find_production_builds(view: View, preview: Preview, spec: ServiceSpec) -> Iterator[str]:
+def find_unchecked_images(view: View, spec: ServiceSpec) -> set[str]:
+    """Return the images that a spec would add to its preview, if production has builds that they could be."""
+    preview = view.stack(stack_of(spec)).preview
+    if preview is None or not _identify_builds(view, preview):
+        return set()
+    accepted = {image for revision in view.revisions(preview.stack) for image in revision.images}
+    return images_of(spec) - accepted
+
+
+def check_images(view: View, specs: Iterable[ServiceSpec], aliases: Mapping[str, set[str]]) -> None:
+    """Raise PermissionDenied if a preview's spec leads to production's build. `aliases` has the names and digests that
+    the nodes have for each reference: `check` sees only its text."""
+    for spec in specs:
+        preview = view.stack(stack_of(spec)).preview
+        if preview and (
+            builds := _find_production_builds(view, preview, find_unchecked_images(view, spec), aliases)
+        ):
+            raise PermissionDenied(f"service {spec.name}: a preview {_USES_BUILD.format(builds[0])}")
+
+
+def _find_production_builds(
+    view: View, preview: Preview, images: Iterable[str], aliases: Mapping[str, set[str]]
+) -> list[str]:
+    def is_own(name: str) -> bool:
+        return familiar(name).startswith(rules.image_prefix(preview.stack))
+
+    built = _identify_builds(view, preview)
+    builds: list[str] = []
+    for image in sorted(images):
+        keys = aliases.get(image) or _identify_image(image)
+        # The preview's own build can have the same digest as production's. The nodes must confirm its name, because
+        # they ignore a name that is written before a digest.
+        is_own_build = is_own(image) and any(map(is_own, keys))
+        if built & keys and not is_own_build:
+            builds.append(image)
+    return builds
+
+
+def _identify_builds(view: View, preview: Preview) -> set[str]:
+    """Return the names and digests of production's current and earlier builds."""
     services = view.stack(preview.of).members(Service)
     tasks = [version.task for s in services for version in (s.spec, s.previous_spec) if version]
     images = {task.container.image for task in tasks if task.built_image}
@@ -118,12 +158,7 @@ def _find_production_builds(view: View, preview: Preview, spec: ServiceSpec) -> 
         i for revision in view.revisions(preview.of) for i in revision.images if i.startswith(repositories)
     }
     images |= earlier - {task.container.image for task in tasks}
-    built = {key for image in images for key in _identify_image(image)}
-    for image in sorted(images_of(spec)):
-        # The preview's own build can have the same digest as production's.
-        is_own = familiar(image).startswith(rules.image_prefix(preview.stack))
-        if not is_own and built & _identify_image(image):
-            yield image
+    return {key for image in images for key in _identify_image(image)}
 
 
 def _identify_image(image: str) -> set[str]:

@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
+from manager.auth import previews
 from manager.control.permissions import Permissions
 from manager.control.skipped_builds import keep_running_builds
 from manager.controller import Controller
@@ -47,9 +48,27 @@ class ImagePinning:
         caller without that role loses nothing, because the request is rejected later anyway.
         """
         allowed = await self._may_look_up(peer, specs)
-        return await self.images.pinned(
+        pinned, warnings = await self.images.pinned(
             specs, resolve if allowed else "never", keep=keep, to_build=to_build, is_automatic=is_automatic
         )
+        await self._check_previews(peer, pinned)
+        return pinned, warnings
+
+    async def _check_previews(self, peer: Peer, specs: Sequence[ServiceSpec]) -> None:
+        """Refuse a preview's image that the nodes resolve to production's build, even if the caller pins nothing."""
+
+        def find_unchecked(view: View) -> set[str]:
+            images: set[str] = set()
+            for spec in specs:
+                unchecked = previews.find_unchecked_images(view, spec)
+                # Any other caller is refused later, and must learn nothing about production's images.
+                if unchecked and self.permissions.access(view, peer).may("operator", stack_of(spec)):
+                    images |= unchecked
+            return images
+
+        if images := await self.controller.read(find_unchecked):
+            aliases = await self.images.find_aliases(images)
+            await self.controller.read(lambda view: previews.check_images(view, specs, aliases))
 
     async def _may_look_up(self, peer: Peer, specs: Sequence[ServiceSpec]) -> bool:
         def caller_owns_all(view: View) -> bool:

@@ -31,6 +31,7 @@ class RegistryCommands:
             **on(ask.EnsureImage, self._ensure),
             **on(ask.ResolveImage, self._resolve),
             **on(ask.LocateImages, self._locate),
+            **on(ask.IdentifyImages, self._identify),
             **on(ask.DescribeImage, self._describe),
             **on(ask.ListTags, self._tags),
             **on(ask.SearchImages, self._search),
@@ -82,6 +83,9 @@ class RegistryCommands:
 
     async def _locate(self, request: ask.LocateImages, exchange: Exchange) -> ask.Located:
         return await self._lookups.locate(request.references)
+
+    async def _identify(self, request: ask.IdentifyImages, exchange: Exchange) -> dict[str, list[str]]:
+        return await in_thread(self._lookups.identify, request.references)
 
     async def _describe(self, request: ask.DescribeImage, exchange: Exchange) -> ask.Struct:
         return await self._lookups.described(request.reference, request.auth)

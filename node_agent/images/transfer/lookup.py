@@ -17,7 +17,7 @@ from node_agent.images.store.platforms import known_platforms, node_platforms
 from node_agent.images.store.registry import MANIFEST_TYPES, Manifest, Registry
 from node_agent.threads import in_thread
 from pyswarm.api.node_commands import Located
-from pyswarm.errors import PermissionDenied, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.images.references import HUB_INDEX, Reference, parse
 
 _PLATFORMS_CACHED = 1_000
@@ -149,6 +149,15 @@ class Lookups:
         if manifest is None or self._library.provenance.is_from_registry(built, wanted.digest, manifest):
             return None
         return Pin(wanted.digest, named_at=built.created)
+
+    def identify(self, references: Sequence[str]) -> dict[str, list[str]]:
+        """Return the names and digests of the stored image that a task would get for each reference."""
+        aliases: dict[str, list[str]] = {}
+        for reference in references:
+            with suppress(Conflict):  # a task cannot use an ambiguous id either
+                if image := self._library.store.find(reference):
+                    aliases[reference] = sorted({*image.names, image.digest, *image.digests})
+        return aliases
 
     async def locate(self, references: Sequence[str]) -> Located:
         """Return which of these images of revisions are in the store."""

@@ -116,6 +116,15 @@ class LocateImages(NodeRequest[Located]):
     references: tuple[str, ...] = ()
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class IdentifyImages(NodeRequest[dict[str, list[str]]]):
+    """Return all stored names and digests of the image that each reference or id leads to on the node, if any.
+    Requires agent version 0.8.0 or later."""
+
+    verb = "image.identify"
+    references: tuple[str, ...] = ()
+
+
 class Collected(TypedDict):
     remaining: int
     """The number of obsolete images that cannot be removed yet."""

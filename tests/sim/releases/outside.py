@@ -65,7 +65,7 @@ class Images:
         if command.verb == "image.resolve":
             await asyncio.sleep(0.07)
             yield _result(pinned=self._resolve(request["reference"]), created=1.0)
-        elif command.verb in ("image.inspect", "image.ensure"):
+        elif command.verb in ("image.inspect", "image.ensure", "image.identify"):
             yield _result()
         elif command.verb == "image.locate":
             yield _result(present=request.get("references", []), local=[])
