@@ -14,6 +14,7 @@ from cli.compose.images import prepare
 from cli.compose.placement import refuse_leaving_data
 from cli.compose.provider import providers, with_provider_variables
 from cli.compose.provider import run as provide
+from cli.compose.renamed import record_successors
 from cli.compose.services import (
     can_resume,
     discard,
@@ -103,6 +104,7 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         return []
     wanted = {spec.name: spec for spec in specs.services}
     selected = [service for service in scope.services if service.spec.name in wanted]
+    await record_successors(scope, selected)
     for service in selected:
         if limits := service.spec.autoscale:  # the deploy has kept its count, even if that is 0
             first = limits.limited(wanted[service.spec.name].mode.replicas)

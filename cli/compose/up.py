@@ -13,6 +13,7 @@ from cli.compose.convergence import UpOptions, bring_up
 from cli.compose.files import settings
 from cli.compose.placement import removing_unscheduled
 from cli.compose.provider import providers
+from cli.compose.renamed import select_startable
 from cli.compose.services import (
     restart_in_order,
     start_services,
@@ -232,7 +233,7 @@ async def start(
     scope: Scope, until_healthy: bool, wait_timeout: float | None, names: tuple[str, ...]
 ) -> None:
     """Start services and their dependencies."""
-    chosen = scope.targets(names)
+    chosen = select_startable(scope, names)
     if not chosen:
         raise NotFound(f"project {scope.name} has no containers to start: create them with `compose up`")
     ids = await start_services(scope, with_dependencies(scope, chosen))
@@ -247,7 +248,7 @@ async def start(
 @in_project()
 async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tuple[str, ...]) -> None:
     """Restart service containers."""
-    chosen = scope.targets(names)
+    chosen = select_startable(scope, names)
     if scope.project is not None and names and not no_deps:
         dependents = local.dependents(scope.project, names)
         chosen = [each for each in scope.chosen(()) if short_name(each) in dependents]

@@ -75,6 +75,7 @@ LABELS: Mapping[str, Label] = {
             "pyswarm.defaults": "Selects the rules of a Compose-style stack",
             "pyswarm.implicit-restart": "Marks the restart policy as a default",
             "pyswarm.remove-on-exit": "Holds the `--rm` of `compose run -d`",
+            "pyswarm.successor": "Names the Compose service that took over its volume",
             "pyswarm.owners": "Lists the mounts that follow the owners of the project's files",
             "pyswarm.bind.nodes": "Lists the nodes that have each mounted path",
             "pyswarm.bind.pinned": "Keeps it on its node, even for read-only paths",

@@ -111,3 +111,23 @@ def test_compatibility_names_a_single_container_with_underscores(shop):
     shop("compose", "--compatibility", "up", "-d")
     names = shop("compose", "ps", "--format", "{{.Name}}", "db", "web").stdout.split()
     assert set(names) == {"shop_db_1", "shop-web-1", "shop-web-2"}
+
+
+def test_a_renamed_service_stays_stopped_without_the_file(shop, monkeypatch, tmp_path_factory):
+    project, elsewhere = Path.cwd(), tmp_path_factory.mktemp("elsewhere")
+    for name in ("old", "new", "old"):
+        monkeypatch.chdir(project)
+        Path("compose.yml").write_text(
+            f"name: app\nservices: {{{name}: {{image: a, volumes: ['data:/data']}}}}\nvolumes: {{data: }}"
+        )
+        shop("compose", "up", "-d")
+        monkeypatch.chdir(elsewhere)
+        for command in ("start", "restart"):
+            shop("compose", "-p", "app", "stop")
+            shop("compose", "-p", "app", command)
+            started = {
+                key for key, spec in specs(shop).items() if key.startswith("app_") and not spec.stopped
+            }
+            assert started == {f"app_{name}"}
+    shop("compose", "-p", "app", "start", "new")
+    assert not specs(shop)["app_new"].stopped

@@ -1,0 +1,53 @@
+"""Keeps a renamed service from starting beside its successor, even for commands that have no Compose file."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+
+from cli.compose.session import Scope, note
+from cli.compose.state import service_containers, short_name
+from pyswarm.docker.labels import FILES_LABEL
+from pyswarm.objects import Service
+from pyswarm.specs import ServiceSpec
+
+SUCCESSOR_LABEL = "pyswarm.successor"
+"""Names the service that writes to an orphan's volume. It goes when `up` deploys the orphan again."""
+
+
+async def record_successors(scope: Scope, deployed: Sequence[Service]) -> None:
+    """Label each service that has left the files, and whose volume one of the `deployed` services writes to."""
+    for orphan in scope.orphans():
+        # A project may be started in parts, each from its own file. Those parts replace nothing.
+        if not set(scope.loaded().files).issuperset(orphan.spec.labels.get(FILES_LABEL, "").split(",")):
+            continue
+        writers = [service for service in deployed if _written_data(service) & _written_data(orphan)]
+        if writers:
+            await scope.amend(orphan, partial(_with_successor, min(map(short_name, writers))))
+
+
+def select_startable(scope: Scope, names: Sequence[str]) -> list[Service]:
+    """Return the targets of `start` or `restart`. A stopped service that has a successor must be named."""
+    existing = {short_name(service) for service in scope.services}
+    declared = scope.project.services if scope.project else ()
+    startable: list[Service] = []
+    for service in scope.targets(names):
+        name, successor = short_name(service), service.spec.labels.get(SUCCESSOR_LABEL)
+        is_running = any(container.is_running for container in service_containers(service, scope.tasks))
+        if names or name in declared or is_running or successor not in existing:
+            startable.append(service)
+        else:
+            note(
+                f"{name} stays stopped: it has left the file, and {successor} uses its volume. Name it to start it"
+            )
+    return startable
+
+
+def _written_data(service: Service) -> set[str]:
+    mounts = service.spec.task.container.mounts
+    return {m.source for m in mounts if m.type in ("volume", "bind") and m.source and not m.read_only}
+
+
+def _with_successor(name: str, spec: ServiceSpec) -> ServiceSpec:
+    return replace(spec, labels={**spec.labels, SUCCESSOR_LABEL: name})
