@@ -124,9 +124,8 @@ def check_images(view: View, specs: Iterable[ServiceSpec], aliases: Mapping[str,
     the nodes have for each reference: `check` sees only its text."""
     for spec in specs:
         preview = view.stack(stack_of(spec)).preview
-        if preview and (
-            builds := _find_production_builds(view, preview, find_unchecked_images(view, spec), aliases)
-        ):
+        images = find_unchecked_images(view, spec)
+        if preview and (builds := _find_production_builds(view, preview, images, aliases)):
             raise PermissionDenied(f"service {spec.name}: a preview {_USES_BUILD.format(builds[0])}")
 
 

@@ -57,18 +57,20 @@ class ImagePinning:
     async def _check_previews(self, peer: Peer, specs: Sequence[ServiceSpec]) -> None:
         """Refuse a preview's image that the nodes resolve to production's build, even if the caller pins nothing."""
 
-        def find_unchecked(view: View) -> set[str]:
-            images: set[str] = set()
+        def find_unchecked(view: View) -> tuple[list[ServiceSpec], set[str]]:
+            unchecked, images = list[ServiceSpec](), set[str]()
             for spec in specs:
-                unchecked = previews.find_unchecked_images(view, spec)
+                new_images = previews.find_unchecked_images(view, spec)
                 # Any other caller is refused later, and must learn nothing about production's images.
-                if unchecked and self.permissions.access(view, peer).may("operator", stack_of(spec)):
-                    images |= unchecked
-            return images
+                if new_images and self.permissions.access(view, peer).may("operator", stack_of(spec)):
+                    unchecked.append(spec)
+                    images |= new_images
+            return unchecked, images
 
-        if images := await self.controller.read(find_unchecked):
+        unchecked, images = await self.controller.read(find_unchecked)
+        if unchecked:
             aliases = await self.images.find_aliases(images)
-            await self.controller.read(lambda view: previews.check_images(view, specs, aliases))
+            await self.controller.read(lambda view: previews.check_images(view, unchecked, aliases))
 
     async def _may_look_up(self, peer: Peer, specs: Sequence[ServiceSpec]) -> bool:
         def caller_owns_all(view: View) -> bool:

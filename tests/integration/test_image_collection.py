@@ -14,8 +14,9 @@ from deployer.builds.submit import build_on
 from node_agent.images.collection.collector import Loss
 from node_agent.images.collection.space import GIB, MIB, Space
 from node_agent.images.store import cache_use
-from pyswarm.api.node_commands import BuildImage, CollectImages
+from pyswarm.api.node_commands import BuildImage, CollectImages, IdentifyImages, ResolveImage, TagImage
 from pyswarm.errors import Invalid
+from pyswarm.remote.node_client import ask
 from tests.integration.image_lab import AdvancedClock, Lab, LocalRegistry, link_to, open_images
 
 pytestmark = pytest.mark.root
@@ -221,3 +222,16 @@ async def test_a_pulled_base_image_is_evicted_once_nothing_is_built_on_it(
     await node.images.collection.cleaner.remove("app")
     await node.images.collection.collector.free(Space(GIB, 0), Loss.RECENT_CACHE)
     assert not node.images.store.library.store.find(base)
+
+
+async def test_a_node_tells_whose_build_a_reference_leads_to(node: Node) -> None:
+    client = link_to(node.images, node.lab.paths).client
+    image_id = await node.build(DATA)
+    build = await ask(client, ResolveImage(reference="app"))
+    assert build.get("from_deploy")
+    await ask(client, TagImage(source="app", target="other:1"))
+    assert not (await ask(client, ResolveImage(reference="app"))).get("from_deploy")
+    references = ("other:1", image_id, image_id[7:19], build["digest"], f"any@{build['digest']}")
+    aliases = await ask(client, IdentifyImages(references=(*references, "missing")))
+    assert aliases.keys() == set(references)
+    assert all({"localhost/app:latest", build["digest"]} <= set(names) for names in aliases.values())

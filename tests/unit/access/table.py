@@ -209,9 +209,8 @@ ADMIN_VERBS = """
     backup.check
     docker.bind-compare docker.call docker.image docker.secret docker.volume-compare docker.volume-export
     docker.volume-import docker.volume-swap
-    image.backup image.prefetch image.restore
-    image.build_in_sandbox image.collect image.ensure image.identify
-    image.import image.load image.locate image.send image.tag
+    image.backup image.identify image.prefetch image.restore
+    image.build_in_sandbox image.collect image.ensure image.import image.load image.locate image.send image.tag
     node.doctor node.judge node.probe node.program node.reboot node.repair node.settings node.take node.upgrade
     path.copy path.digest path.probe preview.forget task.commit task.gone
     volume.trash-removed
