@@ -1,6 +1,7 @@
 """Limits the numbers of things in an operator's stack, so that no request stalls the leader. Does no I/O.
 
-`benchmarks/largest_requests.py` measures stacks at these limits. A number that is already over its limit may stay or shrink."""
+`benchmarks/largest_requests.py` measures stacks at these limits. A number that is already over its limit may
+stay or shrink."""
 
 from __future__ import annotations
 
