@@ -12,6 +12,8 @@ _TRUSTED = "trusted_proxies.list"
 _BALANCERS = "proxy_protocol.list"
 _MAX_HOPS = 10
 """HAProxy can address only the last ten values of a header."""
+_BALANCER_IDLE = 920
+"""Seconds for which an idle connection stays open behind a trusted proxy. Cloudflare reuses one for 900."""
 
 
 def files(settings: ProxySettings) -> dict[str, str]:
@@ -26,6 +28,17 @@ def files(settings: ProxySettings) -> dict[str, str]:
 def proxy_protocol(settings: ProxySettings) -> Iterator[str]:
     if settings.proxy_protocol_from:
         yield f"tcp-request connection expect-proxy layer4 if {{ src -f {_BALANCERS} }}"
+
+
+def timeouts(settings: ProxySettings, route_timeout: float) -> Iterator[str]:
+    """Yield the limits on a client's silence. `route_timeout` is the longest `timeout` of all routes, in seconds."""
+    silence = route_timeout
+    if settings.trusted_proxies:
+        # The balancer must close first: a request that it sends while HAProxy closes gets 502. Either timeout can end
+        # an idle connection, depending on the protocol.
+        yield f"timeout http-keep-alive {_BALANCER_IDLE}s"
+        silence = max(silence, _BALANCER_IDLE)
+    yield f"timeout client {silence * 1000:.0f}"
 
 
 def health_check() -> Iterator[str]:

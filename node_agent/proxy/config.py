@@ -141,7 +141,7 @@ def _routing(layout: Layout) -> tuple[str, ...]:
     timeout = max(backend.options.timeout for backend in layout.backends)
     challenge = f"path,bytes({len(rules.CHALLENGE_PATH)}),map(challenges.map)"
     return (
-        f"timeout client {timeout * 1000:.0f}",
+        *clients.timeouts(layout.settings, timeout),
         "log global",
         "option dontlognull",
         attempts.DESCRIBE_ATTEMPT,
