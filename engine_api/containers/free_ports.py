@@ -82,9 +82,11 @@ def _free(ports: range, protocol: str, address: str, taken: set[tuple[str, int]]
 
 
 def _is_free(port: int, protocol: str, address: str) -> bool:
-    with socket.socket(socket.AF_INET, _KINDS.get(protocol, socket.SOCK_STREAM)) as trial:
+    is_ipv6 = ":" in address and address != "::"
+    family = socket.AF_INET6 if is_ipv6 else socket.AF_INET
+    with socket.socket(family, _KINDS.get(protocol, socket.SOCK_STREAM)) as trial:
         try:
-            trial.bind((address if address.count(".") == 3 else "", port))
+            trial.bind((address if is_ipv6 or address.count(".") == 3 else "", port))
         except OSError:
             return False
         return True

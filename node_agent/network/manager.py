@@ -301,6 +301,8 @@ class NetworkManager:
             network_id: p for network_id, p in self._networks.plans.items() if network_id and p.lan is None
         }
         if self._fabric.matches(plans, ports, self._data_path):
+            if self._relay.any_blocked:
+                await self._relay.serve(ports.relayed)
             return  # most updates change only tasks and names, so avoid the cost of a thread
         failed = await asyncio.to_thread(
             self._fabric.change, plans, ports, self._task_veths(), self._data_path
@@ -310,7 +312,7 @@ class NetworkManager:
                 _log.error("network %s cannot be created on this node: %s", network_id, reason)
         self._kernel_failures = failed
         self._ready = frozenset(plans) - frozenset(failed)
-        await self._relay.serve(published_ports.relayed(ports))
+        await self._relay.serve(ports.relayed)
         if self._fabric.has_stale and (self._flushing is None or self._flushing.done()):
             self._flushing = self._jobs.start(self._flush(), name="remove stale connections")
         self._monitor.watch()
@@ -445,7 +447,7 @@ class NetworkManager:
     async def _claim_freed(self) -> None:
         """Retry opening the published ports that were in use by other programs on this node, in case they are
         free now."""
-        if self._ports.claims.any_taken:
+        if self._ports.claims.any_taken or self._relay.any_blocked:
             async with self._changing:
                 await self._change()
 

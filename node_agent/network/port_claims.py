@@ -14,6 +14,8 @@ from node_agent.network import port_owners
 from node_agent.network.attached_tasks import AttachedTask
 from node_agent.network.plan.addresses import is_v4
 from node_agent.network.plan.published_ports import bound_host, port_key
+from node_agent.network.relay import open_listener
+from pyswarm import hostport
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host.limits import is_scarce
 from pyswarm.objects import IngressPort, Task
@@ -33,7 +35,7 @@ class PortClaims:
     def __init__(self) -> None:
         self._held: dict[tuple[str, str, int], socket.socket | None] = {}
         """The sockets bound to published ports, by address, protocol and port. None for a port that was found free, but
-        is not kept bound because the process would run out of file descriptors."""
+        is not kept bound because the process would run out of file descriptors, or because the relay binds it."""
         self.complete = True
         """Whether the last `hold` got every port, so that repeating it would change nothing."""
         self._not_held: set[tuple[str, str, int]] = set()
@@ -94,6 +96,7 @@ class PortClaims:
         would never receive any traffic, because the nftables rules forward it to the tasks.
         """
         keys = {port_key(port): port for port in wanted}
+        on_all_addresses = {key[1:] for key in self._held if not key[0]}
         self.release(frozenset(keys))
         self._not_held &= keys.keys()
         taken: set[tuple[str, str, int]] = set()
@@ -101,6 +104,11 @@ class PortClaims:
         self.complete = True
         for key, port in sorted(keys.items()):
             if key in self._held or ("", *key[1:]) in self._held or (not key[0] and key[1:] in held_ports):
+                continue
+            if not is_v4(key[0]) and key[1:] in on_all_addresses:
+                self._held[key] = (
+                    None  # the relay still listens on `::`, and would be taken for another program
+                )
                 continue
             try:
                 self._held[key] = _keep_or_close(_bind(port))
@@ -112,6 +120,14 @@ class PortClaims:
                 if isinstance(exc, OSError) and exc.errno == errno.EADDRINUSE and key[2] in listeners(key[1]):
                     taken.add(key)
         self._taken = frozenset(taken)
+        self._leave_ipv6_to_relay()
+
+    def _leave_ipv6_to_relay(self) -> None:
+        """Close the sockets on IPv6 addresses, so that the relay can listen there."""
+        for key, item in self._held.items():
+            if item is not None and item.family == socket.AF_INET6:
+                item.close()
+                self._held[key] = None
 
     def _warn_not_held(self, key: tuple[str, str, int], port: PortConfig, exc: OSError | Invalid) -> None:
         """Log a warning, once per port, that a published port cannot be reserved on this node.
@@ -168,9 +184,11 @@ def _holders(
 
 
 def _bind(port: PortConfig) -> socket.socket:
-    """Bind a socket to the port on the host without listening, which checks that it is free and reserves it."""
-    if port.host_ip and not is_v4(port.host_ip) and bound_host(port.host_ip):
-        raise Invalid(f"port {_text(port)}: ports can be published only on the node's IPv4 addresses")
+    """Bind a socket to the port on the host, which checks that it is free and reserves it."""
+    if not is_v4(bound_host(port.host_ip)):
+        if port.protocol == "sctp":
+            raise Invalid(f"port {_text(port)}: SCTP can be published only on the node's IPv4 addresses")
+        return open_listener(port_key(port))
     kind, protocol = _SOCKET_KINDS[port.protocol]
     item = socket.socket(socket.AF_INET, kind | socket.SOCK_CLOEXEC, protocol)
     try:
@@ -194,5 +212,5 @@ def _overlap(one: PortConfig, other: PortConfig) -> bool:
 
 
 def _text(port: PortConfig) -> str:
-    host = f"{port.host_ip}:" if port.host_ip else ""
-    return f"{host}{port.published_port}/{port.protocol}"
+    address = hostport.join(port.host_ip, port.published_port) if port.host_ip else port.published_port
+    return f"{address}/{port.protocol}"

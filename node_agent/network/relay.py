@@ -4,6 +4,7 @@ a task.
 Every task has an IPv4 address, and many servers listen only on IPv4. So traffic to `[::]:PORT` is proxied, as with
 Docker's userland proxy (`docker-proxy`), unless nftables routes it directly to a task that listens on IPv6. For a
 proxied connection, the container sees the node as the client, and the connection is reset when the agent stops.
+A port that is published on a single IPv6 address is always proxied.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ from collections.abc import Mapping
 from contextlib import AsyncExitStack
 from ipaddress import IPv6Address
 
-from node_agent.network.tcp_proxy import SERVING, Target, TcpProxy, send_port
+from node_agent.network.tcp_proxy import SERVING, LocalPort, Target, TcpProxy, send_port
+from pyswarm import hostport
 from pyswarm.concurrency import Background
 from pyswarm.host.limits import is_scarce
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
@@ -35,6 +37,8 @@ _PORT_BATCH = 100
 _HELPER_TIMEOUT = 1.0
 """Seconds allowed for sending a port to the helper process."""
 _NO_IPV6 = (errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL)
+_IP_FREEBIND = 15
+"""From linux/in.h. It applies to IPv6 sockets too."""
 _UDP_IDLE = 60.0
 """Seconds after which an idle UDP client is dropped."""
 _UDP_CLIENTS = 4096
@@ -44,8 +48,8 @@ _PKTINFO = struct.Struct("16s4x")
 
 _Client = tuple[tuple[str, int], bytes]
 """A UDP client, and the address that it called, from which replies must come; empty lets the kernel choose."""
-Port = tuple[str, int]
-"""Protocol (`tcp` or `udp`) and number."""
+Port = tuple[str, str, int]
+"""IPv6 address (`::` for all), protocol (`tcp` or `udp`) and number."""
 
 
 class Relay:
@@ -58,9 +62,9 @@ class Relay:
     def __init__(self) -> None:
         self._proxy: TcpProxy | None = None
         self._served: dict[Port, Target] = {}
-        self._listeners: dict[int, socket.socket] = {}
+        self._listeners: dict[LocalPort, socket.socket] = {}
         """The TCP listeners."""
-        self._datagrams: dict[int, _Datagrams] = {}
+        self._datagrams: dict[LocalPort, _Datagrams] = {}
         self._not_served: set[Port] = set()
         """The ports that another program uses on IPv6, kept so that the warning is logged once."""
         self._recent: deque[float] = deque(maxlen=BURST_CONNECTIONS)
@@ -71,6 +75,11 @@ class Relay:
         self._helper_task: asyncio.Task[None] | None = None
         self.helper: socket.socket | None = None
         """The control socket of the helper process, while it runs."""
+
+    @property
+    def any_blocked(self) -> bool:
+        """Whether a port could not be opened, so that `serve` should be repeated."""
+        return bool(self._not_served)
 
     async def serve(self, wanted: Mapping[Port, Target]) -> None:
         """Listen on exactly these ports, proxying each to its target. Existing connections on a removed port stay
@@ -86,6 +95,7 @@ class Relay:
             try:
                 self._listen(port, wanted[port])
                 self._served[port] = wanted[port]
+                self._not_served.discard(port)
             except OSError as exc:
                 self._warn(port, exc)
                 if exc.errno == errno.EMFILE:
@@ -96,34 +106,35 @@ class Relay:
     def _warn(self, port: Port, exc: OSError) -> None:
         if exc.errno not in _NO_IPV6 and port not in self._not_served:
             self._not_served.add(port)
+            host, protocol, number = port
+            address = hostport.join(host, number)
             _log.warning(
-                "published port %d/%s is not open to IPv6 clients on this node: %s", port[1], port[0], exc
+                "published port %s/%s is not open to IPv6 clients on this node: %s", address, protocol, exc
             )
 
     def _listen(self, port: Port, target: Target) -> None:
-        protocol, number = port
+        host, protocol, number = port
+        local = host, number
+        listening = _check_descriptor_reserve(open_listener(port))
         if protocol == "udp":
-            self._datagrams[number] = _Datagrams(_check_descriptor_reserve(_udp_listener(number)), target)
+            self._datagrams[local] = _Datagrams(listening, target)
             return
         assert self._proxy is not None, "the TCP proxy is created first"
-        listening = _check_descriptor_reserve(
-            socket.create_server(("::", number), family=socket.AF_INET6, backlog=_BACKLOG)
-        )
-        listening.setblocking(False)
-        self._listeners[number] = listening
-        self._proxy.add(number, listening, target)
-        self._send_to_helper(number, listening, target)
+        self._listeners[local] = listening
+        self._proxy.add(local, listening, target)
+        self._send_to_helper(local, listening, target)
 
     def _stop_serving(self, port: Port) -> None:
-        protocol, number = port
+        host, protocol, number = port
+        local = host, number
         del self._served[port]
         if protocol == "udp":
-            self._datagrams.pop(number).close()
+            self._datagrams.pop(local).close()
             return
         assert self._proxy is not None, "the port has a listener"
-        self._send_to_helper(number, None)
-        del self._listeners[number]
-        self._proxy.drop(number)
+        self._send_to_helper(local, None)
+        del self._listeners[local]
+        self._proxy.drop(local)
 
     async def close(self) -> None:
         await self.serve({})
@@ -145,7 +156,9 @@ class Relay:
                 self._run_helper(), name="proxy IPv6 clients in a helper process"
             )
 
-    def _send_to_helper(self, port: int, listening: socket.socket | None, target: Target = ("", 0)) -> None:
+    def _send_to_helper(
+        self, port: LocalPort, listening: socket.socket | None, target: Target = ("", 0)
+    ) -> None:
         if self.helper is None or self._helper_task is None:
             return
         try:
@@ -189,8 +202,8 @@ class Relay:
         if await asyncio.get_running_loop().sock_recv(helper, len(SERVING)) != SERVING:
             return
         helper.settimeout(_HELPER_TIMEOUT)
-        for number, listening in self._listeners.items():
-            send_port(helper, number, listening, self._served["tcp", number])
+        for (host, number), listening in self._listeners.items():
+            send_port(helper, (host, number), listening, self._served[host, "tcp", number])
         self.helper = helper
         self._proxy.pause(True)
 
@@ -206,14 +219,24 @@ def _check_descriptor_reserve(listener: socket.socket) -> socket.socket:
     return listener
 
 
-def _udp_listener(port: int) -> socket.socket:
-    """Open an IPv6-only UDP socket. The port's IPv4 side is reserved separately."""
-    listener = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
+def open_listener(port: Port) -> socket.socket:
+    """Listen on the port over IPv6 only. Its IPv4 side is reserved separately."""
+    host, protocol, number = port
+    kind = socket.SOCK_DGRAM if protocol == "udp" else socket.SOCK_STREAM
+    # This turns the zone of `fe80::1%eth0` into an interface index.
+    *_, address = socket.getaddrinfo(host, number, socket.AF_INET6, kind, flags=socket.AI_NUMERICHOST)[0]
+    listener = socket.socket(socket.AF_INET6, kind | socket.SOCK_NONBLOCK)
     try:
         listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
-        listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
-        listener.setblocking(False)
-        listener.bind(("::", port))
+        # The node may get the address later, as after a boot or the move of a floating address.
+        listener.setsockopt(socket.IPPROTO_IP, _IP_FREEBIND, 1)
+        if protocol == "udp":
+            listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+            listener.bind(address)
+        else:
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            listener.bind(address)
+            listener.listen(_BACKLOG)
     except OSError:
         listener.close()
         raise

@@ -31,6 +31,8 @@ _MESSAGE = 4096
 
 Target = tuple[str, int]
 """Address and port."""
+LocalPort = tuple[str, int]
+"""The address and port of a listening socket."""
 
 
 class TcpProxy:
@@ -39,7 +41,7 @@ class TcpProxy:
     def __init__(self, on_accepted: Callable[[], None]) -> None:
         """Create the proxy. `on_accepted` is called for each accepted connection."""
         self._on_accepted = on_accepted
-        self._listeners: dict[int, tuple[socket.socket, Target]] = {}
+        self._listeners: dict[LocalPort, tuple[socket.socket, Target]] = {}
         self._paused = False
         self._connections = Background()
         self._loop = asyncio.get_running_loop()
@@ -48,7 +50,7 @@ class TcpProxy:
     def busy(self) -> bool:
         return bool(self._connections)
 
-    def add(self, port: int, listening: socket.socket, target: Target) -> None:
+    def add(self, port: LocalPort, listening: socket.socket, target: Target) -> None:
         """Start accepting connections on a listening socket and proxying them to `target`.
 
         The proxy takes ownership of the socket.
@@ -57,7 +59,7 @@ class TcpProxy:
         self._listeners[port] = listening, target
         self._resume(port)
 
-    def drop(self, port: int) -> None:
+    def drop(self, port: LocalPort) -> None:
         """Stop accepting connections on a port. Existing connections stay open."""
         if (listener := self._listeners.pop(port, None)) is not None:
             self._loop.remove_reader(listener[0])
@@ -76,7 +78,7 @@ class TcpProxy:
             self.drop(port)
         await self._connections.end()
 
-    def _accept(self, port: int) -> None:
+    def _accept(self, port: LocalPort) -> None:
         listening, target = self._listeners[port]
         for _ in range(_ACCEPT_BATCH):
             try:
@@ -88,10 +90,10 @@ class TcpProxy:
                 return
             client.setblocking(False)
             _reset_on_close(client, True)
-            self._connections.start(_proxy_connection(client, target), f"client of port {port}")
+            self._connections.start(_proxy_connection(client, target), f"client of port {port[1]}")
             self._on_accepted()
 
-    def _resume(self, port: int) -> None:
+    def _resume(self, port: LocalPort) -> None:
         if port in self._listeners and not self._paused:
             self._loop.add_reader(self._listeners[port][0], self._accept, port)
 
@@ -213,14 +215,14 @@ async def _proxy_connection(client: socket.socket, target: Target) -> None:
 
 
 def send_port(
-    control: socket.socket, port: int, listening: socket.socket | None, target: Target = ("", 0)
+    control: socket.socket, port: LocalPort, listening: socket.socket | None, target: Target = ("", 0)
 ) -> None:
     """Send the socket `listening` to the proxy's helper process, which then forwards the connections on `port` to
     `target`.
 
     If `listening` is None, the helper stops accepting connections on `port`.
     """
-    message = json.dumps([port, *target]).encode()
+    message = json.dumps([port, target]).encode()
     socket.send_fds(control, [message], [listening.fileno()] if listening is not None else [])
 
 
@@ -239,9 +241,9 @@ async def _serve(control: socket.socket) -> None:
         if not data:
             ended.set()  # the agent has exited
             return
-        port, *target = json.loads(data)
+        port, target = map(tuple, json.loads(data))
         if descriptors:
-            proxy.add(port, socket.socket(fileno=descriptors[0]), (target[0], target[1]))
+            proxy.add(port, socket.socket(fileno=descriptors[0]), target)
         else:
             proxy.drop(port)
 

@@ -100,8 +100,6 @@ def _of_ports(service: str, ports: Iterable[PortConfig], node_host: str) -> Iter
         first = run[0]
         host = node_host if first.host_ip in ("", "0.0.0.0", "::") else first.host_ip
         note = "only on the node" if _is_loopback(first.host_ip) else ""
-        if ":" in first.host_ip and first.host_ip != "::":
-            note = "not open: a port cannot be published on a single IPv6 address"
         scheme = _scheme(first) if len(run) == 1 else ""
         numbers = (
             first.published_port if len(run) == 1 else f"{first.published_port}-{run[-1].published_port}"

@@ -283,7 +283,7 @@ def tcp(address: str, port: int = 80, timeout: float = DEADLINE) -> str:
 
 
 def udp(address: str, port: int = 80, timeout: float = DEADLINE) -> str:
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as item:
+    with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as item:
         item.settimeout(timeout)
         item.connect((address, port))
         item.send(b"hello")

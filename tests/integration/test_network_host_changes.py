@@ -7,6 +7,7 @@ import socket
 import subprocess
 from collections.abc import AsyncIterator
 from contextlib import closing
+from functools import partial
 
 import pytest
 
@@ -29,6 +30,7 @@ from tests.integration.network_lab import (
     tables,
     task,
     tcp,
+    udp,
     until,
 )
 
@@ -198,3 +200,48 @@ async def test_udp_replies_come_from_the_ipv6_address_that_was_called(lab: Lab) 
         for address in (HERE6, second):
             client.sendto(b"hello", (address, 8080))
             assert client.recvfrom(100)[1][0] == address
+
+
+def _ask(address: str, protocol: str) -> str:
+    """Return the name of the task that answers on port 8080, or `refused`."""
+    try:
+        return {"tcp": tcp, "udp": udp}[protocol](address, 8080).split()[0]
+    except ConnectionRefusedError:
+        return "refused"
+
+
+@pytest.mark.parametrize("mode", ["ingress", "host"])
+async def test_a_port_on_one_ipv6_address_is_open_on_exactly_that_address(lab: Lab, mode) -> None:
+    machine, second = lab.machines[0], f"{HERE6}:2"
+    machine.inside(lambda: (have_address6(HERE6), have_address6(second)))
+    lab.in_outside(lambda: have_address6(OUTSIDE6))
+    net = Net("net", 4096, "10.0.0.0/24", ingress=mode == "ingress", node_addrs=(machine.addr,))
+    tasks, ports = [], []
+    for number, (name, address) in enumerate({"local": "::1", "web": HERE6}.items(), 11):
+        net.member(name, name, machine, number)
+        entries = [
+            ingress_port(net, 8080, [name], host_ip=address, protocol=protocol, publish_mode=mode)
+            for protocol in ("tcp", "udp")
+        ]
+        tasks.append(task(name, net, ports=[entry.port for entry in entries]))
+        ports += entries
+    if mode == "ingress":  # the port was open on all addresses before
+        await machine.call("apply", tables(net), [ingress_port(net, 8080, ["web"])], by_id(*tasks))
+    await machine.call("apply", tables(net), ports if mode == "ingress" else [], by_id(*tasks))
+    await machine.call("attach_many", tasks)
+    for published in tasks:
+        await machine.call("publish", published)
+
+    with echo(machine, "local"), echo(machine, "web"):
+        for protocol in ("tcp", "udp"):
+            for address, answer in {"::1": "local", HERE6: "web", "127.0.0.1": "refused"}.items():
+                assert machine.inside(partial(_ask, address, protocol)) == answer
+            for address, answer in {HERE6: "web", second: "refused", machine.addr: "refused"}.items():
+                assert lab.in_outside(partial(_ask, address, protocol)) == answer
+
+
+async def test_a_port_opens_when_its_ipv6_address_appears(lab: Lab) -> None:
+    machine = await _publish(lab, host_ip=HERE6)
+    machine.inside(lambda: have_address6(HERE6))
+    with echo(machine, "web"):
+        assert machine.inside(lambda: _ask(HERE6, "tcp")) == "web"

@@ -165,7 +165,7 @@ async def test_host_ip_is_respected(lab: Lab) -> None:
 
 
 async def test_ports_that_cannot_be_served_here_do_not_affect_others(lab: Lab) -> None:
-    """The ports are published on an IPv6 address and on another node's address."""
+    """The ports are published on another node's IPv6 and IPv4 addresses."""
     machine = lab.machines[0]
     ingress = _ingress(lab)
     ingress.member("web1", "web", machine, 11)

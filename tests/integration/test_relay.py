@@ -75,7 +75,7 @@ async def ask(port: int, text: bytes = b"you") -> bytes:
 
 async def test_data_is_proxied_both_ways(relay: Relay, server: Server) -> None:
     port = free_port()
-    await relay.serve({("tcp", port): server.target})
+    await relay.serve({("::", "tcp", port): server.target})
     assert await ask(port) == b"hello you bye"
     long = b"0123456789" * 300_000
     assert await ask(port, long) == b"hello " + long + b" bye"
@@ -91,7 +91,7 @@ async def test_data_is_proxied_both_ways(relay: Relay, server: Server) -> None:
 
 async def test_a_port_without_a_server_resets(relay: Relay) -> None:
     port, nobody = free_port(), free_port()
-    await relay.serve({("tcp", port): ("127.0.0.1", nobody)})
+    await relay.serve({("::", "tcp", port): ("127.0.0.1", nobody)})
     with pytest.raises(ConnectionResetError):
         await ask(port)
 
@@ -101,7 +101,7 @@ async def ends(relay: Relay) -> AsyncIterator[tuple[socket.socket, socket.socket
     """The client's and the task's end of a proxied connection."""
     port = free_port()
     with socket.create_server(("127.0.0.1", 0)) as listening:
-        await relay.serve({("tcp", port): listening.getsockname()})
+        await relay.serve({("::", "tcp", port): listening.getsockname()})
         with socket.create_connection(("::1", port)) as client:
             client.sendall(b"half")
             with (await asyncio.to_thread(listening.accept))[0] as task:
@@ -139,16 +139,16 @@ async def test_many_clients_are_proxied_by_a_helper_process(
 ) -> None:
     monkeypatch.setattr(module, "BURST_SECONDS", 60.0)
     one, other = free_port(), free_port()
-    await relay.serve({("tcp", one): server.target})
+    await relay.serve({("::", "tcp", one): server.target})
     async with asyncio.timeout(60):
         while relay.helper is None:
             assert await ask(one) == b"hello you bye"
         here = relay.accepted
         assert {await ask(one) for _ in range(20)} == {b"hello you bye"}
-        await relay.serve({("tcp", one): server.target, ("tcp", other): server.target})
+        await relay.serve({("::", "tcp", one): server.target, ("::", "tcp", other): server.target})
         assert await ask(other) == b"hello you bye"
         assert relay.accepted == here, "the helper process accepted these connections"
-        await relay.serve({("tcp", other): server.target})
+        await relay.serve({("::", "tcp", other): server.target})
         while True:
             with suppress(ConnectionResetError):  # the relay notices the change a moment later
                 try:

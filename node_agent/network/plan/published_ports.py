@@ -59,6 +59,12 @@ class PortPlan:
     """The valid backend addresses of each published port, keyed by the (address, protocol, port) at which the
     port's traffic enters the overlay namespace.
     """
+    relayed: Mapping[tuple[str, str, int], tuple[str, int]] = field(
+        default_factory=dict[tuple[str, str, int], tuple[str, int]]
+    )
+    """Maps each (IPv6 address, protocol, port) on which the `relay` module listens to the (address, port) in the
+    overlay namespace that it connects to.
+    """
 
 
 def answer_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) -> dict[str, str]:
@@ -186,14 +192,18 @@ def plan_ports(
     alias = {host: node.bound_address(number) for number, host in enumerate(hosts)}
     ports: dict[str, str] = {}
     bound: dict[str, str] = {}
+    relayed: dict[tuple[str, str, int], tuple[str, int]] = {}
     groups: _Groups = {}
     allowed: dict[tuple[str, str, int], tuple[str, ...]] = {}
     for (host, protocol, number), (targets, target_port) in sorted(wanted.items()):
         frontend = alias.get(host, node.fabric_address)
-        if host:
-            bound[f"{host} . {protocol} . {number}"] = f"{frontend} . {number}"
-        else:
+        if not host:
             ports[f"{protocol} . {number}"] = f"{frontend} . {number}"
+            relayed["::", protocol, number] = frontend, number
+        elif is_v4(host):
+            bound[f"{host} . {protocol} . {number}"] = f"{frontend} . {number}"
+        elif ("", protocol, number) not in wanted:  # the kernel allows no second listener beside that on `::`
+            relayed[host, protocol, number] = frontend, number
         allowed[frontend, protocol, number] = targets
         if targets:
             groups.setdefault((frontend, protocol, targets), {})[number] = target_port
@@ -215,6 +225,7 @@ def plan_ports(
         ),
         aliases=frozenset(f"{address}/32" for address in alias.values()),
         targets=allowed | allowed6,
+        relayed={key: target for key, target in relayed.items() if key[1] != "sctp"},
     )
 
 
@@ -281,23 +292,9 @@ def _forwarding(groups: _Groups) -> tuple[dict[str, tuple[str, ...]], dict[str, 
     return chains, frontends
 
 
-def relayed(ports: PortPlan) -> dict[tuple[str, int], tuple[str, int]]:
-    """Return the TCP and UDP ports that are published on all of the node's addresses, rather than on one host IP.
-
-    The result maps each (protocol, port) to the (address, port) that the host forwards it to. That address is in the
-    network namespace that holds this node's overlay networks.
-    """
-    found: dict[tuple[str, int], tuple[str, int]] = {}
-    for key, frontend in ports.host.elements.get("ports", {}).items():
-        (protocol, number), (address, port) = key.split(" . "), frontend.split(" . ")
-        if protocol in ("tcp", "udp"):
-            found[protocol, int(number)] = address, int(port)
-    return found
-
-
 def _serves(host_ip: str) -> bool:
-    """Return whether a port can be published on this address: IPv4 addresses, and `::`, which means all addresses."""
-    return not bound_host(host_ip) or (is_v4(host_ip) and is_ip(host_ip))
+    """Return whether a port can be published on this address. Earlier releases stored any text."""
+    return not host_ip or is_ip(host_ip)
 
 
 def port_key(port: PortConfig) -> tuple[str, str, int]:

@@ -177,7 +177,11 @@ def test_ports_of_one_address_of_the_host_get_a_transit_address_of_their_own() -
         c=PortConfig(target_port=80, published_port=80, host_ip="0.0.0.0"),
         d=PortConfig(target_port=80, published_port=81, host_ip="2001:db8::1"),
     )
-    assert found.aliases == {"169.254.9.3/32", "169.254.9.4/32"}
+    assert found.aliases == {"169.254.9.3/32", "169.254.9.4/32", "169.254.9.5/32"}
+    assert found.relayed == {
+        ("::", "tcp", 80): ("169.254.9.2", 80),
+        ("2001:db8::1", "tcp", 81): ("169.254.9.5", 81),
+    }
     assert found.host.elements["bound"] == {
         "127.0.0.1 . tcp . 80": "169.254.9.3 . 80",
         "192.0.2.1 . tcp . 80": "169.254.9.4 . 80",

@@ -129,8 +129,8 @@ def test_an_anonymous_volume_is_shown_by_its_service_and_path(replica, shown):
     assert (volume.name, volume.display_name) == (record.spec.name, shown)
 
 
-@pytest.mark.parametrize(("host_ip", "is_closed"), [("::1", True), ("fd00::1", True), ("::", False)])
-def test_a_port_on_one_ipv6_address_is_shown_as_closed(host_ip, is_closed):
+@pytest.mark.parametrize(("host_ip", "note"), [("::1", "only on the node"), ("fd00::1", "")])
+def test_a_port_on_one_ipv6_address_is_shown_with_that_address(host_ip, note):
     port = PortConfig(target_port=80, published_port=8080, host_ip=host_ip)
     (address,) = summary([UP], member(endpoint=EndpointSpec(ports=(port,)))).addresses
-    assert ("not open" in address.note, address.link) == (is_closed, not is_closed)
+    assert (address.url, address.note) == (f"http://[{host_ip}]:8080", note)
