@@ -670,7 +670,10 @@ class Route(Message):
     """The prefixes of whole path segments that need no sign-in."""
     allows_nobody: bool = False
     """Whether every client address is refused. No spec may set it: the managers do, in the proxies' table, for a
-    preview whose `allow` lists share no address."""
+    preview whose `allow` lists share no address, and for a route that none of an update's old tasks may serve."""
+    wider_prefix: str = ""
+    """The path that is removed from requests, if this route is part of a wider one with `strip_prefix`. No spec may
+    set it: the managers do, while a split waits for its new tasks."""
 
     def with_sign_in(self, admitted: Sequence[str]) -> Route:
         """Return the route as a private one, unless `admitted` is empty."""
@@ -681,6 +684,11 @@ class Route(Message):
     def without_guard(self) -> Route:
         """Return the route as users write it, without the `SIGN_IN_GUARD` that `with_sign_in` adds."""
         return replace(self, basic_auth=self.passwords)
+
+    @property
+    def stripped_prefix(self) -> str:
+        """Return the path that is removed from requests, or ""."""
+        return self.path if self.strip_prefix and self.path != "/" else self.wider_prefix
 
     @property
     def limits_addresses(self) -> bool:

@@ -5,11 +5,11 @@ was meant for another route, such as an admin page whose port now belongs to the
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from pyswarm.objects import Service, Task
-from pyswarm.rules.exposure import MAX_NEW_ADDRESSES, add_guards, match_routes
+from pyswarm.rules.exposure import MAX_NEW_ADDRESSES, RouteIndex, add_guards, match_routes, narrow_route
 from pyswarm.rules.route_ports import image_port, published_port, resolve_routes
 from pyswarm.specs import Route
 
@@ -43,9 +43,28 @@ class OutdatedTask:
             for old in predecessors:
                 if not self._bypasses_guard(route, old):
                     return old
-        if route.port in _ports(self.old):
-            return None  # on this task, the port may belong to another route's server
-        return route
+        return None  # on this task, the route's own port is closed, or may belong to another server
+
+    def find_stand_ins(self, routes: Iterable[Route]) -> Iterator[Route]:
+        """Yield, where possible, a route that serves the same address as the task did before, with the guards of both
+        versions."""
+        old_routes, current_routes = RouteIndex(self.old.values()), RouteIndex(self.current.values())
+        for route in routes:
+            before = old_routes.overlapping(route.host)
+            # Wider routes no longer get these requests, so their new guards do not apply.
+            after = [
+                new
+                for new in current_routes.overlapping(route.host)
+                if new.host == route.host and new.path.startswith(route.path)
+            ]
+            for old in match_routes(before, route.host, f"{route.path}/"):
+                if narrowed := narrow_route(old, route, before, after):
+                    # A task does not record its routes' headers.
+                    yield replace(
+                        narrowed,
+                        request_headers=route.request_headers,
+                        response_headers=route.response_headers,
+                    )
 
     def _find_predecessors(self, route: Route) -> list[Route]:
         """Return the old routes that `route` may continue, by the strongest evidence that there is."""
@@ -79,7 +98,7 @@ class OutdatedTask:
     def _find_wider(self, route: Route) -> list[Route]:
         """Return the old routes that got the requests of `route`, if the server would see the same paths."""
         wider = match_routes(self.old.values(), route.host, f"{route.path}/")
-        return [old for old in wider if not old.strip_prefix and not route.strip_prefix]
+        return [old for old in wider if old.stripped_prefix == route.stripped_prefix]
 
     def _find_renamed(self, route: Route) -> list[Route]:
         """Return the removed routes with the same path on another host."""
@@ -94,7 +113,7 @@ class OutdatedTask:
 
     def _bypasses_guard(self, route: Route, old: Route) -> bool:
         """Return whether `route`'s visitors would reach a port that neither version of the service opens to them."""
-        if old.port == route.port:
+        if (old.address, old.port) == (route.address, route.port):
             return False
         # An edited guard replaces the old one, unless the old port now belongs to another route.
         accepts_edits = old.address == route.address and old.port not in _ports(self.current)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.routing.members import healthy, ingress_target
@@ -23,6 +23,7 @@ class _Candidate:
     target: ProxyTarget
     routes: tuple[Route, ...]
     """The service's routes, with the protocols that this task speaks."""
+    outdated: OutdatedTask | None = None
 
 
 def proxy_service(view: View, service: Service, network_id: str) -> ProxyService:
@@ -35,9 +36,10 @@ def proxy_service(view: View, service: Service, network_id: str) -> ProxyService
     wanted = tuple(route for route in service.routes if route.address not in held)
     candidates = _list_candidates(view, service, wanted, network_id)
     spoken = _choose_protocols(wanted, candidates)
-    targets = [candidate.target for candidate in candidates if candidate.routes == spoken]
+    serving = [candidate for candidate in candidates if candidate.routes == spoken]
+    routes, targets = _cover_unserved(spoken, serving)
 
-    guarded = tuple(served_route(view, service, route) for route in spoken)
+    guarded = tuple(served_route(view, service, route) for route in routes)
     passwords = sorted({route.passwords for route in guarded if route.passwords})
     return ProxyService(
         service_id=service.id,
@@ -99,7 +101,7 @@ def _fit_outdated(task: OutdatedTask, target: ProxyTarget, routes: Sequence[Rout
         spoken.append(replace(route, protocol=chosen.protocol))
     if ports != [route.port or target.port for route in routes]:
         target = replace(target, route_ports=tuple(ports))
-    return _Candidate(replace(target, closed_routes=tuple(closed)), tuple(spoken))
+    return _Candidate(replace(target, closed_routes=tuple(closed)), tuple(spoken), task)
 
 
 def _choose_protocols(wanted: tuple[Route, ...], candidates: Sequence[_Candidate]) -> tuple[Route, ...]:
@@ -108,6 +110,47 @@ def _choose_protocols(wanted: tuple[Route, ...], candidates: Sequence[_Candidate
         return wanted
     # An update changes a protocol. The old tasks serve with theirs until the first new one is ready.
     return candidates[0].routes
+
+
+def _cover_unserved(
+    routes: Sequence[Route], candidates: Sequence[_Candidate]
+) -> tuple[list[Route], list[ProxyTarget]]:
+    """Return the routes and targets, with a stand-in for each route that is closed to all tasks.
+
+    Such a route would answer 503 until an update's first new task is ready."""
+    if not candidates:
+        return list(routes), []  # the service is down, so the proxies hold its requests
+    unserved = {
+        route.address: route
+        for position, route in enumerate(routes)
+        if not any(candidate.target.serves(position) for candidate in candidates)
+    }
+    stand_ins: dict[str, Route] = {}
+    targets: list[ProxyTarget] = []
+    for candidate in candidates:
+        ports: dict[str, int] = {}
+        if unserved and candidate.outdated:
+            for offered in candidate.outdated.find_stand_ins(unserved.values()):
+                chosen = stand_ins.setdefault(offered.address, offered)
+                if offered == chosen:  # a task of another release may need other guards
+                    ports[offered.address] = offered.port
+        targets.append(_open_routes(candidate.target, routes, ports))
+
+    for address in unserved.keys() - stand_ins.keys():
+        # Leaving the route out would pass its requests to a wider one, without its guards.
+        stand_ins[address] = replace(unserved[address], allow=(), allows_nobody=True)
+    return [stand_ins.get(route.address, route) for route in routes], targets
+
+
+def _open_routes(target: ProxyTarget, routes: Sequence[Route], ports: Mapping[str, int]) -> ProxyTarget:
+    """Return the target as one that also serves the addresses in `ports`, on those ports."""
+    if not ports:
+        return target
+    route_ports = (
+        ports.get(route.address, target.port_for(position, route)) for position, route in enumerate(routes)
+    )
+    closed = (position for position in target.closed_routes if routes[position].address not in ports)
+    return replace(target, route_ports=tuple(route_ports), closed_routes=tuple(closed))
 
 
 def _weigh_canary(view: View, service: Service, targets: Sequence[ProxyTarget]) -> tuple[ProxyTarget, ...]:

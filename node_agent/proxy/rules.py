@@ -97,11 +97,12 @@ def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
     """Yield the HAProxy rules for allowed addresses, redirects, the rate limit, basic authentication and sign-in."""
     if route.allows_nobody:
         yield "acl allowed always_false"
+        text = "This page is closed at the moment. Try again later, or ask its owner.\\n"
     else:
+        text = "This page is not open to your address, %[src]. Use an allowed network, or ask its owner.\\n"
         for entry in route.allow:
             yield f"acl allowed src {ipaddress.ip_network(entry, strict=False)}"
     if route.limits_addresses:
-        text = "This page is not open to your address, %[src]. Use an allowed network, or ask its owner.\\n"
         yield f'http-request deny content-type text/plain lf-string "{text}" if !allowed'
     if route.tls != "off" and route.https_redirect and not route.redirect:
         yield _https_redirect(route)
@@ -167,12 +168,12 @@ def _body_limit(route: Route) -> Iterator[str]:
 
 
 def _strip_prefix(route: Route) -> Iterator[str]:
-    if route.strip_prefix and route.path != "/":
+    if prefix := route.stripped_prefix:
         # Routing reads `%2F` as a slash. Otherwise `/api%2Fx/admin` would avoid the guard of `/api/admin`.
         slash = "(?:/|%2[Ff])"
-        segments = f"{slash}++[^/]+?(?={slash}|$)" * route.path.count("/")
+        segments = f"{slash}++[^/]+?(?={slash}|$)" * prefix.count("/")
         yield f"http-request replace-path '^{segments}{slash}?(.*)' '/\\1'"
-        yield f"http-request set-header X-Forwarded-Prefix {_literal(route.path)}"
+        yield f"http-request set-header X-Forwarded-Prefix {_literal(prefix)}"
 
 
 def _request(route: Route) -> Iterator[str]:

@@ -205,6 +205,8 @@ def _options(route: Route) -> _Found:
     yield from _ranges("allow", route.allow)
     if route.allows_nobody:
         yield ("allows_nobody",), "is set only by the managers: use `allow`"
+    if route.wider_prefix:
+        yield ("wider_prefix",), "is set only by the managers: use `strip_prefix`"
     if route.rate_limit and parse_rate(route.rate_limit) is None:
         text = f"write 1 to {MAX_RATE_REQUESTS} requests per period of up to 24h, such as 10/s or 100/5m"
         yield ("rate_limit",), f"{route.rate_limit[:64]!r} is not a rate: {text}"

@@ -24,6 +24,7 @@ import pytest
 from manager.certificates.served import proxy_certificates
 from node_agent.proxy import haproxy, layout
 from pyswarm.objects import ProxyChallenge, ProxyTarget, Secret
+from pyswarm.rules.exposure import narrow_route
 from pyswarm.specs import Route, SecretSpec, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.validation import domains
@@ -119,6 +120,12 @@ async def test_a_task_gets_no_request_of_a_route_that_is_closed_to_it(rig):
     await rig.serve(replace(web, targets=(new.target(), replace(old.target(), closed_routes=(1,)))))
     assert {(await rig.seen("a.test"))["task"] for _ in range(8)} == {"old", "new"}
     assert {(await rig.seen("b.test"))["task"] for _ in range(8)} == {"new"}
+
+
+async def test_a_narrowed_route_strips_the_prefix_of_the_wider_one(rig):
+    narrowed = narrow_route(plain("a.test/api", strip_prefix=True), plain("a.test/api/v2"), (), ())
+    await rig.serve(service("web", [narrowed], await rig.app("web")))
+    assert (await rig.seen("a.test/api/v2/users"))["path"] == "/v2/users"
 
 
 async def test_a_rollback_does_not_take_an_address_back(rig):

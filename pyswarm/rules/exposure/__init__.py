@@ -16,11 +16,12 @@ from pyswarm.rules.exposure.guards import (
     narrow_sign_in,
 )
 from pyswarm.rules.exposure.keeping import keep_protection
-from pyswarm.rules.exposure.matching import MAX_NEW_ADDRESSES, match_routes
+from pyswarm.rules.exposure.matching import MAX_NEW_ADDRESSES, RouteIndex, match_routes
 from pyswarm.rules.exposure.openings import Specs, find_bypasses, find_openings
 
 __all__ = [
     "MAX_NEW_ADDRESSES",
+    "RouteIndex",
     "Specs",
     "add_guards",
     "find_bypasses",

@@ -138,11 +138,9 @@ def _copy_login(route: Route, model: Route) -> Route:
 def narrow_route(
     wider: Route, new: Route, before: Collection[Route], after: Collection[Route]
 ) -> Route | None:
-    """Return `wider` for the address of `new` alone, or None if its requests would change or lose a guard."""
+    """Return `wider` for the address of `new` alone, or None if it redirects or a request would lose a guard."""
     if wider.redirect:
         return None
-    if wider.strip_prefix and wider.path != new.path:
-        return None  # the service would see other paths
 
     hosts, addresses = (wider.host, new.host), (wider.address, new.address)
     guarded = [route for route in (*before, *after) if route.host in hosts and list_guards(route)]
@@ -156,9 +154,13 @@ def narrow_route(
             return None  # the narrowed route would get this route's requests, without its guards
 
     models = [route for route in guarded if route.address in addresses]
-    if len({(route.allow, route.basic_auth, route.sign_in, route.open_paths) for route in models}) > 1:
-        return None  # one set of guards would overwrite the other
+    logins = {(route.basic_auth, route.sign_in, route.open_paths) for route in models if route.basic_auth}
+    if len(logins) > 1:
+        return None  # one login would overwrite the other
     narrowed = replace(wider, host=new.host, path=new.path)
+    if new.path != wider.path:  # the service must see the same paths as before
+        narrowed = replace(narrowed, strip_prefix=False, wider_prefix=wider.stripped_prefix)
     for model in models:
-        narrowed = add_guards(narrowed, model)
-    return narrowed
+        narrowed = add_guards(narrow_allowed(model, narrowed), model)
+    # The result may be stored, and an older leader would read `allows_nobody` as no guard.
+    return None if narrowed.allows_nobody else narrowed

@@ -9,7 +9,7 @@ from pyswarm.rules.preview_fields import KEPT, keep_listed
 DROPPED = {
     specs.ServiceSpec: "cron autoscale auto_update canary",
     specs.EndpointSpec: "ports",
-    specs.Route: "certificate key take_from allows_nobody",
+    specs.Route: "certificate key take_from allows_nobody wider_prefix",
     specs.ContainerSpec: "device_requests mac_address",
     specs.ResourceRequirements: "reservations memory_low cpu_shares cpu_rt_period cpu_rt_runtime blkio_weight "
     "blkio_weight_device",
