@@ -171,3 +171,4 @@ nav:
           - adr/0250-digests.md
           - adr/0260-project-containers.md
           - adr/0270-build-executor.md
+          - adr/0280-dns-stand-in.md

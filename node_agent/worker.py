@@ -106,6 +106,8 @@ class Worker:
         for task in list(self._running):
             task.cancel()
         await self._group.__aexit__(None, None, None)
+        if self._unsaved.is_set():
+            self._save_assignment()
         await self._context.records.on_disk.flush_all()
 
     def statuses(self) -> Sequence[TaskStatusUpdate]:
@@ -145,8 +147,9 @@ class Worker:
         ):
             return True
         self._take_over(assignments)
-        if assignments.peers is not None:  # the next agent must not start from a table that encrypts less
-            self._context.records.save_assignment(self._context.dependencies.as_assignments())
+        # The next agent must not start from a table that encrypts less, or without the names of a task's network.
+        if assignments.peers is not None or assignments.networks:
+            self._save_assignment()
         for task in assignments.tasks:
             self._assign(task)
         gone = set(assignments.removed_tasks)
@@ -381,6 +384,9 @@ class Worker:
         are saved at most twice a second."""
         while True:
             await self._unsaved.wait()
-            self._unsaved.clear()
-            self._context.records.save_assignment(self._context.dependencies.as_assignments())
+            self._save_assignment()
             await asyncio.sleep(0.5)
+
+    def _save_assignment(self) -> None:
+        self._unsaved.clear()
+        self._context.records.save_assignment(self._context.dependencies.as_assignments())

@@ -156,6 +156,11 @@ class Background:
         elif error is not None:
             log.error("%s failed", task.get_name(), exc_info=error)
 
+    async def wait(self) -> None:
+        """Wait until the tasks that are running now have finished."""
+        if self._working:
+            await asyncio.wait(self._working)
+
     def cancel(self) -> None:
         """Cancel the tasks that are still running, without waiting for them."""
         for task in self._working:

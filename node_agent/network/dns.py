@@ -8,7 +8,7 @@ the next.
 The server's sockets are opened inside the task's network namespace and served by the agent's event loop. Queries to
 the host's name servers are sent from the host's namespace, so a resolver on the host's loopback works too. Messages
 follow RFC 1035, 2181, 6891 (EDNS) and 7766 (TCP). They are encoded without a library, so that a local answer takes
-only tens of microseconds.
+only tens of microseconds. `dns_handover` keeps the sockets served while there is no agent.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from node_agent.network import namespaces
 from node_agent.network.netlink import family_of
 from node_agent.network.plan.resolv_conf import RESOLVER
 from node_agent.network.plan.service_names import Zone, linked, lookup, reverse_lookup, seen_by
-from pyswarm.concurrency import Background
+from pyswarm.concurrency import Background, within
 from pyswarm.hostport import parse_ip
 
 _log = logging.getLogger(__name__)
@@ -58,6 +58,8 @@ SERVFAIL, so that a flood stays cheap.
 _MAX_TCP = 64
 """The maximum number of concurrent DNS connections over TCP per task."""
 _TCP_IDLE = 10.0
+_CLOSE_TIMEOUT = 1.0
+"""Seconds that a closing server waits for the answers to forwarded queries."""
 _BURST = 32
 """Datagrams read per wake-up of one socket, so that one task cannot starve the others."""
 _MAX_CACHED, _MAX_ROTATIONS = 256, 16
@@ -323,6 +325,12 @@ class DnsServer:
         client.udp = client.tcp = None
 
     async def close(self) -> None:
+        """Finish the queries in progress, and leave new ones to another process that has the sockets."""
+        for client in self._clients.values():
+            for item in (client.udp, client.tcp):
+                if item is not None:
+                    asyncio.get_running_loop().remove_reader(item.fileno())
+        await within(_CLOSE_TIMEOUT, self._jobs.wait())
         for task_id in sorted(self._clients):
             self.drop(task_id)
         await self._jobs.end()
@@ -368,7 +376,9 @@ class DnsServer:
                 answer(query, searched, rotation, 65535, client.stack) or reply for rotation in range(count)
             )
             client.add_to_cache(data[2:], CachedAnswer(zones, tuple(rotated[2:] for rotated in rotations)))
-        if reply is None and not client.upstream:
+        # The name may be in a missing zone, and an upstream server would deny that it exists.
+        lacks_zone = len(zones) < len(client.search)
+        if reply is None and (lacks_zone or not client.upstream):
             return response(query, SERVFAIL)
         return reply
 

@@ -21,6 +21,7 @@ from node_agent.interfaces import BindMount, Paths
 from node_agent.network import dns, fabric, host_events, namespaces
 from node_agent.network.attached_tasks import AttachedTask, AttachedTasks
 from node_agent.network.container_files import ContainerFiles
+from node_agent.network.dns_handover import StandIn
 from node_agent.network.encryption_marker import EncryptionMarker
 from node_agent.network.network_planner import NetworkPlanner
 from node_agent.network.path_monitor import PathMonitor
@@ -80,6 +81,7 @@ class NetworkManager:
         self._networks = NetworkPlanner(lambda: self._fabric.node)
         self._ports = PortPlanner(paths, self._networks, self._attached)
         self._dns = dns.DnsServer(self._networks.zones, self._files.host_nameservers)
+        self._stand_in = StandIn(paths, resolv_conf, self._dns.clients)
         self._tasks: Mapping[str, Task] = {}
         self._peers: PeerTable | None = None
         self._data_path = NO_PEER_TABLE
@@ -165,7 +167,11 @@ class NetworkManager:
         return self._fabric.node.host_address
 
     async def stop(self, *, remove: bool) -> None:
-        """Stop serving DNS. With `remove`, also delete all of this agent's namespaces, links and rules."""
+        """Leave DNS to a stand-in, or with `remove`, delete all of this agent's namespaces, links and rules."""
+        if remove:
+            await self._stand_in.remove()
+        else:
+            await self._stand_in.start()
         await self._dns.close()
         await self._relay.close()
         self._flushing = self._repairing = None
@@ -347,12 +353,18 @@ class NetworkManager:
             await asyncio.sleep(_FLUSH_PAUSE)
 
     async def _adopt(self, tasks: Mapping[str, Task]) -> None:
-        """After an agent restart, restart the DNS resolvers of existing tasks, and remove the network namespaces of
+        """After an agent restart, resume the DNS resolvers of existing tasks, and remove the network namespaces of
         tasks that are gone.
 
         The previous agent may still be exiting and have a task's DNS socket bound. That task's resolver is then retried
         with the next network update from the managers.
         """
+        for task_id, sockets in (await self._stand_in.take_over()).items():
+            task = tasks.get(task_id)
+            if task is None or not namespaces.is_mounted(self._paths.netns(task_id)):
+                sockets.close()
+            else:
+                self._serve(task, sockets, forwards=interfaces.reaches_outside(task, self._networks.tables))
         complete = True
         for task_id in await self.known():
             if self._dns.client(task_id) is not None or task_id in self._attaching:
@@ -372,6 +384,7 @@ class NetworkManager:
         for task_id in sorted(self._attached.tasks):
             if task_id not in tasks:
                 self._attached.forget(task_id)
+        await self._stand_in.update()
         self._adopted = complete
 
     async def probe(self, number: int, peers: Sequence[Peer], seconds: float) -> Mapping[int, ProbeResult]:
@@ -392,6 +405,7 @@ class NetworkManager:
         async with self._changing:
             if self._networks.assigned and not self._adopted:
                 await self._adopt(self._tasks)
+            await self._stand_in.repair()
             self._broken.clear()
             fixed = await asyncio.to_thread(self._fabric.repair, self._task_veths())
             self._monitor.watch()
@@ -477,6 +491,7 @@ class NetworkManager:
             if job.done():
                 self._attaching.pop(task.id, None)
         self._serve(task, sockets, forwards=wanted.forwards_dns)
+        await self._stand_in.update()
         if self._fabric.node != planned_for:
             async with self._changing:
                 await self._set_task_mtus()
@@ -565,6 +580,7 @@ class NetworkManager:
                 task, self._networks.tables, record.local_address
             )
         self._attached.save(task.id, record)
+        await self._stand_in.update()
         await asyncio.to_thread(self._write_files, task, wanted)
         async with self._changing:
             await self._change()
@@ -574,7 +590,9 @@ class NetworkManager:
         job = self._attaching.pop(task_id, None)
         if job is not None:
             await asyncio.wait([job])
-        self._dns.drop(task_id)
+        if self._dns.client(task_id) is not None:
+            self._dns.drop(task_id)
+            await self._stand_in.update()  # its copies of the sockets would keep the namespace alive
         record = self._attached.tasks.get(task_id)
         self._attached.forget(task_id)
         await asyncio.to_thread(self._drop, task_id)

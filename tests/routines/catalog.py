@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from tests.routines import daily_work, data, releases, servers
-from tests.routines.costs import KnownFault
 from tests.routines.playing import Routine, in_projects
 
 _START = (
@@ -38,13 +37,7 @@ ROUTINES = (
     Routine("power-cut", servers.cut_all_power),
     Routine("backup", data.back_up),
     Routine("restore", in_projects(data.restore), needs=["backup"]),
-    Routine(
-        "upgrade",
-        servers.upgrade_pyswarm,
-        known_fault=KnownFault(
-            "containers cannot look up names while their agent restarts", ["step", "requests"]
-        ),
-    ),
+    Routine("upgrade", servers.upgrade_pyswarm),
     Routine("volume-move", servers.move_volume),
     Routine("reboot", servers.reboot_without_drain, needs=["volume-move"]),
     Routine("drain", servers.drain_and_reboot),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -98,21 +98,10 @@ class Cost:
                 yield warning
 
 
-@dataclass(frozen=True)
-class KnownFault:
-    """Marks a routine as an expected failure. It must then fail, and only with these kinds of fault."""
-
-    reason: str
-    kinds: Collection[Kind]
-
-
 def warnings_in(output: str) -> list[str]:
     return [" ".join(warning.split()) for warning in _WARNING.findall(output)]
 
 
-def problems(costs: Mapping[str, Cost], known: KnownFault | None) -> list[str]:
+def problems(costs: Mapping[str, Cost]) -> list[str]:
     """Return why a routine with these costs by app fails the run."""
-    faults = [(app, fault) for app, cost in costs.items() for fault in cost.faults()]
-    if known and not faults:
-        return [f"it passes, so remove its known fault: {known.reason}"]
-    return [f"{app}: {fault.text}" for app, fault in faults if not known or fault.kind not in known.kinds]
+    return [f"{app}: {fault.text}" for app, cost in costs.items() for fault in cost.faults()]

@@ -13,7 +13,7 @@ from functools import partial
 from tests.e2e.cluster import until
 from tests.routines import alarms
 from tests.routines.apps import APPS, App
-from tests.routines.costs import Cost, KnownFault, Traffic, problems
+from tests.routines.costs import Cost, Traffic, problems
 from tests.routines.lab import DEADLINE, Lab, State
 from tests.routines.shells import Project, Team
 
@@ -27,7 +27,6 @@ class Routine:
     play: Callable[[Team], None]
     needs: Sequence[str] = ()
     """The earlier routines that it builds on, besides those that every run starts with."""
-    known_fault: KnownFault | None = None
 
 
 @dataclass(frozen=True)
@@ -41,7 +40,7 @@ class Result:
 
     @property
     def problems(self) -> list[str]:
-        return [self.error] if self.error else problems(self.costs, self.routine.known_fault)
+        return [self.error] if self.error else problems(self.costs)
 
 
 def in_projects(play: Callable[[Project], None], apps: Collection[str] = APPS) -> Callable[[Team], None]:

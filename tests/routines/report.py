@@ -49,23 +49,15 @@ def _rows(result: Result) -> Iterator[tuple[str, ...]]:
 
 def _details(result: Result) -> Iterator[str]:
     """Yield the warnings that the routine printed, and its faults."""
-    name, known = result.routine.name, result.routine.known_fault
+    name = result.routine.name
     for app, cost in result.costs.items():
         for warning in cost.warnings:
             yield f"{name}, {app}: {warning}"
-    if known and not result.problems:
-        yield f"EXPECTED FAILURE {name}: {known.reason}"
-        for app, cost in result.costs.items():
-            yield from (f"  {app}: {fault.text}" for fault in cost.faults())
     for problem in result.problems:
         yield f"FAILED {name}: {problem}"
 
 
 def _summary(results: Sequence[Result], not_run: int) -> str:
-    good = [result for result in results if not result.problems]
-    expected = sum(1 for result in good if result.routine.known_fault)
+    failed = sum(1 for result in results if result.problems)
     minutes = sum(result.seconds for result in results) / 60
-    return (
-        f"Routines: {len(good) - expected} passed, {expected} failed as expected, "
-        f"{len(results) - len(good)} failed, {not_run} not run, in {minutes:.1f} minutes"
-    )
+    return f"Routines: {len(results) - failed} passed, {failed} failed, {not_run} not run, in {minutes:.1f} minutes"

@@ -8,7 +8,7 @@ from tests.e2e.example_stacks import ROOT
 from tests.routines import alarms, manual
 from tests.routines.alarms import Mail
 from tests.routines.catalog import ROUTINES, select
-from tests.routines.costs import Allowance, Cost, KnownFault, Traffic, problems, warnings_in
+from tests.routines.costs import Allowance, Cost, Traffic, warnings_in
 from tests.routines.visitors import Visit, longest_outage
 
 FAILED_PAGE = [Traffic("pages", (), [Visit(0, 1, "503")])]
@@ -33,15 +33,6 @@ DATABASE_MAY_RESTART = Allowance(restarts={"db": 1})
 )
 def test_a_cost_beyond_the_allowance_is_a_fault(cost, kinds):
     assert [fault.kind for fault in cost.faults()] == kinds
-
-
-def test_a_known_fault_must_occur_and_excuses_no_other():
-    known = KnownFault("it restarts", ["restarts"])
-    assert problems({"shop": Cost(Allowance(), restarts={"db": 1})}, known) == []
-    (passes,) = problems({"shop": Cost(Allowance())}, known)
-    assert "remove its known fault" in passes
-    (loses,) = problems({"shop": Cost(Allowance(), lost_writes={"record": 5}, restarts={"db": 1})}, known)
-    assert "writes are lost" in loses
 
 
 DOWN, RESOLVED = "Service shop_db is down", "Resolved: Service shop_db is down"
