@@ -20,6 +20,17 @@ MAX_DELAY = 3.0
 """Seconds after which pending changes are reported even if more keep arriving."""
 POLL_PERIOD = 0.5
 _MOVED_FROM = 0x40
+_SHARED_FILE_SYSTEMS = {
+    0x01021997,  # 9p, as for WSL's Windows drives
+    0x65735546,  # FUSE, including sshfs and virtiofs
+    0x00006969,  # NFS
+    0xFF534D42,  # CIFS
+    0xFE534D42,  # SMB 2 and 3
+    0x00C36400,  # Ceph
+    0x6B414653,  # AFS
+    0x786F4256,  # VirtualBox's shared folders
+}
+"""The statfs(2) types whose files can change without this kernel's knowledge, and so without an inotify event."""
 _TEMPORARY = (
     "*~",
     "*.swp",
@@ -66,8 +77,18 @@ def _walk(root: str, enters: Filter) -> Iterator[tuple[str, list[str]]]:
         yield directory, [f"{directory}/{name}" for name in (*folders, *files)]
 
 
+def _is_shared(root: str) -> bool:
+    """Return whether a path, which may not exist yet, is on a shared file system. Needs Linux."""
+    from node_agent.storage.mounts import filesystem_type
+
+    for path in (Path(root), *Path(root).parents):
+        with contextlib.suppress(OSError):
+            return filesystem_type(path) in _SHARED_FILE_SYSTEMS
+    return False
+
+
 class Tree:
-    """Reports the changed paths below some roots, through inotify."""
+    """Reports the changed paths below some roots, through inotify. Roots on shared file systems are polled."""
 
     def __init__(
         self, roots: Iterable[str], wants: Filter = _everything, enters: Filter = _everything
@@ -88,11 +109,15 @@ class Tree:
         self._roots: set[str] = set()
         self._changed: set[str] = set()
         self._event = asyncio.Event()
+        self._shared = PolledTree((), wants, enters)
         self.watch(roots)
 
     def watch(self, roots: Iterable[str]) -> None:
         """Watch these paths too."""
-        self._roots.update(roots)
+        roots = set(roots)
+        shared = set(filter(_is_shared, roots))
+        self._shared.watch(shared)
+        self._roots |= roots - shared
         self._watch_parents()
         for root in self._roots:
             self._add(root)
@@ -134,13 +159,18 @@ class Tree:
                 and self._enters(path)
             ):
                 paths += self._add(path)
-        if wanted := set(filter(self._wants, paths)):
-            self._changed |= wanted
+        self._report(set(filter(self._wants, paths)))
+
+    def _report(self, paths: set[str]) -> None:
+        if paths:
+            self._changed |= paths
             self._event.set()
 
     async def batch(self, quiet: float = QUIET_PERIOD) -> set[str]:
         """Wait for the next burst of changes, and return the changed paths."""
-        await self._event.wait()
+        while not self._event.is_set():
+            await within(POLL_PERIOD, self._event.wait())
+            self._report(await self._shared.poll())
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(MAX_DELAY):
                 while self._event.is_set():
@@ -155,7 +185,7 @@ class Tree:
 
 
 class PolledTree:
-    """Scans the directories, on a client without inotify, such as macOS."""
+    """Scans the directories, where inotify is missing, as on macOS, or would miss changes."""
 
     def __init__(
         self, roots: Iterable[str], wants: Filter = _everything, enters: Filter = _everything
@@ -173,23 +203,28 @@ class PolledTree:
         """Wait until paths have changed, and return them."""
         while True:
             await asyncio.sleep(max(quiet, POLL_PERIOD))
-            now = await asyncio.to_thread(self._scan)
-            before, self._seen = self._seen, now
-            if changed := {path for path, _ in before.items() ^ now.items() if self._wants(path)}:
+            if changed := await self.poll():
                 return changed
+
+    async def poll(self) -> set[str]:
+        """Return the paths that have changed since the last scan."""
+        if not self._roots:
+            return set()
+        now = await asyncio.to_thread(self._scan)
+        before, self._seen = self._seen, now
+        return {path for path, _ in before.items() ^ now.items() if self._wants(path)}
 
     def close(self) -> None:
         """Do nothing: no resources are held between scans."""
 
     def _scan(self) -> dict[str, tuple[int, ...]]:
-        """Return each path's mode, ctime and size. A directory has only its mode, because entries change the rest."""
+        """Return each path's mode, times and size. A directory has only its mode, because entries change the rest."""
         found: dict[str, tuple[int, ...]] = {}
         below = (path for root in self._roots for _, paths in _walk(root, self._enters) for path in paths)
         for path in map(Path, (*self._roots, *below)):
             with contextlib.suppress(OSError):
                 status = path.lstat()
-                found[str(path)] = (
-                    status.st_mode,
-                    *(() if S_ISDIR(status.st_mode) else (status.st_ctime_ns, status.st_size)),
-                )
+                # Some shared file systems give the time of creation as ctime.
+                content = (status.st_ctime_ns, status.st_mtime_ns, status.st_size)
+                found[str(path)] = (status.st_mode, *(() if S_ISDIR(status.st_mode) else content))
         return found

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import queue
 import time
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -13,6 +15,7 @@ from cli.compose.changed_files import PolledTree, Tree
 from cli.releases import watched_paths
 from deployer import loading
 from manager.releases import reading
+from node_agent.storage import mounts
 from tests.deploy_watch import watching
 from tests.unit.stack_releases import CRASH, history, running, service, specs, write
 from tests.unit.timing import DEADLINE
@@ -178,3 +181,22 @@ def test_options_that_end_at_once_are_refused(manager, project):
     save(project, 1)
     for option in ("--detach", "--dry-run", "-V"):
         assert "cannot be combined with --watch" in manager("deploy", "--watch", option, code=2).stderr
+
+
+async def test_a_shared_file_system_is_polled_beside_a_local_one(tmp_path, monkeypatch):
+    local, drive = tmp_path / "local", tmp_path / "drive"
+    local.mkdir()
+    drive.mkdir()
+    # A write through a hard link elsewhere causes no event in the directory, like a save from Windows.
+    outside = tmp_path / "windows" / "index.html"
+    outside.parent.mkdir()
+    outside.touch()
+    (drive / "index.html").hardlink_to(outside)
+    plan9, ext4 = 0x01021997, 0xEF53
+    monkeypatch.setattr(mounts, "filesystem_type", lambda path: plan9 if path == drive else ext4)
+    with closing(Tree([str(local)])) as tree:
+        tree.watch([str(drive)])
+        outside.write_text("saved")
+        assert await asyncio.wait_for(tree.batch(0.01), DEADLINE) == {str(drive / "index.html")}
+        (local / "a").touch()
+        assert await asyncio.wait_for(tree.batch(0.01), DEADLINE) == {str(local / "a")}
