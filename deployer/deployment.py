@@ -21,6 +21,7 @@ from deployer.builds.node_choice import choose_build_node
 from deployer.builds.platforms import platform_warnings, with_build_platforms
 from deployer.events import Accepted, Event, Listener, Notice, if_interrupted, ignore
 from deployer.fetching import complete_stack, reading_ahead
+from deployer.file_modes import check_modes
 from deployer.loading import Stack
 from deployer.notes import NoteFilter, loader_notices
 from deployer.previews import conversion as previews
@@ -197,6 +198,9 @@ class Deployment:
         if stack.reader is not None and stack.reader.is_local:
             for text in await asyncio.to_thread(lfs.build_warnings, specs.builds):
                 on_event(Notice(text))
+            sends_files = specs.builds or self.files.bundles
+            if sends_files and (notice := await asyncio.to_thread(check_modes, stack)):
+                on_event(notice)
         if options.with_registry_auth:
             specs = replace(
                 specs, services=tuple(credentials.with_login(s, options.logins) for s in specs.services)

@@ -22,6 +22,7 @@ class NoteCode(StrEnum):
     BIND_SEPARATE_FROM_STACKS = "bind-separate-from-stacks"
     BIND_STAYS_BEHIND = "bind-stays-behind"
     BIND_STOPS_FIRST = "bind-stops-first"
+    FILES_WORLD_WRITABLE = "files-world-writable"
     OWNERS_POSTPONED = "owners-postponed"
     OWNERS_TOO_MANY = "owners-too-many"
     PREVIEW_RENAMED = "preview-renamed"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -227,3 +228,24 @@ def test_a_value_that_is_cut_at_a_dollar_gets_one_warning_even_with_strict(swarm
     for command in (("stack", "plan"), ("compose", "config")):
         warnings = swarm(*command, "--strict").stderr
         assert "DOLLAR" in warnings and warnings.count("single quotes") == 1 and "word9" not in warnings
+
+
+@pytest.mark.parametrize(
+    ("mode", "settings", "warns"),
+    [
+        (0o777, {"volumes": ["./my.cnf:/my.cnf:ro"]}, True),
+        (0o777, {"build": "."}, True),
+        (0o777, {}, False),
+        (0o644, {"build": "."}, False),
+    ],
+)
+async def test_files_sent_from_a_windows_drive_get_a_warning(swarm, project, mode, settings, warns):
+    write(project, {"db": service(**settings)})
+    (project / "my.cnf").write_text("[mysqld]")
+    (project / "Dockerfile").write_text("FROM scratch")
+    for file in filter(Path.is_file, project.iterdir()):
+        file.chmod(mode)
+    events = []
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+        await Deployment.prepare(client, load(project), Options(), events.append)
+    assert any("mode 777" in event.text for event in events) == warns
