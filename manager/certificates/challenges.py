@@ -102,12 +102,21 @@ def _no_http(report: ProxyReport) -> bool:
 
 
 async def resolve(host: str) -> list[str]:
-    """Return the host's addresses as this manager sees them; [] if it has none."""
+    """Return the host's addresses from this manager's resolver, or else from its name servers; [] if it has none."""
     try:
         found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    except OSError:
-        return []
+    except OSError as error:
+        if error.errno not in (socket.EAI_NONAME, socket.EAI_NODATA):
+            return []
+        # A resolver may repeat "no such name" for an hour after the record was added (RFC 2308). A CA does not.
+        return await asyncio.to_thread(_ask_name_servers, host)
     return sorted({str(each[4][0]) for each in found})
+
+
+def _ask_name_servers(host: str) -> list[str]:
+    from manager.dns_records.process import name_servers  # dnspython is slow to import, and rarely needed
+
+    return sorted(set(name_servers.find_addresses(host)))
 
 
 # ---------------------------------------------------------------------------------------------- DNS-01

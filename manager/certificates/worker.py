@@ -217,7 +217,7 @@ class CertificateWorker:
         assert record.order is not None
         host, settings = record.id, await self.controller.read(lambda view: view.settings.acme)
         kind = await self.controller.read(partial(challenges.kind_for, host=host))
-        # A public CA sees the same DNS as this manager, so a name without an address would only use up its limits
+        # A public CA asks the same name servers, so a name without an address would only use up its limits
         if kind == "http-01" and record.source.directory == LETS_ENCRYPT and not await self.resolve(host):
             raise AttemptFailed(reason(Code.DOMAIN_NOT_RESOLVED, host=host))
         eab_key = await self._secret(settings.eab_secret) if settings.eab_secret else b""

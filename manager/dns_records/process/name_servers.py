@@ -6,6 +6,7 @@ import socket
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from ipaddress import ip_address
 
 import dns.exception
 import dns.flags
@@ -18,6 +19,8 @@ from manager.dns_records.zone import ADDRESS_TYPES, Record
 
 _TIMEOUT = 3.0
 _MAX_ADDRESSES = 32
+_HOST_LOOKUP_SERVERS = 2
+"""The number of servers that `find_addresses` tries. It runs every few seconds, and a firewall may block them all."""
 
 
 def answers(zone: str, listed: Sequence[Record], name: str, type: str) -> Mapping[str, Sequence[str]]:
@@ -31,6 +34,27 @@ def answers(zone: str, listed: Sequence[Record], name: str, type: str) -> Mappin
 def ttl(zone: str, listed: Sequence[Record], name: str, type: str) -> int:
     served = _ask_all(zone, listed, name, type).values()
     return max((record.ttl for records in served for record in records), default=0)
+
+
+def find_addresses(host: str) -> list[str]:
+    """Return a host's addresses from the first of its zone's name servers that answers, or []."""
+    try:
+        zone = dns.resolver.zone_for_name(host, lifetime=_TIMEOUT).to_text(omit_final_dot=True)
+    except dns.exception.DNSException:
+        return []
+    if "." not in zone:  # the domain is not registered
+        return []
+    servers = [ip for server in _servers(zone, ()) for ip in _addresses(server, ())]
+    servers.sort(key=lambda ip: ip_address(ip).version)  # IPv4 first, because many machines lack IPv6
+    for server in servers[:_HOST_LOOKUP_SERVERS]:
+        aliases = _ask(server, host, "CNAME")
+        if aliases is None:
+            continue
+        addresses = [record.content for type in ADDRESS_TYPES for record in _ask(server, host, type) or ()]
+        if aliases and not addresses:  # the target is in another zone
+            return _addresses(aliases[0].content.removesuffix("."), ())
+        return addresses
+    return []
 
 
 def _ask_all(zone: str, listed: Sequence[Record], name: str, type: str) -> Mapping[str, Sequence[Record]]:
