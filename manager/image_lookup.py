@@ -134,6 +134,8 @@ class Images:
             elif text := answer.get("warning"):
                 cause = OUTAGE if answer.get("outage") else ""
                 yield reason(Code.IMAGE_UNAVAILABLE, detail=text, cause=cause)
+            elif limit := answer.get("rate_limit"):
+                yield reason(Code.ERROR, detail=f"pulling image {image} may be slow or fail, because {limit}")
             elif (image, auth) in always and answer.get("created"):  # 0 in a registry's answer
                 text = f"image {image} is not pulled, because it was built or loaded here: use `image pull`"
                 yield reason(Code.ERROR, detail=text)

@@ -17,7 +17,7 @@ from pyswarm.objects import HealthState, Reason, Task, TaskState, TaskStatus, te
 from pyswarm.printable import one_line
 from pyswarm.specs import Healthcheck
 from pyswarm.status import external
-from pyswarm.status.codes import CHECK_TIMED_OUT, Code
+from pyswarm.status.codes import CHECK_TIMED_OUT, Code, PullProblem
 from pyswarm.status.reasons import reason
 
 Container = Literal["absent", "present", "started", "ended"]
@@ -326,9 +326,11 @@ def start_error(error: PyswarmError) -> Reason:
 def pull_error(error: PyswarmError, image: str) -> Reason:
     """Return the reason for an error that occurred while getting an image.
 
-    It is `final` if another attempt would get the same answer. An image with a digest may yet come from another node.
+    It is `final` if another attempt would get the same answer. A refused digest may yet come from another node.
     """
-    final = "@" not in image and external.image_refused(str(error))
+    problem = external.pull_problem(str(error))
+    is_refused = "@" not in image and external.image_refused(str(error))
+    final = is_refused or problem == PullProblem.DOCKER_ZSTD
     outage = "true" if external.registry_unavailable(str(error)) else ""
     return reason(
         external.pull_error(str(error)),
@@ -336,6 +338,7 @@ def pull_error(error: PyswarmError, image: str) -> Reason:
         image=image,
         final="true" if final else "",
         outage=outage,
+        problem=problem or "",
     )
 
 

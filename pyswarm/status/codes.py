@@ -297,3 +297,13 @@ class Code(StrEnum):
     REBOOT_AWAITS_NODE = auto()
     REBOOT_AWAITS_MANAGER = auto()
     REBOOT_AWAITS_SERVICES = auto()
+
+
+class PullProblem(StrEnum):
+    """A cause of `Code.IMAGE_UNAVAILABLE` that has its own remedy. It is that reason's argument `problem`."""
+
+    RATE_LIMIT = auto()
+    DOCKER_ZSTD = auto()
+    CERTIFICATE = auto()
+    PLAIN_HTTP = auto()
+    PLATFORM = auto()

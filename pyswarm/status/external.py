@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from pyswarm.status.codes import Code
+from pyswarm.status.codes import Code, PullProblem
 
 MANIFEST_UNKNOWN = "manifest unknown"
 """A registry's error message for a tag or digest that it does not have, as the OCI distribution specification words it.
@@ -27,6 +27,15 @@ _OUTAGE = re.compile(
     r"(status:?|status code|from registry) (429|5\d\d)\b|toomanyrequests: |too many requests|dial tcp"
     r"|i/o timeout|handshake timeout|connection reset"
 )
+_PULL_PROBLEMS = {
+    PullProblem.RATE_LIMIT: re.compile(
+        r"(status:?|status code|from registry) 429\b|toomanyrequests: |too many requests"
+    ),
+    PullProblem.DOCKER_ZSTD: re.compile(r"unsupported docker v2s2 media type: \S*zstd"),
+    PullProblem.CERTIFICATE: re.compile(r"x509: (certificate|cannot validate)"),
+    PullProblem.PLAIN_HTTP: re.compile(r"server gave http response to https client"),
+    PullProblem.PLATFORM: re.compile(r"no image found in (manifest list|image index) for architecture"),
+}
 _EXEC = re.compile(r'(exec: ".*?": |\bexec /\S*: |executable file )(?P<error>.*)', re.DOTALL)
 """How runc (Go's `exec.Error`) and crun report a command that they cannot run."""
 _SHELL_NOT_FOUND = re.compile(
@@ -67,6 +76,12 @@ def pull_error(output: str) -> Code:
     if _DISK_FULL in output:
         return Code.DISK_FULL
     return Code.REGISTRY_DENIED if access_denied(output) else Code.IMAGE_UNAVAILABLE
+
+
+def pull_problem(output: str) -> PullProblem | None:
+    """Return the cause of a failed pull, if it has its own remedy."""
+    error = _registry_error(output)
+    return next((problem for problem, pattern in _PULL_PROBLEMS.items() if pattern.search(error)), None)
 
 
 def start_error(output: str) -> Code:

@@ -19,7 +19,7 @@ from dataclasses import replace
 
 from pyswarm.compatibility import Feature
 from pyswarm.objects import Reason
-from pyswarm.status.codes import CHECK_TIMED_OUT, Code
+from pyswarm.status.codes import CHECK_TIMED_OUT, Code, PullProblem
 
 TAKE_OVER = "If the original cluster is lost, run `pyswarm backup --take-over`"
 CONTINUE_RESTORE = "If `pyswarm restore` is no longer running, repeat the same command to continue"
@@ -545,7 +545,22 @@ def _constraint_advice(fields: Fields) -> str:
     return "Change the placement constraint, or check the nodes with `pyswarm node inspect --pretty NODE`."
 
 
+PULL_ADVICE: Mapping[str, str] = {
+    PullProblem.RATE_LIMIT: "The registry's rate limit is reached. Try later, use a mirror, or run `pyswarm login` "
+    "and deploy with `--with-registry-auth`.",
+    PullProblem.DOCKER_ZSTD: "The node's buildah cannot read zstd layers in a Docker manifest. Use a tag with gzip "
+    "layers, push the image with `oci-mediatypes=true`, or install buildah 1.42.1 or later.",
+    PullProblem.CERTIFICATE: "The node does not accept the registry's certificate. If the registry has its own CA, "
+    "save that as /etc/docker/certs.d/HOST/ca.crt on each node.",
+    PullProblem.PLAIN_HTTP: "The registry has no TLS. To use it anyway, run "
+    "`pyswarm node update --insecure-registry-add HOST NODE`.",
+    PullProblem.PLATFORM: "The image has no variant for this platform. Use a tag that has one, or another node.",
+}
+
+
 def _image_advice(fields: Fields) -> str:
+    if fields["problem"] in PULL_ADVICE:
+        return PULL_ADVICE[fields["problem"]]
     if fields["outage"]:
         return "The registry is unreachable or busy. If that lasts, check its name and the node's connection to it."
     return (

@@ -224,6 +224,8 @@ async def test_a_rate_limit_and_an_expired_login(
         front.limited = 1_000
         with pytest.raises(Unavailable, match=r"answered 429.*rate limit"):
             await images.transfer.lookups.resolve(name, LOGIN)
+        with pytest.raises(Unavailable, match="rate limit"):
+            await images.transfer.lookups.platforms(f"{name}@{old}", LOGIN)
         front.limited = 1
         await images.for_tasks.ensure(name, "", LOGIN)
         new = publish(registry, "app:1", node_architecture(), "s390x")

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.store.library import Library
 from node_agent.images.store.mounts import Holders
+from node_agent.images.store.registry import RateLimited
 from node_agent.images.transfer.lookup import Lookups
 from node_agent.images.transfer.pull import Pulls
 from node_agent.images.transfer.push import Pushes
@@ -68,7 +69,10 @@ class RegistryCommands:
             raise NotFound(f"no image {reference} was built on this node")
         pin = pin or await self._lookups.pin(reference, request.auth)
         pinned = f"{tagged(reference.partition('@')[0])}@{pin.digest}"
-        platforms = list(await self._lookups.platforms(pinned, request.auth))
+        try:
+            platforms, rate_limit = list(await self._lookups.platforms(pinned, request.auth)), ""
+        except RateLimited as error:  # Docker Hub still resolves tags then, and buildah waits in silence
+            platforms, rate_limit = [], str(error)
         return {
             "pinned": pinned,
             "digest": pin.digest,
@@ -79,6 +83,7 @@ class RegistryCommands:
             "built": build is not None,
             "members": self._lookups.known_members(pin.digest),
             "from_deploy": pin.from_deploy,
+            "rate_limit": rate_limit,
         }
 
     async def _locate(self, request: ask.LocateImages, exchange: Exchange) -> ask.Located:

@@ -12,6 +12,7 @@ from node_agent.images.store.library import Library
 from node_agent.images.store.naming import made_here
 from node_agent.images.store.platforms import node_platform
 from node_agent.images.store.program import Progress
+from node_agent.images.store.registry import with_pull_advice
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from pyswarm.images.references import image_id, parse
@@ -81,5 +82,5 @@ class BaseImages:
                     error_output=progress,
                 )
             except Invalid as error:
-                raise Invalid(f"cannot pull image {name}: {error}") from error
+                raise Invalid(with_pull_advice(f"cannot pull image {name}: {error}")) from error
         return self._library.get(output.split()[-1])

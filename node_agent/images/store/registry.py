@@ -31,7 +31,8 @@ from pyswarm.images.references import (
     normal_domain,
 )
 from pyswarm.images.registry_http import Answer, Credentials, RegistryHost
-from pyswarm.status.external import MANIFEST_UNKNOWN
+from pyswarm.status.external import MANIFEST_UNKNOWN, pull_problem
+from pyswarm.status.wording import PULL_ADVICE
 
 MANIFEST_TYPES = (
     "application/vnd.oci.image.index.v1+json",
@@ -45,6 +46,10 @@ _IMAGE_PATH = re.compile(r"/v2/(.+)/(manifests|tags)/[^/]+\Z")
 MAX_PAGES = 1_000
 """The most pages that are read of a list of tags or repositories."""
 _UNKNOWN = {"description": "", "is_automated": False, "is_official": False, "star_count": 0}
+
+
+class RateLimited(Unavailable):
+    """A registry has answered with status 429."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,7 +192,7 @@ class Registry:
                 return _missing_or_private(normal_domain(self._host), image[1], message)
             return access_refused(normal_domain(self._host), message)
         if error.code == 429:
-            return Unavailable(
+            return RateLimited(
                 f"registry {self._host} answered 429: {message} (its rate limit is reached: try later, log in, "
                 "or use a mirror)"
             )
@@ -206,6 +211,12 @@ def access_refused(host: str, message: str) -> PermissionDenied:
     return PermissionDenied(
         f"registry {host} refused access: {message} (run `pyswarm login {host}` or `docker login {host}`)"
     )
+
+
+def with_pull_advice(message: str) -> str:
+    """Add the remedy to the message of a command's failed pull. A task's failure gets its advice from its reason."""
+    problem = pull_problem(message)
+    return f"{message}. {PULL_ADVICE[problem]}" if problem else message
 
 
 def _missing_or_private(domain: str, repository: str, message: str) -> PermissionDenied:

@@ -14,7 +14,7 @@ from node_agent.images.store.library import Library
 from node_agent.images.store.manifests import members_of
 from node_agent.images.store.naming import familiar_names, made_here
 from node_agent.images.store.platforms import known_platforms, node_platforms
-from node_agent.images.store.registry import MANIFEST_TYPES, Manifest, Registry
+from node_agent.images.store.registry import MANIFEST_TYPES, Manifest, RateLimited, Registry
 from node_agent.threads import in_thread
 from pyswarm.api.node_commands import Located
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
@@ -91,12 +91,15 @@ class Lookups:
     async def platforms(self, reference: str, auth: str = "") -> Sequence[str]:
         """Return the node platforms, such as `linux/amd64`, that can run an image.
 
-        `reference` must include the image's digest. The result is empty if the platforms are unknown.
+        `reference` must include the image's digest. The result is empty if the platforms are unknown. Raises
+        RateLimited, because a pull would meet the same limit.
         """
         wanted = parse(reference)
         if wanted.digest not in self._contents:
             try:
                 manifest, platforms = await self._manifest(wanted, wanted.digest, auth)
+            except RateLimited:
+                raise
             except PyswarmError:
                 return ()
             if len(self._contents) >= _PLATFORMS_CACHED:

@@ -24,6 +24,7 @@ from node_agent.images.store.library import Library
 from node_agent.images.store.manifests import Blob, config_of, members_of, proven
 from node_agent.images.store.platforms import node_architecture
 from node_agent.images.store.program import Progress
+from node_agent.images.store.registry import with_pull_advice
 from node_agent.images.transfer.early_import import EarlyImport
 from node_agent.images.transfer.incoming import AlreadyIncoming, Transfer, track_transfer
 from node_agent.images.transfer.registry_turns import RegistryTurns
@@ -33,6 +34,8 @@ from node_agent.threads import in_thread
 from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.images.references import parse
+from pyswarm.status.codes import PullProblem
+from pyswarm.status.external import pull_problem
 
 _EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
 _MAX_LISTED_LAYERS = 2_000
@@ -77,6 +80,8 @@ class Pulls:
         self._configs: dict[str, tuple[tuple[int, int, int] | None, ImageConfig]] = {}
         self._pulls = SingleFlight[str, None]()
         self._incoming: list[Transfer] = []
+        self._unreadable: dict[str, str] = {}
+        """The error for each image whose format buildah has refused, by reference."""
         self._turns = RegistryTurns(library)
         self.downloads: list[Download] = []
 
@@ -156,7 +161,7 @@ class Pulls:
         another node."""
         try:
             await self._pulls.do(
-                f"{reference} {auth}", lambda: self._pull(reference, decode_header(auth), None)
+                f"{reference} {auth}", partial(self._pull_unless_unreadable, reference, auth)
             )
         except Invalid as refusal:
             if "@" not in reference or await self._find(reference) is not None:
@@ -164,10 +169,23 @@ class Pulls:
             try:
                 await self._fetch_once(reference)
             except PyswarmError as error:
+                if pull_problem(str(refusal)) == PullProblem.DOCKER_ZSTD:
+                    raise refusal from error  # the registry has the image, so a rebuild is no remedy
                 raise Invalid(
                     f"{refusal}; no other node could supply it either: {error}. If it was built in the "
                     "cluster, deploy the stack again or use `pyswarm image load`"
                 ) from error
+
+    async def _pull_unless_unreadable(self, reference: str, auth: str) -> None:
+        """Pull an image, but not a digest whose format buildah has refused: each try counts against a rate limit."""
+        if reference in self._unreadable:
+            raise Invalid(self._unreadable[reference])
+        try:
+            await self._pull(reference, decode_header(auth), None)
+        except Invalid as error:
+            if "@" in reference and pull_problem(str(error)) == PullProblem.DOCKER_ZSTD:
+                self._unreadable[reference] = str(error)
+            raise
 
     async def _fetch_once(self, reference: str) -> None:
         fetch = partial(self._budget.run, DOWNLOAD, partial(self._fetch, reference))
@@ -191,7 +209,10 @@ class Pulls:
         credentials = decode_header(auth)
         digest = await asyncio.to_thread(self._library.registry(wanted, credentials).published, wanted)
         if platform or before is None or self._library.store.find(digest) != before:
-            await self._pull(reference, credentials, progress, platform, bars=bars)
+            try:
+                await self._pull(reference, credentials, progress, platform, bars=bars)
+            except Invalid as error:
+                raise Invalid(with_pull_advice(str(error))) from error
         image = self._library.store.find(reference)
         if image is None:
             raise Invalid(absent(reference, "always"))

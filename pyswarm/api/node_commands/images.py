@@ -158,6 +158,8 @@ class Resolved(TypedDict):
     """For a multi-platform image: each member's architecture, by its digest. Agents before 0.8.0 do not send it."""
     from_deploy: NotRequired[bool]
     """Whether the tag names a deploy's build, which no user has built, loaded or tagged. Sent since 0.8.0."""
+    rate_limit: NotRequired[str]
+    """The error, if the registry has resolved the tag, but has refused the manifest because of its rate limit."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

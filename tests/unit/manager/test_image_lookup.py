@@ -318,3 +318,11 @@ async def test_an_outage_leaves_no_automatic_deploy_without_a_digest(state: Task
         assert await pin("registry") == f"app:2@{NEW}"
         with pytest.raises(Unavailable, match="answered 503"):
             await pin("app:2")
+
+
+async def test_a_deploy_warns_of_a_rate_limit_that_only_downloads_meet() -> None:
+    async with leading(objects=[ready("n1")]) as leader:
+        nodes = Nodes(NEW)
+        nodes.extra = {"rate_limit": "registry r answered 429"}
+        image, [warning] = await pinned(leader, nodes, "app:1")
+        assert image == f"app:1@{NEW}" and "answered 429" in warning

@@ -272,3 +272,23 @@ def test_a_failed_pull_is_judged_by_the_registry_and_not_its_mirror(mirror, regi
     failure = pull_error(Invalid(f"(Mirrors also failed: [m/app:1: {mirror}]): r/app:1: {registry}"), "app:1")
     assert (failure.code, bool(failure.argument("final"))) == (Code.IMAGE_UNAVAILABLE, final)
     assert ("image name" in wording.advice(failure)) == final
+
+
+@pytest.mark.parametrize(
+    ("output", "remedy", "final"),
+    [
+        ("toomanyrequests: You have reached your pull rate limit", "pyswarm login", False),
+        (
+            'unsupported docker v2s2 media type: "application/vnd.docker.image.rootfs.diff.tar.zstd"',
+            "gzip",
+            True,
+        ),
+        ('Get "https://r/v2/": x509: certificate signed by unknown authority', "ca.crt", False),
+        ("http: server gave HTTP response to HTTPS client", "--insecure-registry-add", False),
+        ("no image found in image index for architecture arm64", "platform", False),
+    ],
+)
+def test_the_advice_for_a_failed_pull_follows_its_cause(output, remedy, final) -> None:
+    failure = pull_error(Invalid(output), f"app:1@sha256:{'0' * 64}")
+    assert remedy in wording.advice(failure)
+    assert bool(failure.argument("final")) == final
