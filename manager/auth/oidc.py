@@ -24,6 +24,7 @@ from joserfc.errors import JoseError
 
 from pyswarm import __version__
 from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.host.dialing_urllib import DialingHandler
 from pyswarm.objects import SsoAccount
 from pyswarm.specs import SsoProvider
 from pyswarm.transport import node_proxy
@@ -270,8 +271,7 @@ class OidcClient:
         opener.add_handler(
             urllib.request.ProxyHandler({} if access.is_direct(urlsplit(url).netloc) else proxies)
         )
-        opener.add_handler(urllib.request.HTTPHandler())
-        opener.add_handler(urllib.request.HTTPSHandler(context=self._tls))
+        opener.add_handler(DialingHandler(self._tls))
         headers = {**headers, "Accept": "application/json", "User-Agent": f"pyswarm/{__version__}"}
         try:
             with opener.open(urllib.request.Request(url, body, headers), timeout=TIMEOUT) as response:

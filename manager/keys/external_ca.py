@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Protocol
 
 from pyswarm.errors import PermissionDenied, PyswarmError, Unavailable
+from pyswarm.host.dialing_urllib import DialingHandler
 from pyswarm.specs import ExternalCA
 from pyswarm.transport import pki
 from pyswarm.transport.tls_trust import create_client_context
@@ -94,9 +95,7 @@ class Cfssl:
         request = urllib.request.Request(
             url, json.dumps(body).encode(), {"Content-Type": "application/json"}, method="POST"
         )
-        opener = urllib.request.build_opener(
-            urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=self._tls(root))
-        )
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), DialingHandler(self._tls(root)))
         try:
             with opener.open(request, timeout=TIMEOUT) as answer:
                 raw = answer.read(MAX_RESPONSE_BYTES + 1)

@@ -7,13 +7,16 @@ from __future__ import annotations
 import sys
 from http.client import HTTPException
 from urllib.error import HTTPError, URLError
-from urllib.request import Request, urlopen
+from urllib.request import Request, build_opener
+
+from pyswarm.host.dialing_urllib import DialingHandler
 
 
 def ping(url: str) -> str | None:
     """Return why the request failed, or None."""
     try:
-        urlopen(Request(url, headers={"User-Agent": "pyswarm"})).close()
+        request = Request(url, headers={"User-Agent": "pyswarm"})
+        build_opener(DialingHandler()).open(request, timeout=None).close()
     except HTTPError as error:
         error.close()
         return f"the server answered with status {error.code}"

@@ -24,6 +24,7 @@ from typing import IO, Any, cast
 
 from pyswarm import __version__
 from pyswarm.errors import Invalid, Unavailable
+from pyswarm.host.dialing_urllib import DialingHandler
 from pyswarm.images.access import RegistryAccess, certificate_directory
 
 USER_AGENT = f"pyswarm/{__version__}"
@@ -199,7 +200,7 @@ class RegistryHost:
     def _opener(self) -> urllib.request.OpenerDirector:
         """Return the urllib opener. It is created on first use, in the requesting thread, because loading the system's
         CAs is slow."""
-        tls = urllib.request.HTTPSHandler(context=_tls_context(self.host, unverified=self._unverified))
+        tls = DialingHandler(_tls_context(self.host, unverified=self._unverified))
         proxy = urllib.request.ProxyHandler({}) if self._local else _Proxy(self._access)
         opener = urllib.request.build_opener(tls, _Redirects(), proxy)
         opener.addheaders = [("User-Agent", USER_AGENT)]

@@ -20,6 +20,7 @@ from threading import Event
 
 from node_agent.threads import in_thread
 from pyswarm.errors import Invalid, Unavailable
+from pyswarm.host.dialing_urllib import DialingHandler
 from pyswarm.host.subprocesses import require_program, spawn
 from pyswarm.host.unpacking import unpack
 from pyswarm.images.access import RegistryAccess, without_login
@@ -67,7 +68,7 @@ def download(url: str, target: Path, access: RegistryAccess, stop: Event | None 
     shown = without_login(url)
     try:
         with (
-            urllib.request.build_opener(proxy_handler(access)).open(
+            urllib.request.build_opener(DialingHandler(), proxy_handler(access)).open(
                 _request(url), timeout=DOWNLOAD_TIMEOUT
             ) as response,
             target.open("wb") as file,
