@@ -150,6 +150,13 @@ class StackArgument(OmissibleArgument):
         return services if _GIVEN in ctx.meta else [*services, *complete_stacks()(ctx, self, incomplete)]
 
 
+def is_service_of_project(ctx: click.Context, short_name: str) -> bool:
+    async def has_service(client: Client) -> bool:
+        return short_name in await short_names(client, current_project(ctx), SERVICE)
+
+    return bool(current_project(ctx)) and ctx.ensure_object(App).run(has_service)
+
+
 class DeletedStackArgument(OmissibleArgument):
     """The STACK of a command that deletes. It has no default, but the error names the project's stack."""
 

@@ -17,7 +17,7 @@ from cli.compose.run import Foreground, has_input, terminals
 from cli.compose.state import exit_code
 from cli.lazy import GoCommand
 from cli.parsing import values
-from cli.project import complete_stack_services, stack_argument
+from cli.project import complete_stack_services, current_project, is_service_of_project, stack_argument
 from cli.releases.services import find_services
 from pyswarm.api import LogsRequest
 from pyswarm.clock import RandomIds
@@ -44,12 +44,15 @@ if TYPE_CHECKING:
 _SEPARATE = "if it belongs to the container's command, put -- before that command"
 
 
+def _before_command(args: list[str]) -> list[str]:
+    return args[: args.index("--")] if "--" in args else args
+
+
 class _RunCommand(GoCommand):
     """Points out options that were probably meant for the container's command, as in `db psql -h db`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        own = args[: args.index("--")] if "--" in args else args
-        _, arguments = self._split_options(own, interspersed=False)
+        _, arguments = self._split_options(_before_command(args), interspersed=False)
         if "-h" in arguments[2:]:  # help would exit with 0 without running anything
             raise click.UsageError(f"-h is ambiguous here: {_SEPARATE}", ctx)
         words = tuple(args)
@@ -58,6 +61,17 @@ class _RunCommand(GoCommand):
         if command and "--" not in words and words[-len(command) :] != command and not ctx.resilient_parsing:
             warn(f"warning: an option after {command[0]} was taken as pyswarm's: {_SEPARATE}")
         return rest
+
+    def _omitted(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Take a single name before `--` for the project's service, even if a stack has that name too."""
+        omitted = super()._omitted(ctx, args)
+        if omitted or ctx.resilient_parsing:
+            return omitted
+        parsed, _, _ = self.make_parser(ctx).parse_args(list(_before_command(args)))
+        names = [parsed[key] for key in ("name", "service") if isinstance(parsed.get(key), str)]
+        if len(names) == 1 and parsed.get("help") is not True and is_service_of_project(ctx, names[0]):
+            return [current_project(ctx)]
+        return []
 
 
 @click.command(cls=_RunCommand)

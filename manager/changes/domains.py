@@ -61,10 +61,12 @@ def check_domains(tx: Transaction, service: Service) -> None:
         for routed, published, port in ((service, other, other_port), (other, service, own_port)):
             if routed.spec.domains and port:
                 host = routed.spec.domains[0].host if tx.sees(routed) else HIDDEN_NAME
+                advice = f"give {tx.shown_name(published)} a domain instead"
+                if published.spec.domains and tx.sees(published):
+                    advice = "remove that entry from its `ports`, because a domain needs none"
                 raise Conflict(
                     f"service {tx.shown_name(published)} publishes port {port}, which every node's proxy needs for the "
-                    f"domain {host} of service {tx.shown_name(routed)}: publish another port, or give "
-                    f"{tx.shown_name(published)} a domain instead"
+                    f"domain {host} of service {tx.shown_name(routed)}: publish another port, or {advice}"
                 )
 
 

@@ -220,6 +220,13 @@ async def test_the_proxys_ports_cannot_also_be_published(order):
             await c.create(ROOT, service=second)
 
 
+async def test_a_service_with_a_domain_is_told_to_give_up_the_proxys_port():
+    published = EndpointSpec(ports=(PortConfig(target_port=8080, published_port=80),))
+    async with cluster() as c:
+        with pytest.raises(Conflict, match="remove that entry from its `ports`"):
+            await c.create(ROOT, service=replace(routed(service(), "a.test"), endpoint=published))
+
+
 def of_previous_release(node, version="0.2.0"):
     return replace(node, description=replace(node.description, engine_version=version))
 

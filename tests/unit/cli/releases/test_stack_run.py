@@ -77,3 +77,21 @@ def test_it_says_that_the_image_is_being_pulled(swarm, project, monkeypatch):
     command = run_command(swarm)
     hostname = swarm.objects(lambda view: view.node(command.node_id).description.hostname)
     assert printed == [f"Waiting for node {hostname}: pulling image app"]
+
+
+@pytest.mark.parametrize(
+    ("words", "command"),
+    [
+        ("wiki -- wiki -flush", ("wiki", "-flush")),
+        ("-u root wiki -- --verify", ("--verify",)),
+        ("wiki wiki -- ls", ("ls",)),
+        ("-p wiki wiki -- ls", ("ls",)),
+        ("wiki", None),
+    ],
+)
+def test_a_service_may_have_the_name_of_its_stack(swarm, project, monkeypatch, words, command):
+    monkeypatch.setenv("COMPOSE_PROJECT_NAME", "wiki")
+    write(project, {"wiki": service()})
+    swarm("deploy")
+    swarm("stack", "run", *words.split())
+    assert swarm.started[-1].spec.container.args == command

@@ -305,6 +305,11 @@ def test_a_device_in_the_project_is_a_relative_bind(swarm, project, device, volu
     assert "is up to date" in deploy(swarm)
 
 
+def test_copies_of_a_device_in_the_project_are_referred_to_its_bind(swarm, project):
+    bind_device(project, "./data", driver="local", **{"x-pyswarm": {"copies": 2}})
+    assert "type: bind" in swarm("stack", "deploy", "-p", "shop", code=1).stderr
+
+
 def test_a_device_that_is_in_use_stays_and_is_warned_about(swarm, project):
     bind_device(project, f"{project}/data", driver="local")
     assert f"{project}/data does not move" in swarm("stack", "deploy", "-p", "shop").output
