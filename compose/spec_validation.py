@@ -4,13 +4,16 @@ The rules are in `pyswarm.validation`. This module only maps the fields of a spe
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from compose.convert_domains import secrets_of
 from compose.errors import Report
 from compose.model import PyswarmVolume
 from compose.project import Project
 from pyswarm.errors import FieldPath, Invalid, InvalidFields
+from pyswarm.rules.node_paths import bound_device
 from pyswarm.specs import NetworkSpec, ServiceSpec, VolumeSpec
 from pyswarm.validation import validate, volume_groups
 from pyswarm.validation.address_pools import checked_pools
@@ -93,10 +96,17 @@ def _check_domain_secrets(name: str, project: Project, report: Report) -> None:
                 report.error(f'secret "{key}": {error}', *location)
 
 
+def _as_deployed(spec: VolumeSpec, project: Project) -> VolumeSpec:
+    """Return the volume without a `device` in the project, whose files a deploy puts into an ordinary volume."""
+    if posixpath.normpath(bound_device(spec.driver)) in project.relative_binds:
+        return replace(spec, driver=replace(spec.driver, options={}))
+    return spec
+
+
 def check_volume(key: str, spec: VolumeSpec, project: Project, report: Report) -> None:
     """Report the invalid fields of a volume."""
     try:
-        validate.volume(spec)
+        validate.volume(_as_deployed(spec, project))
     except InvalidFields as error:
         _report(error, report, project, "volumes", key)
 
@@ -123,7 +133,8 @@ def check_protection(
     `volumes` is keyed by the volumes' keys in the Compose file.
     """
     keys = {spec.name: key for key, spec in volumes.items()}
-    for problem in volume_groups.problems(list(volumes.values()), services):
+    deployed = [_as_deployed(spec, project) for spec in volumes.values()]
+    for problem in volume_groups.problems(deployed, services):
         report.error(problem.text, *project.place("volumes", keys[problem.volume], "x-pyswarm", problem.key))
 
 

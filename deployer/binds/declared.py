@@ -10,7 +10,7 @@ from pathlib import PurePosixPath
 
 from compose.convert import StackSpecs
 from compose.errors import ComposeErrors, Problem
-from compose.model import BIND_MODES, CONFLICT_POLICIES, PyswarmMount
+from compose.model import BIND_MODES, CONFLICT_POLICIES, PyswarmMount, PyswarmVolume
 from compose.project import Project
 from pyswarm.errors import Invalid
 from pyswarm.specs import Mount, ServiceSpec
@@ -27,7 +27,7 @@ class Bind:
     uses: Sequence[tuple[ServiceSpec, Mount]]
     writable: bool
     """Whether a service mounts it writable."""
-    settings: PyswarmMount | None = None
+    settings: PyswarmVolume | None = None
     mode: str = ""
     """The user's choice among BIND_MODES, if any."""
     mode_from_option: bool = False
@@ -54,14 +54,14 @@ def binds_of(project: Project, specs: StackSpecs, modes: Mapping[str, str]) -> l
             raise Invalid(f"--bind {path}={mode}: the mode must be one of {', '.join(choices)}")
     policies = {path: mode for path, mode in modes.items() if mode in CONFLICT_POLICIES}
     modes = {path: mode for path, mode in modes.items() if path not in policies}
-    settings = _settings(project)
+    settings, device_settings = _settings(project), _device_settings(project)
     binds = (
         Bind(
             path=path,
             source=posixpath.normpath(mounts[0][1].source),
             uses=mounts,
             writable=not all(mount.read_only for _, mount in mounts),
-            settings=settings.get(path),
+            settings=settings.get(path) or device_settings.get(path),
             mode=modes.get(path) or (settings[path].mode if path in settings else ""),
             mode_from_option=path in modes,
             on_conflict=policies.get(path) or (settings[path].on_conflict if path in settings else ""),
@@ -96,6 +96,16 @@ def below(path: str, parent: str) -> str | None:
 def _spelled(path: str) -> str:
     normal = posixpath.normpath(path)
     return normal if normal.split("/")[0] in (".", "..", "~") else f"./{normal}"
+
+
+def _device_settings(project: Project) -> dict[str, PyswarmVolume]:
+    """Return the `x-pyswarm` key of the named volumes that become binds, by the project path in their `device`."""
+    settings: dict[str, PyswarmVolume] = {}
+    for volume in project.volumes.values():
+        path = project_path(project, volume.driver_opts.get("device", ""))
+        if path and volume.pyswarm is not None and volume.pyswarm.per_node is None:
+            settings[path] = volume.pyswarm
+    return settings
 
 
 def _settings(project: Project) -> dict[str, PyswarmMount]:

@@ -156,9 +156,7 @@ def _protection(spec: VolumeSpec) -> Problems:
     if (copied or backup) and (spec.driver.options.get("device") or spec.driver.options.get("type")):
         yield FieldProblem(
             ("copies",),
-            "copies and backup: not supported for a volume with a `type` or `device` option: remove these "
-            "settings. To protect a directory of the project, set them on a bind of it instead: "
-            "`{type: bind, source: ./DIRECTORY, target: PATH, x-pyswarm: {...}}`",
+            "copies and backup: not supported for a volume with a `type` or `device` option: remove these settings",
             names_field=True,
         )
     if not copied and (spec.every or spec.failover is not None):

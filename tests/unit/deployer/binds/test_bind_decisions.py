@@ -305,9 +305,18 @@ def test_a_device_in_the_project_is_a_relative_bind(swarm, project, device, volu
     assert "is up to date" in deploy(swarm)
 
 
-def test_copies_of_a_device_in_the_project_are_referred_to_its_bind(swarm, project):
+def test_a_device_in_the_project_keeps_its_volumes_settings(swarm, project):
+    bind_device(project, "./data", driver="local", **{"x-pyswarm": {"copies": 2, "failover": "1m"}})
+    deploy(swarm)
+    (spec,) = swarm.objects(lambda view: [volume.spec for volume in view.volumes()])
+    assert (spec.name, spec.copies, spec.failover) == ("shop_bind-data", 2, 60)
+
+
+def test_a_device_that_stays_on_its_node_cannot_have_copies(swarm, project):
+    bind_device(project, f"{project}/data", driver="local")
+    deploy(swarm)
     bind_device(project, "./data", driver="local", **{"x-pyswarm": {"copies": 2}})
-    assert "type: bind" in swarm("stack", "deploy", "-p", "shop", code=1).stderr
+    assert "not supported" in swarm("stack", "deploy", "-p", "shop", code=1).stderr
 
 
 def test_a_device_that_is_in_use_stays_and_is_warned_about(swarm, project):
