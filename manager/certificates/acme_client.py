@@ -25,11 +25,11 @@ from josepy.interfaces import JSONDeSerializable
 from josepy.json_util import field
 from josepy.jwa import ES256
 from josepy.jwk import JWKEC
+from requests.adapters import HTTPAdapter
 
 from manager.certificates.challenges import Challenge, ChallengeKind, one_line
 from manager.certificates.schedule import DAY, AttemptFailed
 from pyswarm import __version__
-from pyswarm.host.dialing_requests import DialingAdapter, use_dialing
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -61,7 +61,7 @@ class _NewOrder(messages.NewOrder):
     replaces: str = field("replaces", omitempty=True)
 
 
-class _OwnRootsAdapter(DialingAdapter):
+class _OwnRootsAdapter(HTTPAdapter):
     """Verifies a user's roots in the same way on every version of Python. `Any`: the types of `requests`."""
 
     def build_connection_pool_key_attributes(self, *args: Any, **kwargs: Any) -> Any:
@@ -81,7 +81,6 @@ class AcmeClient:
             self._key, alg=ES256, user_agent=f"pyswarm/{__version__}", timeout=TIMEOUT
         )
         self._net.session.hooks["response"].append(self._note_response)
-        use_dialing(self._net.session)
         if settings.roots:
             self._net.session.mount("https://", _OwnRootsAdapter())
         if (access := node_proxy.current()).proxy:

@@ -7,7 +7,6 @@ password takes its place."""
 from __future__ import annotations
 
 import smtplib
-import socket
 import ssl
 import time
 from collections.abc import Collection, Generator
@@ -20,7 +19,6 @@ from apprise import NotifyFormat, NotifyType
 from apprise.plugins.email import NotifyEmail, SecureMailMode
 
 from manager.notifications.outcome import Outcome
-from pyswarm.host import dialing
 
 TIME_LIMIT = 30.0
 """Seconds after which the remaining recipients wait for the next attempt. The manager ends a process that takes much
@@ -35,16 +33,6 @@ class _Failure(Exception):
 
 class _ServerFailure(_Failure):
     """A failure to connect or log in, which concerns all recipients."""
-
-
-class _Smtp(smtplib.SMTP):
-    def _get_socket(self, host: str, port: int, timeout: float) -> socket.socket:
-        """Connect. This is smtplib's hook for subclasses."""
-        return dialing.connect(host, port, timeout)
-
-
-class _TlsSmtp(smtplib.SMTP_SSL, _Smtp):
-    """`SMTP_SSL` adds TLS to the socket that the next base class has connected."""
 
 
 class Mail(NotifyEmail):
@@ -159,8 +147,8 @@ class Mail(NotifyEmail):
     def _connect(self) -> smtplib.SMTP:
         host, port, timeout = str(self.smtp_host), int(str(self.port)), self.socket_connect_timeout
         if self.secure_mode == SecureMailMode.SSL:
-            return _TlsSmtp(host, port, timeout=timeout, context=self._tls)
-        return _Smtp(host, port, timeout=timeout)
+            return smtplib.SMTP_SSL(host, port, timeout=timeout, context=self._tls)
+        return smtplib.SMTP(host, port, timeout=timeout)
 
     def _explain(self, error: OSError) -> str:
         """Name the cause of a failed connection."""

@@ -25,7 +25,6 @@ from manager.notifications.mail import Mail
 from manager.notifications.outcome import Outcome
 from manager.notifications.quoting import quote
 from pyswarm.errors import Invalid
-from pyswarm.host.dialing_requests import use_dialing
 
 _ASSET = apprise.AppriseAsset(
     app_id="pyswarm", app_desc="pyswarm", image_url_mask="", image_url_logo="", image_path_mask=False
@@ -110,7 +109,6 @@ def _post(webhook: _Webhook, message: Mapping[str, str]) -> _Failure | None:
     }
     try:
         with _BodyPreservingSession() as session:
-            use_dialing(session)
             response = session.post(
                 webhook.url,
                 json=payload,

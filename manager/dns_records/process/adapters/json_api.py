@@ -12,7 +12,6 @@ import requests
 
 from manager.dns_records.process.errors import Refused
 from manager.dns_records.process.retry_after import MAX_WAIT, gate, parse_pause
-from pyswarm.host.dialing_requests import use_dialing
 
 _TIMEOUT = 60
 
@@ -45,7 +44,6 @@ class JsonApi:
         while True:
             gate.require_open()
             with self.session_type() as session:
-                use_dialing(session)
                 response = session.request(
                     method, url, params=query, json=body, headers={**self.headers}, timeout=_TIMEOUT
                 )

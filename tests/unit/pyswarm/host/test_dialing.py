@@ -6,9 +6,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from manager.dns_records.process.adapters.json_api import JsonApi
 from manager.notifications.ping import ping
-from manager.notifications.send import send
 from pyswarm.host import dialing
 from pyswarm.images.registry_http import Credentials, RegistryHost
 from tests.unit.timing import DEADLINE
@@ -61,8 +59,6 @@ def ask_registry():
 CLIENTS = {
     "registry": ask_registry,
     "heartbeat": lambda: ping(f"http://{HOST}") is None,
-    "webhook": lambda: send(f"http://{HOST}", {"title": "a", "body": "b", "level": "info"}).accepted,
-    "DNS provider": lambda: JsonApi(f"http://{HOST}").call("GET") == 1,
 }
 
 
