@@ -78,6 +78,8 @@ class LeaderContext:
     """Receives the store revision up to which reads can be answered from memory (see `Controller`)."""
     writers: Mapping[str, Callable[[Records], Coroutine[None, None, None]]] = field(default_factory=dict)
     """Tasks of the manager process that write to the store, by name. They run while it leads."""
+    is_upgrading: bool = False
+    """Whether `pyswarm upgrade` is at work on this node, which explains the manager's restart."""
 
 
 class ControllerStore:
@@ -159,7 +161,8 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             garbage = GcTuner()
             garbage.start()
             controller.observe(garbage.observe)
-            await controller.submit(lambda tx: report_manager_return(tx, context.info.node_id))
+            if not context.is_upgrading:
+                await controller.submit(lambda tx: report_manager_return(tx, context.info.node_id))
             await controller.submit(lambda tx: reserved_secrets.record_all(tx, context.sealer.open))
             await controller.submit(lambda tx: _announce(tx, context.info.node_id))
             for name, worker in workers(parts, writers).items():

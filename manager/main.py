@@ -414,6 +414,7 @@ class Manager:
             may_resign=not self._resigned,
             publish=self._revision.set,
             writers={"state backups": self._backups.keep_recording},
+            is_upgrading=bool(supervisor.holder(self._config.installer_lock)),
         )
 
     def _info(self) -> ManagerInfo:

@@ -190,6 +190,11 @@ class NodeConfig:
         return self.run / "session"
 
     @property
+    def installer_lock(self) -> Path:
+        """The file that an upgrade's installer locks until the new version is confirmed or rolled back."""
+        return self.state / "program" / "lock"
+
+    @property
     def trouble_file(self) -> Path:
         """The file that exists while the agent cannot register with a manager, and holds the reason."""
         return self.run / "trouble"
