@@ -22,7 +22,7 @@ ROUTINES = (
     Routine("unchanged", in_projects(releases.deploy_unchanged)),
     Routine("setting", in_projects(releases.change_setting)),
     Routine("new-version", in_projects(releases.deploy_new_version)),
-    Routine("bad-release", in_projects(releases.roll_back_bad_release)),
+    Routine("bad-release", releases.roll_back_bad_release),
     Routine("scale", in_projects(releases.restart_and_scale, ["shop", "chat"])),
     Routine("image-update", in_projects(releases.follow_image, ["blog", "chat"])),
     Routine("git-connect", in_projects(releases.connect_repository)),

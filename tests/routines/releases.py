@@ -8,7 +8,8 @@ from pyswarm.objects import StackRevision
 from tests.e2e.cluster import until
 from tests.routines import manual, registry
 from tests.routines.lab import DEADLINE
-from tests.routines.shells import Project
+from tests.routines.playing import in_projects
+from tests.routines.shells import Project, Team
 
 GIT_GUIDE = "docs/guides/git.md"
 
@@ -34,7 +35,13 @@ def deploy_new_version(project: Project) -> None:
     _check_version(project, version)
 
 
-def roll_back_bad_release(project: Project) -> None:
+def roll_back_bad_release(team: Team) -> None:
+    # A single replica is down until the rollback, which may take long enough for an alarm.
+    team.is_accident = True
+    in_projects(_deploy_and_roll_back)(team)
+
+
+def _deploy_and_roll_back(project: Project) -> None:
     # The broken version may start several times before the deploy gives up.
     project.may_restart(*project.app.own_services, times=10)
     good_version = project.about()["version"]
