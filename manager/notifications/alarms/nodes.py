@@ -21,6 +21,7 @@ from pyswarm.objects import (
 )
 from pyswarm.objects.nodes import CLONE_CHECK
 from pyswarm.status.codes import Code
+from pyswarm.status.reasons import node_status
 
 _CHECKS: Mapping[str, Topic] = {
     "disk": "disk",
@@ -56,7 +57,10 @@ def _absence_alarms(node: Node, answer: Answer) -> Iterator[Alarm]:
     if node.status.state == NodeState.UNKNOWN or node.is_expected_back:
         yield from (Alarm(key), Alarm(f"{key}/paths"), Alarm(f"{key}/other"))
     elif node.status.state != NodeState.READY:
-        yield Alarm(key, notice_of("node", f"Node {answer.about} is down", answer))
+        why = node_status(node.status)
+        # After `pyswarm leave`, the administrator needs time for `node rm`.
+        grace = MINOR_GRACE if why and why.code == Code.LEFT_CLUSTER else 0.0
+        yield Alarm(key, notice_of("node", f"Node {answer.about} is down", answer), extra_grace=grace)
         yield from (Alarm(f"{key}/paths"), Alarm(f"{key}/other"))
     elif answer.health.find(Code.MANAGER_UNREACHABLE):
         yield Alarm(key, notice_of("node", f"The manager on {answer.about} is unreachable", answer))

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from manager.dispatcher.records import mark_left
 from manager.notifications import watcher
 from manager.notifications.incidents import incident_id
 from pyswarm.diagnosis import explanations, stacks
@@ -92,6 +93,13 @@ def test_giving_up_on_a_service_does_not_resolve_its_outage(command):
     stage = Watched("create web image=a")
     assert stage.after("availability n1 drain") == [NO_TASK]
     assert stage.after(command) == [f"Closed: {NO_TASK}"]
+
+
+def test_a_node_that_has_left_is_reported_only_if_nobody_removes_it():
+    stage = Watched()
+    asyncio.run(stage.submit(lambda tx: mark_left(tx, "n1")))
+    assert stage.after(seconds=300) == []
+    assert stage.after(seconds=360) == ["Node n1 is down"]
 
 
 def test_removing_a_service_does_not_resolve_its_registrys_outage():
