@@ -165,7 +165,10 @@ def test_disk_use(shared: Cluster, command: Docker) -> None:
         for line in command("system", "df", "--format", "{{.Type}} {{.Active}} {{.Size}}").splitlines()
     )
     size = command("images", "--format", "{{.Size}}", "busybox")
-    assert rows["Images"].startswith(f"1 {size.removesuffix('MB')}"), "shared layers count once"
+    active, total = rows["Images"].removesuffix("MB").split()
+    assert active == "1"
+    # `images` rounds to three digits, and `system df` to four.
+    assert float(total) == pytest.approx(float(size.removesuffix("MB")), abs=0.01), "shared layers count once"
     assert rows["Containers"] == "1 1MB"
     command("rm", "--force", "sized")
 
