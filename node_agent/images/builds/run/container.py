@@ -11,8 +11,9 @@ from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
+from node_agent.images.builds.layers.overlay import in_user_namespace
 from node_agent.images.store.program import Progress
-from node_agent.runtime import host
+from node_agent.runtime import cgroups, host
 from node_agent.runtime.conmon import runtime_error_message
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import both, end, within
@@ -58,9 +59,9 @@ class StepContainer:
             finally:
                 shutil.rmtree(self.bundle)
 
-    async def run(self, on_output: Progress, on_error_output: Progress) -> None:
+    async def run(self, cgroup: str, on_output: Progress, on_error_output: Progress) -> None:
         """Run the container until it exits. Raises Invalid if it fails. Cancelling kills it, and waits for that."""
-        running = asyncio.ensure_future(self._run(on_output, on_error_output))
+        running = asyncio.ensure_future(self._run(cgroup, on_output, on_error_output))
         try:
             code = await asyncio.shield(running)
         finally:
@@ -73,7 +74,7 @@ class StepContainer:
                 reason += f"\n{_FOREIGN_PROGRAM}"
             raise Invalid(reason)
 
-    async def _run(self, on_output: Progress, on_error_output: Progress) -> int:
+    async def _run(self, cgroup: str, on_output: Progress, on_error_output: Progress) -> int:
         def on_error_line(line: str) -> None:
             self._last_error_line = line
             on_error_output(line)
@@ -83,10 +84,16 @@ class StepContainer:
             *command, cwd=self.bundle, env=self._environment, umask=0o022, group=True
         ) as process:
             assert process.stdout is not None and process.stderr is not None
-            await both(
-                _forward_lines(process.stdout, on_output), _forward_lines(process.stderr, on_error_line)
-            )
-            return await process.wait()
+            try:
+                await both(
+                    _forward_lines(process.stdout, on_output), _forward_lines(process.stderr, on_error_line)
+                )
+                return await process.wait()
+            except asyncio.CancelledError:
+                # The runtime is about to be killed. Unless it has recorded the container, `delete` would miss it.
+                if not in_user_namespace():  # a sandbox's steps have no cgroup, and end with it
+                    await within(_STOP_TIMEOUT, _destroy_cgroup(cgroup))
+                raise
 
     async def _stop_despite_cancelling(self, running: asyncio.Future[int]) -> None:
         """`unbroken` is not enough: a stopping agent cancels a build repeatedly, and at last cancels every task."""
@@ -126,6 +133,15 @@ class StepContainer:
                 if entry["level"] == "error":
                     return runtime_error_message(entry["msg"])
         return None
+
+
+async def _destroy_cgroup(cgroup: str) -> None:
+    layout = cgroups.detect()
+    while True:
+        cgroups.kill(layout, cgroup)
+        if cgroups.remove(layout, cgroup):
+            return
+        await asyncio.sleep(_KILL_INTERVAL)
 
 
 async def _forward_lines(stream: asyncio.StreamReader, progress: Progress) -> None:

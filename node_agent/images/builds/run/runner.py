@@ -63,5 +63,5 @@ class StepRunner:
             etc_before = await in_thread(describe_etc, root)
             targets = [mount.target for mount in mounts]
             async with entered(lambda: removing_mount_points(root, targets)), explaining_oom_kills(cgroup):
-                await container.run(progress, lambda line: progress(mark + line))
+                await container.run(cgroup, progress, lambda line: progress(mark + line))
         await in_thread(remove_unchanged_etc, upper, etc_before)
