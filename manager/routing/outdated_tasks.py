@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from itertools import islice
 
 from pyswarm.objects import Service, Task
 from pyswarm.rules.exposure import MAX_NEW_ADDRESSES, RouteIndex, add_guards, match_routes, narrow_route
@@ -49,7 +50,7 @@ class OutdatedTask:
         """Yield, where possible, a route that serves the same address as the task did before, with the guards of both
         versions."""
         old_routes, current_routes = RouteIndex(self.old.values()), RouteIndex(self.current.values())
-        for route in routes:
+        for route in islice(routes, MAX_NEW_ADDRESSES):
             before = old_routes.overlapping(route.host)
             # Wider routes no longer get these requests, so their new guards do not apply.
             after = [

@@ -6,7 +6,6 @@ leave neither version.
 
 from __future__ import annotations
 
-import ctypes
 import errno
 import os
 import shutil
@@ -72,6 +71,8 @@ def _create_copy(real: Environment, copy: Environment) -> None:
 
 def _exchange(first: Path, second: Path) -> None:
     """Swap two directories atomically."""
+    import ctypes  # clients import this module too, and must not need it
+
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.renameat2(_AT_FDCWD, bytes(first), _AT_FDCWD, bytes(second), _RENAME_EXCHANGE) == 0:
         return
