@@ -8,6 +8,7 @@ from functools import partial
 
 from cli.compose.session import Scope, note
 from cli.compose.state import service_containers, short_name
+from pyswarm.backups.unsaved_data import writable_binds
 from pyswarm.docker.labels import FILES_LABEL
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec
@@ -46,7 +47,8 @@ def select_startable(scope: Scope, names: Sequence[str]) -> list[Service]:
 
 def _written_data(service: Service) -> set[str]:
     mounts = service.spec.task.container.mounts
-    return {m.source for m in mounts if m.type in ("volume", "bind") and m.source and not m.read_only}
+    volumes = {m.source for m in mounts if m.type == "volume" and m.source and not m.read_only}
+    return volumes | writable_binds(service.spec)
 
 
 def _with_successor(name: str, spec: ServiceSpec) -> ServiceSpec:

@@ -131,3 +131,16 @@ def test_a_renamed_service_stays_stopped_without_the_file(shop, monkeypatch, tmp
             assert started == {f"app_{name}"}
     shop("compose", "-p", "app", "start", "new")
     assert not specs(shop)["app_new"].stopped
+
+
+@pytest.mark.parametrize(("path", "holds_data"), [("/srv/data", True), ("/var/run/docker.sock", False)])
+def test_only_a_bind_with_data_makes_a_successor(shop, monkeypatch, tmp_path_factory, path, holds_data):
+    for name in ("old", "new"):
+        Path("compose.yml").write_text(
+            f"name: app\nservices: {{{name}: {{image: a, volumes: ['{path}:/x']}}}}"
+        )
+        shop("compose", "up", "-d")
+    monkeypatch.chdir(tmp_path_factory.mktemp("elsewhere"))
+    shop("compose", "-p", "app", "stop")
+    shop("compose", "-p", "app", "start")
+    assert specs(shop)["app_old"].stopped == holds_data
