@@ -119,11 +119,6 @@ def _exists_below(root: str, name: str) -> bool:
     return False
 
 
-def systemd_runs() -> bool:
-    """Return whether systemd is this machine's init (sd_booted(3))."""
-    return Path("/run/systemd/system").is_dir()
-
-
 # ---------------------------------------------------------------------------------------------- names
 
 

@@ -53,6 +53,7 @@ from pyswarm.concurrency import Background
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.host.nodeconfig import CgroupDriver
+from pyswarm.host.unit_files import systemd_runs
 from pyswarm.objects import ContainerStats, Reason, Task
 from pyswarm.specs import ContainerSpec, keeps_logs
 from pyswarm.validation.signals import signal_number
@@ -92,7 +93,7 @@ class Conmon:
         self._conmon = host.program("conmon", "conmon", "it monitors containers")
         self.layout: CgroupLayout = cgroups.detect()
         if driver == "auto":
-            driver = "systemd" if self.layout.version == "v2" and cgroups.systemd_runs() else "cgroupfs"
+            driver = "systemd" if self.layout.version == "v2" and systemd_runs() else "cgroupfs"
         self.uses_systemd = driver == "systemd"
         self._runtimes = OciRuntimes(paths.run / "runc", runtime, runtimes or {}, systemd=self.uses_systemd)
         self._host = host.read()

@@ -8,7 +8,7 @@ UNIT_DIR = Path("/etc/systemd/system")
 
 
 def systemd_runs() -> bool:
-    """Return whether systemd is this machine's init."""
+    """Return whether systemd is this machine's init (sd_booted(3))."""
     return Path("/run/systemd/system").is_dir()
 
 
