@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import socket
+import stat
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -242,6 +243,10 @@ def test_no_cluster(shared: Cluster, tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.skipif(
+    not all(directory.stat().st_mode & stat.S_IXOTH for directory in Path(__file__).parents),
+    reason="only root can read this checkout",
+)
 def test_no_root(shared: Cluster, tmp_path: Path) -> None:
     tmp_path.chmod(0o777)
     code, error = run(non_node_environment(shared, tmp_path), "init", nobody=True)
