@@ -31,6 +31,7 @@ def no_pauses(monkeypatch):
     for name in ("POLL_INTERVAL", "FIRST_ANSWER_TIMEOUT", "NEXT_ANSWER_TIMEOUT"):
         monkeypatch.setattr(volume_guard, name, 0)
     monkeypatch.setattr(draining, "POLL_INTERVAL", 0)
+    monkeypatch.setattr(draining, "ROUTES_TIMEOUT", 0)  # these nodes have no agents to confirm their routes
 
 
 async def check(ask, out=None, **flags):
