@@ -160,6 +160,8 @@ def exec_command(name: str, directory: Path | None, machine: str, command: tuple
     """Run a command on a machine, for example `pyswarm lab exec w1 pyswarm leave`."""
     from cli.machine.lab import isolation_defaults
 
+    if command[0] == "--" and command[1:]:  # click removes it only before the first argument
+        command = command[1:]
     found = _load(name, directory).machine(machine)
     argv = found.argv(command)
     os.execvpe(argv[0], argv, found.environment | isolation_defaults(found))

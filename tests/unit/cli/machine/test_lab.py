@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import json
+import os
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
+from cli.commands import lab as commands
 from cli.commands.cluster import init, join
 from cli.commands.restore import restore
 from cli.machine.lab import Lab, isolation_defaults
@@ -105,3 +108,12 @@ def test_a_machine_that_is_set_up_by_hand_keeps_its_own_cgroup(command, monkeypa
         monkeypatch.setenv(name, value)
     options = command.make_context(command.name, [], resilient_parsing=True).params
     assert (options["cgroup_parent"], options["link_prefix"]) == ("/lab-m1", "labm1")
+
+
+@pytest.mark.parametrize("separator", [[], ["--"]])
+def test_exec_takes_a_separator_before_the_command(separator, monkeypatch) -> None:
+    executed = []
+    monkeypatch.setattr(commands, "_load", lambda name, directory: LAB)
+    monkeypatch.setattr(os, "execvpe", lambda program, argv, environment: executed.append(argv))
+    CliRunner().invoke(commands.exec_command, ["m1", *separator, "ls", "--", "-x"], catch_exceptions=False)
+    assert executed == [LAB.machine("m1").argv(["ls", "--", "-x"])]
