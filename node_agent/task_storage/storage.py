@@ -67,6 +67,7 @@ class Storage:
         root = await in_thread(self._layers.mount, task, image.id, lower)
         binds += self._files.write(task, secrets, configs)
         refuse_duplicates(binds)
+        await self._mounts.note_mount_points(task, binds)
         return root, sorted(binds, key=lambda mount: mount.target.count("/"))
 
     def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:

@@ -95,6 +95,18 @@ class TaskMounts:
             work.mounts.append(self._shared_memory(task))
         return work.mounts
 
+    async def note_mount_points(self, task: Task, binds: Sequence[BindMount]) -> None:
+        """Record which of the task's mounts lie in its anonymous volumes. Their mount points would otherwise count as
+        the task's data, and tie it to this node."""
+        for outer in binds:
+            name, prefix = generated_name(task.layer or task.id, outer.target), f"{outer.target}/"
+            if outer.source != str(self._volumes.data(name)):
+                continue
+            if inner := [
+                bind.target.removeprefix(prefix) for bind in binds if bind.target.startswith(prefix)
+            ]:
+                await in_thread(self._volumes.note_mount_points, name, inner)
+
     def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
         """Check the task's bind mounts without mounting them, and raise the error that `make` would raise.
 

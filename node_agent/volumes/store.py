@@ -29,6 +29,7 @@ from pyswarm.specs import NO_SIZE, VolumeSpec
 from pyswarm.validation.mount_options import without_passwords
 
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}\Z")
+_FIND_WILDCARD = re.compile(r"[*?[\\]")
 _RECORD = "volume.json"
 _MARKER = "filling"
 """Marker file that exists while the image's content is copied in. If it is found later, the copy is repeated."""
@@ -36,6 +37,8 @@ _ORIGIN = "origin"
 """The name of a file that records the task for which an anonymous volume was created, and the path at which the volume
 is mounted. The file's mtime is the time when the volume was ready for its container.
 """
+_MOUNT_POINTS = "mount-points.json"
+"""The name of a file that lists the paths in an anonymous volume at which its container has other mounts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -239,14 +242,28 @@ class VolumeStore:
         except (OSError, ValueError):
             return ""
 
+    def note_mount_points(self, name: str, paths: Sequence[str]) -> None:
+        """Record the relative paths in an anonymous volume at which the OCI runtime will create mount points."""
+        durable.write(self._root / name / _MOUNT_POINTS, json.dumps(paths).encode())
+
+    def _changed_by_mounting(self, name: str) -> list[Path]:
+        """Return an anonymous volume's mount points, and the directories that lead to them."""
+        if not self.get(name).anonymous:  # a volume that was kept may have other mounts by now
+            return []
+        paths = map(Path, json_records.read(self._root / name / _MOUNT_POINTS, tuple[str, ...]) or ())
+        return sorted({self.data(name) / step for path in paths for step in (path, *path.parents)})
+
     def holds_data(self, name: str) -> bool:
-        """Return whether the volume has data on this node's disk. An anonymous volume that holds only the unchanged
-        files copied from the image has none.
+        """Return whether the volume has data on this node's disk. An anonymous volume that holds only mount points and
+        the unchanged files copied from the image has none.
         """
         home = self._root / name
         if self.get(name).options or not (home / "_data").is_dir() or self.needs_filling(name):
             return False
-        changed = ("find", str(home / "_data"), "-cnewer", str(home / _ORIGIN), "-print", "-quit")
+        changed = ["find", str(home / "_data"), "-cnewer", str(home / _ORIGIN)]
+        for path in self._changed_by_mounting(name):
+            changed += ["!", "-path", _FIND_WILDCARD.sub(r"\\\g<0>", str(path))]
+        changed += ["-print", "-quit"]
         found = subprocess.run(changed, stdin=subprocess.DEVNULL, capture_output=True, check=False)
         # If the origin file is missing or `find` fails for another reason, assume that the volume has data.
         return bool(found.stdout or found.returncode)

@@ -321,6 +321,26 @@ async def test_only_a_written_anonymous_volume_is_kept_for_the_next_task(
     assert upload.read_text() == "photo"
 
 
+@pytest.mark.parametrize("written", ["upload", "new/[a]/upload", "new/a/app.cfg", "file"])
+async def test_a_mount_point_is_no_write_to_an_anonymous_volume(
+    storage: Storage, lower: Path, written: str
+) -> None:
+    wanted = task(
+        mounts=(Mount(type="bind", source=str(lower / "etc/passwd"), target="/data/new/[a]/app.cfg"),)
+    )
+    _, made = await prepare(storage, lower, wanted, replace(IMAGE, volumes=("/data", "/data/cache")))
+    data = Path(made["/data"].source)
+    await asyncio.sleep(0.05)  # file timestamps advance in ticks
+    (data / "cache").mkdir()  # as the OCI runtime does
+    (data / "new/[a]").mkdir(parents=True)
+    (data / "new/[a]/app.cfg").touch()
+    assert not await storage.keep_if_written(wanted, "/data")
+    (data / written).parent.mkdir(exist_ok=True)
+    (data / written).touch()
+    assert await storage.keep_if_written(wanted, "/data")
+    await storage.forget("t1")
+
+
 @pytest.mark.parametrize("name", ["file", "sub/upload"])
 async def test_the_first_write_is_reported_without_waiting_for_a_periodic_check(
     lab: Lab, storage: Storage, lower: Path, monkeypatch: pytest.MonkeyPatch, name: str
