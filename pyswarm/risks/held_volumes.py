@@ -142,9 +142,9 @@ def move_progress(held: HeldVolumesResponse) -> str:
     if not moving:
         return ""
     first = moving[0]
-    more = f" and {len(moving) - 1} more" if len(moving) > 1 else ""
+    more = f", and {len(moving) - 1} more" if len(moving) > 1 else ""
     target = f" to {first.move_to}" if first.move_to else ""
-    return f"Moving {first.title}{more}{target}: {MOVE_STEPS.get(first.move_phase, 'waiting to start')}"
+    return f"Moving {first.title}{target}{more}: {MOVE_STEPS.get(first.move_phase, 'waiting to start')}"
 
 
 def describe(volume: HeldVolume, hostname: str) -> str:

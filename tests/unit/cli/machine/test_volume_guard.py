@@ -16,6 +16,7 @@ from pyswarm.errors import Conflict, Unavailable, UnknownRequest
 from pyswarm.objects import Node, Volume, VolumeMove, VolumeOwner
 from pyswarm.operations import draining
 from pyswarm.risks.data_loss import drain_notices
+from pyswarm.risks.held_volumes import move_progress
 from pyswarm.specs import VolumeSpec
 from tests.unit.cli_manager import CliManager
 from tests.unit.manager.orchestrator.staged_volumes import DATABASE, REPLICATED, home, staged
@@ -155,3 +156,10 @@ def test_wait_reports_a_drain_that_cannot_complete(tmp_path):
         assert refused.exit_code and "--wait waits for a drain" in refused.stderr
         assert manager.objects(lambda view: view.get(Node, "n2")).spec.availability == "active"
         manager("node", "update", "--wait", "--availability", "drain", "n2")
+
+
+def test_a_drains_progress_gives_a_target_only_for_the_volume_that_it_names():
+    held = volumes_held_by(staged(*MID_DRAIN).view, "n1")
+    (data,) = held.volumes
+    both = replace(held, volumes=(data, replace(data, name="logs", move_to="n3")))
+    assert move_progress(both).startswith("Moving volume data to n2, and 1 more: ")
