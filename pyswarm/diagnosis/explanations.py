@@ -310,6 +310,8 @@ def _suggest_remedies(
     name = service.spec.name
     volumes = _volumes_of(service, tasks, cluster)
     yield from dict.fromkeys(held_back_failover(volume, cluster) for volume in volumes)
+    if any(_time_until_failover(volume, cluster) for volume in volumes):
+        yield "Wait for the automatic failover to a copy, or bring the node back before it starts."
     restores = [_restore_advice(volume, cluster) for volume in volumes]
     volume_wait = _wait_with_group(state, cluster)
     if state.level == "converging" and not any(_is_held_back(task, cluster.now) for task in tasks):
@@ -838,15 +840,24 @@ def _failover_outlook(volume: Volume, cluster: Snapshot) -> str:
         return "Automatic failover is off"
     if held_back_failover(volume, cluster):
         return "Failover waits for your decision"
-    copy = _newest_reachable_copy(volume, cluster)
-    if home is not None and copy is not None:
-        waiting_since = max(home.status.since, cluster.known.nodes[copy.node_id].status.since)
-        if (left := waiting_since + volume.spec.failover - cluster.now) > 0:
-            return f"Failover starts in {_duration(left)}"
+    if left := _time_until_failover(volume, cluster):
+        return f"Failover starts in {_duration(left)}"
     return (
         "Failover waits for a node with a copy that can run its services, and that the present leader has reached "
         f"for {_duration(volume.spec.failover)}"
     )
+
+
+def _time_until_failover(volume: Volume, cluster: Snapshot) -> float | None:
+    """Return the seconds until the volume fails over, or None unless only that time has to pass."""
+    home, copy = cluster.known.node(volume.node_id), _newest_reachable_copy(volume, cluster)
+    if volume.spec.failover is None or copy is None or home is None or not lost(home):
+        return None
+    if home.is_expected_back or held_back_failover(volume, cluster):
+        return None
+    waiting_since = max(home.status.since, cluster.known.nodes[copy.node_id].status.since)
+    left = waiting_since + volume.spec.failover - cluster.now
+    return left if left > 0 else None
 
 
 def _newest_reachable_copy(volume: Volume, cluster: Snapshot) -> VolumeCopy | None:

@@ -194,6 +194,10 @@ def test_a_service_shows_when_its_home_node_was_lost_and_the_age_of_the_replica(
         "0 of 1 running, for 30 seconds.",
         "The volume data has a copy from 45 seconds ago. Failover starts in 20 seconds.",
     )
+    for failover, is_awaited in ((50.0, True), (10.0, False), (None, False)):
+        volumes = [replace(data, spec=replace(spec, failover=failover))]
+        first = explanations.service(db, replace(cluster(tasks, db, n1=down), volumes=volumes)).todo[0]
+        assert first.startswith("Wait for the automatic failover") == is_awaited
     held = [tasks[0], task(1, TaskState.PENDING, err="no suitable node"), task(1, FAILED, age=90, err="boom")]
     found = explanations.service(db, replace(cluster(held, db, n1=down), volumes=[data]))
     assert (found.summary, len(found.said)) == (" ".join(found.said[:3]), 4) and "The volume" in found.said[2]
