@@ -88,7 +88,9 @@ test-long: deps-dev .venv/installed-dev
 # Run the slow variants, the long random runs and the guest that CI leaves out (as root)
 test-extended: deps-extended .venv/installed-dev
 	$(PYTEST) -q -m "alone and extended" tests/e2e $(ARGS)
-	tests/tools/with-gitea.sh $(PYTEST) -q -n $(LANES) $(BY_MODULE) -m "extended and not alone" $(ARGS)
+	tests/tools/with-gitea.sh $(PYTEST) -q -n $(LANES) $(BY_MODULE) -m "extended and not (alone or sim)" $(ARGS)
+	@# One module has most of the simulations, which share no cluster.
+	$(PYTEST) -q -n $(WORKERS) --dist worksteal -m "extended and sim" tests/sim $(ARGS)
 
 # Run the container runtime's tests with crun; `test-long` uses runc (as root)
 test-crun: deps-test .venv/installed-test
