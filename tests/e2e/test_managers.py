@@ -432,6 +432,7 @@ def test_roles_may_change_faster_than_the_managers_can_apply_them(swarm: LabClus
     assert KNOWN in configs(witness)
 
 
+@pytest.mark.extended
 def test_the_survivor_of_a_lost_quorum_starts_a_new_cluster(swarm: LabCluster) -> None:
     """Uses `init --force-new-cluster`. The other managers return, find that they are no longer members, and join
     again."""

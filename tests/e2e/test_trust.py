@@ -104,6 +104,7 @@ def accepts_client(machine: Machine, port: int, tls: TLS, directory: Path) -> bo
         return False
 
 
+@pytest.mark.extended
 def test_the_root_is_replaced_while_the_cluster_works(swarm: LabCluster, tmp_path: Path) -> None:
     """A worker that is down keeps the rotation from finishing, so that it outlives the leader that started it."""
     healthy(swarm)

@@ -19,6 +19,7 @@ from pyswarm.host.nodeconfig import SEAL_KEY
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
 
 
+@pytest.mark.extended
 async def test_a_volume_has_its_own_series_in_a_repository_that_must_stay(tmp_path: Path) -> None:
     backups, data = VolumeBackups(tmp_path / "volumes"), tmp_path / "data"
     data.mkdir()

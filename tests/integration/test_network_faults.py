@@ -33,6 +33,7 @@ from tests.integration.network_lab import (
     until,
 )
 from tests.integration.upstream_dns import Upstream
+from tests.suites import parameters
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
@@ -353,7 +354,7 @@ async def test_two_agents_of_one_machine(lab: Lab) -> None:
     await _leave(second)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", parameters(range(3), extended=[1, 2]))
 async def test_any_order_of_calls_converges_to_the_desired_state(lab: Lab, seed: int) -> None:
     """Attach, detach, apply, cancelled attachments and kills of the agent in random order."""
     print(f"seed {seed}")

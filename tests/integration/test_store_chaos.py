@@ -21,6 +21,7 @@ from pyswarm.errors import Unavailable
 from pyswarm.objects import Task
 from tests.etcd_rig import Group, Member, new_root, three_members
 from tests.store_contract import task
+from tests.suites import parameters
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
@@ -147,7 +148,7 @@ async def settled(store: EtcdStore) -> int:
             await asyncio.sleep(0.05)
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", parameters([1, 2], extended=[2]))
 async def test_nothing_is_lost_and_nothing_seen_twice(group: Group, seed: int) -> None:
     print(f"seed {seed}")
     members = await three_members(group)

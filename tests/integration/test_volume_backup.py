@@ -134,6 +134,7 @@ async def test_an_exclusive_lock_left_by_a_power_cut_blocks_nothing(tmp_path: Pa
     assert not list(locks.iterdir())
 
 
+@pytest.mark.extended
 async def test_a_new_volume_leaves_the_backups_of_its_predecessor_alone(tmp_path: Path) -> None:
     backups, repository, data = _volume(tmp_path)
     lost, new = replace(repository, series="lost"), replace(repository, series="new")

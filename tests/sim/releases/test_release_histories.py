@@ -8,6 +8,7 @@ from tests.sim.releases.history import play
 from tests.sim.releases.mutants import MUTANTS
 from tests.suites import parameters
 
+BATCHES = range(0, 200, 20)
 REGRESSION_SEEDS = {
     191: "a rollout is cancelled while a commit is being built",
     202: "a hung migration is cancelled while a commit waits",
@@ -40,8 +41,8 @@ def test_a_seed_determines_its_history() -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("first", parameters(range(0, 200, 50), extended=(50, 100, 150)))
+@pytest.mark.parametrize("first", parameters(BATCHES, extended=BATCHES[1:]))
 def test_many_histories(first: int) -> None:
-    for seed in range(first, first + 50):
+    for seed in range(first, first + BATCHES.step):
         outcome = play(seed)
         assert outcome.error is None, outcome.failure_report()

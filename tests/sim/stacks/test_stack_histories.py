@@ -14,7 +14,8 @@ from tests.sim.stacks.mutants import MUTANTS, storm
 from tests.sim.stacks.project import FEATURES, Project
 from tests.suites import parameters
 
-BATCHES = range(0, 200, 10)
+BATCHES = range(0, 200, 4)
+STORM_BATCHES = range(0, 100, 4)
 MOVING_SLOT = ("named volume", "per-slot volumes", "volumes_move_after")
 REGRESSIONS = {
     "a restore does not name the replaced data": History(
@@ -225,9 +226,9 @@ def test_many_histories(first: int) -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("first", parameters(range(0, 100, 10), extended=range(10, 100, 10)))
+@pytest.mark.parametrize("first", parameters(STORM_BATCHES, extended=STORM_BATCHES[1:]))
 def test_many_storms(first: int) -> None:
-    for seed in range(first, first + 10):
+    for seed in range(first, first + STORM_BATCHES.step):
         passed(storm(seed))
 
 

@@ -176,6 +176,7 @@ def test_the_newest_branch_with_a_readable_name_is_first(manager, repository, mo
     assert [branch.name for branch in wait_for_previews(manager, "c").branches] == ["d", "b", "a\ufffd"]
 
 
+@pytest.mark.extended
 def test_a_branch_says_that_it_waits_for_hanging_builds_and_a_push_ends_one(
     endless_builds, manager, repository
 ):

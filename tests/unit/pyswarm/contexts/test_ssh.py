@@ -160,6 +160,7 @@ def test_a_node_is_repaired_in_its_own_version(fact: str) -> None:
     assert not list(checks.problems(node, "1.0", [22]))
 
 
+@pytest.mark.extended
 def test_an_intel_mac_does_not_pass_on_its_old_cryptography(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
