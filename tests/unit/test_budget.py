@@ -10,7 +10,7 @@ from tests import durations
 ROOT = Path(__file__).parents[2]
 WORKERS = 3
 """On two cores."""
-MINUTES = {"test": 3.5, "test-long": 45}
+MINUTES = {"test": 3.5, "test-long": 43}
 """What the recorded modules may take. To meet CI's 45 minutes, `test-long` has to come down to about 31."""
 
 
