@@ -91,6 +91,7 @@ class Layers:
                 mounts.mount_overlay([lower], base / "upper", base / "work", merged)
             except OSError as error:
                 raise Invalid(f"cannot mount the writable layer: {error.strerror} ({merged})") from error
+            _create_etc(merged)
             _link_mount_table(merged)
         return merged
 
@@ -185,6 +186,14 @@ class Layers:
                         mounts.is_mount(directory / "merged"),
                     )
         return found
+
+
+def _create_etc(root: Path) -> None:
+    """Create /etc if the image has none. In Docker, a container has it even before its first start."""
+    with suppress(OSError):
+        (root / "etc").mkdir()
+        with confined.entry(root / "etc") as created:
+            created.chmod(0o755)
 
 
 def _link_mount_table(root: Path) -> None:

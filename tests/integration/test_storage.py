@@ -6,6 +6,7 @@ import asyncio
 import errno
 import json
 import os
+import shutil
 import socket
 import stat
 import subprocess
@@ -141,6 +142,14 @@ async def test_the_writable_layer_lies_over_the_image(lab: Lab, storage: Storage
     assert not root.exists()
     await storage.forget("t1")
     assert await storage.known() == []
+
+
+async def test_a_container_has_etc_although_its_image_has_none(storage: Storage, lower: Path) -> None:
+    shutil.rmtree(lower / "etc")
+    root, _ = await prepare(storage, lower, task())
+    assert stat.S_IMODE((root / "etc").stat().st_mode) == 0o755
+    assert (root / "etc/mtab").readlink() == Path("/proc/mounts")
+    await storage.release("t1", keep_layer=False)
 
 
 async def test_a_projects_stopped_container_keeps_its_files_but_uses_no_volume(
