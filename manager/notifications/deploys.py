@@ -54,18 +54,21 @@ def _write_notice(view: View, revision: StackRevision, rollback: StackRevision |
         return _succeeded(view, revision)
     is_failure_sent = revision.state == "failed" and REPORTS_PROBLEMS.holds(view.stack(revision.stack).kind)
     if revision.new_warnings and not is_failure_sent:  # the next deploy will not repeat them
-        return warnings_notice(view, revision.stack, f"revision {revision.number}", revision.new_warnings)
+        subject = f"revision {revision.number}"
+        return warnings_notice(view, revision.stack, subject, revision.new_warnings, _summary(revision))
     return _failed(view, revision, rollback)
 
 
-def warnings_notice(view: View, stack: str, subject: str, warnings: Sequence[str]) -> Notice:
+def warnings_notice(
+    view: View, stack: str, subject: str, warnings: Sequence[str], summary: str = ""
+) -> Notice:
     """Return the notification for the warnings of a commit or revision that has no outcome to report."""
     return Notice(
         topic="deploy",
         stack=view.stack(stack).owner,
         level="warning",
         title=f"{stack}: {subject} has new warnings",
-        body=body_of(*_label_warnings(warnings)),
+        body=body_of(summary, *_label_warnings(warnings)),
     )
 
 

@@ -16,6 +16,7 @@ REGRESSION_SEEDS = {
     1450: "an automatic rollback keeps part of an earlier failed deploy",
     293: "a rollback names a revision during which an unchanged service was still starting",
     704: "a commit follows a cancelled build",
+    69: "a commit with a new warning is superseded",
     739: "a new task crashes while the cluster has no leader",
 }
 
