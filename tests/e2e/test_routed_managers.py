@@ -98,6 +98,7 @@ _CLOUDS = """table ip clouds {
 
 
 @pytest.mark.extended
+@pytest.mark.timeout(900)  # it installs pyswarm on two servers
 def test_servers_behind_nat_are_set_up_over_ssh_without_flags() -> None:
     with contextlib.closing(Site()) as site:
         site.start(2)
@@ -133,6 +134,7 @@ ip6tables -A INPUT -j REJECT
 
 
 @pytest.mark.extended
+@pytest.mark.timeout(900)  # it installs pyswarm on two servers
 @pytest.mark.parametrize("dual_stack", [False, True], ids=["IPv6-only manager", "dual-stack manager"])
 def test_a_worker_with_only_ipv6_is_added_over_ssh_through_firewalls(dual_stack: bool) -> None:
     with contextlib.closing(Site()) as site:
