@@ -19,8 +19,8 @@ from pyswarm.errors import NotFound, Outage, Unavailable
 
 QUEUE_SIZE = 256
 """The number of messages buffered per direction before the faster end waits."""
-LISTEN_TIMEOUT = 5.0
-"""Seconds within which a newly registered agent must start listening."""
+LISTEN_TIMEOUT = 12.0
+"""Seconds for which a request waits for an expected agent. One that has lost its leader retries within 8 seconds."""
 ANSWER_TIMEOUT = 10.0
 """Seconds within which an agent must open the answer stream for a request."""
 
@@ -112,15 +112,15 @@ class LogBroker:
     def __init__(
         self,
         ids: IdSource,
-        registered: Callable[[str], bool] = lambda node_id: False,
+        expected: Callable[[str], bool] = lambda node_id: False,
         name_of: Callable[[str], str] = lambda node_id: node_id,
     ) -> None:
-        """`registered` returns whether a node has a session, and so is about to listen. `name_of` returns the name by
-        which errors refer to a node."""
+        """`expected` returns whether a node that is not listening may be about to; call `wake_waiters` when that ends.
+        `name_of` returns the name by which errors refer to a node."""
         self._ids = ids
         self._listeners: dict[str, asyncio.Queue[Demand | None]] = {}
-        self._arrival = asyncio.Event()
-        self.registered = registered
+        self._changed = asyncio.Event()
+        self.expected = expected
         self.name_of = name_of
         self._conversations: dict[str, Conversation] = {}
 
@@ -131,7 +131,20 @@ class LogBroker:
     async def wait_connected(self, node_id: str) -> None:
         """Wait until the node is listening for stream requests."""
         while not self.connected(node_id):
-            await self._arrival.wait()
+            await self._changed.wait()
+
+    async def connects_soon(self, node_id: str) -> bool:
+        """Return whether the node is listening, after a short wait if it is expected."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(LISTEN_TIMEOUT):
+                while not self.connected(node_id) and self.expected(node_id):
+                    await self._changed.wait()
+        return self.connected(node_id)
+
+    def wake_waiters(self) -> None:
+        """Make the requests that wait for a node check it again."""
+        self._changed.set()
+        self._changed = asyncio.Event()
 
     async def listen(self, node_id: str) -> AsyncGenerator[Demand]:
         """Yield the managers' requests (logs, exec and node commands) for one node's agent. A second call for the same
@@ -143,8 +156,7 @@ class LogBroker:
                 queue.put_nowait(previous.get_nowait())
             previous.put_nowait(None)
         self._listeners[node_id] = queue
-        self._arrival.set()
-        self._arrival = asyncio.Event()
+        self.wake_waiters()
         try:
             while (demand := await queue.get()) is not None:
                 yield demand
@@ -165,26 +177,17 @@ class LogBroker:
     ) -> AsyncGenerator[Conversation]:
         """Send a request to a node's agent, and return the two-way stream for it. Raises Unavailable if the agent is
         not connected. `depth` messages are buffered per direction."""
-        listener = await self._listener(node_id)
+        if not await self.connects_soon(node_id):
+            raise self.not_connected(node_id)
         demand = replace(demand, id=self._ids.new_id())
         conversation = Conversation(demand, node_id, self.name_of(node_id), depth)
         self._conversations[demand.id] = conversation
-        listener.put_nowait(demand)
+        self._listeners[node_id].put_nowait(demand)
         try:
             yield conversation
         finally:
             conversation.close()
             self._conversations.pop(demand.id, None)
-
-    async def _listener(self, node_id: str) -> asyncio.Queue[Demand | None]:
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(LISTEN_TIMEOUT):
-                while node_id not in self._listeners and self.registered(node_id):
-                    await self._arrival.wait()
-        listener = self._listeners.get(node_id)
-        if listener is None:
-            raise self.not_connected(node_id)
-        return listener
 
     def not_connected(self, node_id: str) -> Unavailable:
         return Outage(

@@ -13,14 +13,14 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Se
 from dataclasses import dataclass, replace
 
 from manager.controller import Controller
-from manager.dispatcher.broker import LISTEN_TIMEOUT, LogBroker
+from manager.dispatcher.broker import LogBroker
 from manager.state import Changed, View
 from pyswarm.api import Demand, LogMessage, LogsRequest, StoredFailure
-from pyswarm.concurrency import Background, run_concurrently, within
+from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.errors import NoSuchObject, PyswarmError
 from pyswarm.grouping import group_by
 from pyswarm.logs.batches import merged
-from pyswarm.objects import Node, NodeState, Object, Service, Task, TaskState
+from pyswarm.objects import Node, Object, Service, Task, TaskState
 
 MAX_QUEUED_LINES = 1_000
 """The number of log lines buffered for a slow client."""
@@ -186,18 +186,12 @@ class Source:
         self, node_id: str, tasks: Sequence[Task], lines: asyncio.Queue[LogMessage | None]
     ) -> None:
         # After an election, a client may resume its stream before the agents have found the new leader.
-        if not self.broker.connected(node_id) and not await self._connects_soon(node_id):
+        if not await self.broker.connects_soon(node_id):
             await lines.put(_missing(node_id, tasks, self.broker.not_connected(node_id)))
             await self.broker.wait_connected(node_id)
         async with contextlib.aclosing(self.of_node(node_id, tasks)) as messages:
             async for message in messages:
                 await lines.put(message)
-
-    async def _connects_soon(self, node_id: str) -> bool:
-        node = await self.controller.read(lambda view: view.get(Node, node_id))
-        if node is None or node.status.state == NodeState.DOWN:
-            return False
-        return await within(LISTEN_TIMEOUT, self.broker.wait_connected(node_id))
 
 
 def _missing(node_id: str, tasks: Sequence[Task], error: PyswarmError) -> LogMessage:

@@ -185,9 +185,7 @@ class Dispatcher:
         self._unseal = unseal
         self._probe_hosts = probe_hosts
         self._sessions: dict[str, Session] = {}
-        self.broker = LogBroker(
-            ids, self._sessions.__contains__, lambda id: controller.state.view.hostname(id)
-        )
+        self.broker = LogBroker(ids, self._expects, lambda id: controller.state.view.hostname(id))
         self.image_relay = ImageRelay(controller, self.broker)
         self._docker_socket = DockerSocket(controller, docker_socket)
         self.clones = CloneGuard(controller, clock, self._sessions.get, local_boot_id)
@@ -259,12 +257,17 @@ class Dispatcher:
             await self._controller.submit(lambda tx: mark_refused(tx, node_id, hostname, refusal.finding))
         return Taken(str(refusal))
 
+    def _expects(self, node_id: str) -> bool:
+        """Return whether the node has a session, or still has time to register, as after a change of leader."""
+        return node_id in self._sessions or node_id in self._unregistered
+
     def _drop(self, node_id: str) -> None:
         """End the node's session and stop expecting its heartbeats."""
         self._unregistered.pop(node_id, None)
         self.proxies.pop(node_id, None)
         if session := self._sessions.pop(node_id, None):
             session.end()
+        self.broker.wake_waiters()
 
     def _session_message(self, session: Session, node: Node) -> SessionMessage:
         managers = tuple(self._managers())

@@ -109,12 +109,8 @@ async def test_without_a_leader_the_error_names_the_latest_cause():
 
 @pytest.mark.virtual_time
 async def test_the_leader_asks_a_node_for_followed_logs_once_it_connects():
-    class NoNodes:
-        async def read(self, question):
-            return None
-
     broker, lines = LogBroker(RandomIds()), asyncio.Queue()
-    source = leader_logs.Source(NoNodes(), broker, LogsRequest(follow=True))
+    source = leader_logs.Source(None, broker, LogsRequest(follow=True))
     async with run_concurrently(source._pump("n", [Task(id="t")], lines)):
         assert "not connected" in (await lines.get()).warning
         async with aclosing(broker.listen("n")) as demands, asyncio.timeout(5):

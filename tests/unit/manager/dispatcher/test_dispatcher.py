@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Collection
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import Any, cast
 
@@ -12,6 +12,7 @@ import pytest
 
 from manager.dispatcher import machines
 from manager.dispatcher import service as module
+from manager.dispatcher.broker import LISTEN_TIMEOUT
 from manager.dispatcher.records import merged
 from manager.dispatcher.service import SINGLE_NODE_PERIOD
 from pyswarm.api import (
@@ -114,7 +115,7 @@ async def test_a_removed_node_cannot_register() -> None:
     async with leading() as leader:
         with pytest.raises(PermissionDenied, match="removed from its cluster"):
             await register(leader, "gone")
-        assert not leader.broker.registered("gone")
+        assert not leader.broker.expected("gone")
 
 
 async def test_errors_name_a_disconnected_node_by_its_hostname() -> None:
@@ -332,6 +333,34 @@ async def test_a_new_leader_waits_longer_for_nodes_that_have_not_registered_yet(
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
         assert 0.35 <= await until_down(leader, "n1") < 2
         watch.cancel()
+
+
+async def ask(leader, node_id):
+    async with leader.broker.ask(node_id, Demand(id="")) as conversation:
+        return conversation.demand
+
+
+@pytest.mark.virtual_time
+async def test_a_request_waits_for_a_node_that_has_not_found_the_new_leader_yet():
+    ready = replace(node("n1"), status=replace(node("n1").status, state=NodeState.READY))
+    async with leading(objects=[ready]) as leader, run_concurrently(leader.dispatcher.watch_heartbeats()):
+        await asyncio.sleep(0.01)
+        async with run_concurrently(ask(leader, "n1")) as (asking,):
+            await asyncio.sleep(0.1)
+            assert not asking.done()
+            async with aclosing(leader.broker.listen("n1")) as demands:
+                assert await anext(demands) == await asking
+
+
+@pytest.mark.virtual_time
+async def test_a_request_stops_waiting_when_its_node_is_down():
+    ready = replace(node("n1"), status=replace(node("n1").status, state=NodeState.READY))
+    async with leading(objects=[ready]) as leader, run_concurrently(leader.dispatcher.watch_heartbeats()):
+        await asyncio.sleep(0.01)
+        with pytest.raises(Unavailable, match="not connected"):
+            async with asyncio.timeout(LISTEN_TIMEOUT / 2):
+                await ask(leader, "n1")
+        await until_down(leader, "n1")
 
 
 async def test_a_node_that_returns_while_another_is_being_marked_down_stays_ready() -> None:

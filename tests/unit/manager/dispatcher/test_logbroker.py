@@ -88,7 +88,7 @@ async def test_a_node_that_does_not_listen_is_unavailable_at_once(broker: LogBro
 
 
 async def test_a_node_that_has_just_registered_is_waited_for() -> None:
-    broker = LogBroker(SeededIds(1), registered=lambda node_id: True)
+    broker = LogBroker(SeededIds(1), expected=lambda node_id: True)
 
     async def ask() -> int:
         async with broker.ask("n1", Demand(id="", logs=LogsRequest())) as conversation:
