@@ -83,6 +83,8 @@ class PreviewModel:
 
     def notified(self, notice: Notice) -> None:
         if PREVIEW_PREFIX in f"{notice.stack} {notice.title}" or "preview" in notice.title:
+            if notice.topic == "deploy" and notice.title.endswith("has new warnings"):
+                return  # the one message of a failed rollout: see "Warnings of automatic deploys" in the reference
             require("preview notification", notice.level == "success", f"somebody is told {notice.title!r}")
             self._cluster.rules.exercised.add("preview: its deploy is notified")
 
