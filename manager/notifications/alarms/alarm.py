@@ -31,7 +31,7 @@ class Alarm:
     failed_deploy: StackRevision | None = None
     """The deploy whose own message reports the problem."""
     former_keys: tuple[str, ...] = ()
-    """The keys under which releases up to 0.7.0 may have stored the problem."""
+    """Other keys under which the problem may be stored, such as those of releases up to 0.7.0."""
 
 
 def notice_of(topic: Topic, title: str, answer: Answer, stack: str = "") -> Notice:

@@ -9,9 +9,7 @@ from manager.notifications.alarms.alarm import Alarm
 from manager.state import View
 from pyswarm.diagnosis import domains, explanations, volume_groups
 from pyswarm.diagnosis.explanations import Snapshot
-from pyswarm.objects import (
-    Notice,
-)
+from pyswarm.objects import Notice, Volume
 from pyswarm.risks import left_data
 from pyswarm.stack_names import read_stack_label, stack_of
 from pyswarm.volume_owners import display_name
@@ -63,11 +61,22 @@ def _failovers(view: View, cluster: Snapshot) -> Iterator[Alarm]:
                 body=body,
                 final=True,
             )
-            # The key must stay the same while members are added, or get their newer data back one by one.
-            oldest = min(
-                volume_groups.members(volume, cluster.volumes), key=lambda m: (m.meta.created_at, m.id)
+            key, *former_keys = (
+                f"volume/{id}/failover/{volume.node_id}" for id in _group_since_failover(volume, cluster)
             )
-            yield Alarm(f"volume/{oldest.id}/failover/{volume.node_id}", notice)
+            yield Alarm(key, notice, former_keys=tuple(former_keys))
+
+
+def _group_since_failover(volume: Volume, cluster: Snapshot) -> list[str]:
+    """Return the ids of the volume and of those in whose name its failover may have been reported. Since then, members
+    may have joined the group, left it, or got their newer data back."""
+    same_moment = (
+        other
+        for other in cluster.volumes
+        if (other.started_from, stack_of(other)) == (volume.started_from, stack_of(volume))
+    )
+    group = (volume, *volume_groups.members(volume, cluster.volumes), *same_moment)
+    return list(dict.fromkeys(member.id for member in group))
 
 
 def _held_back_failovers(cluster: Snapshot) -> Iterator[Alarm]:
