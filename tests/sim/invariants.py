@@ -583,9 +583,8 @@ def _is_stopped_by_drain(old: Task, new: Task, before: World, after: World) -> b
         node.spec.availability == "drain" or node.leaves_for_reboot
     ) and node.status.state == NodeState.READY
     spec = service.spec
-    is_replaced = (
-        spec.mode.kind == "replicated" and not spec.stopped and spec.task.restart.condition != "none"
-    )
+    is_wanted = not (spec.stopped or service.pending_delete)
+    is_replaced = is_wanted and spec.mode.kind == "replicated" and spec.task.restart.condition != "none"
     has_volumes = _volume_names(new) or _has_exclusive_volume(service, after)
     return is_stopped and is_drained and is_replaced and not (has_volumes or new.held)
 
