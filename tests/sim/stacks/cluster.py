@@ -76,9 +76,11 @@ class _Manager(Manager):
     async def _run_workers(self, parts: LeaderParts) -> None:
         cluster, by_name = self._cluster, workers(parts, {})
         await parts.controller.submit(lambda tx: None)
-        cluster.api.resigned()
-        cluster.api.leader_is_self(Authorizer(control_handlers(parts), parts.controller, parts.clock))
-        cluster.serving = parts
+        # The managers share one API, which a leader that was deposed while it loaded must leave to its successor.
+        if cluster.server.leader == self.name:
+            cluster.api.resigned()
+            cluster.api.leader_is_self(Authorizer(control_handlers(parts), parts.controller, parts.clock))
+            cluster.serving = parts
         try:
             async with asyncio.TaskGroup() as group:
                 for name in WORKERS:
