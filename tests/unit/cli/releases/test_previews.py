@@ -179,7 +179,7 @@ def test_only_a_previews_links_and_warnings_are_notified(manager, project):
     manager._call(_report_deploys)
     _, notice = manager.objects(lambda view: next(view.all(Channel)).outbox)
     assert notice.title == "shop--b: revision 1 has new warnings"
-    assert notice.body.splitlines()[1:] == ["Warning: KEY is not set"]
+    assert notice.body == "Deploy.\nWarning: KEY is not set"
 
 
 def test_an_exported_preview_is_deployed_as_that_preview(manager, project, monkeypatch):
