@@ -13,7 +13,7 @@ it does not run again before every task.
 
 As in Docker Compose, a dependency with zero replicas is not waited for. While a dependency's update is paused, tasks of
 its previous spec count too, because they are not going to be replaced. Dependencies only delay a task's start: no task
-is stopped because a dependency went away."""
+is stopped because a dependency went away. A replica that has served waits for less: see `_is_awaited`."""
 
 from __future__ import annotations
 
@@ -24,12 +24,15 @@ from manager.orchestrator.jobs_state import job_complete, tasks_of_iteration
 from manager.orchestrator.tasks import node_lost, paused
 from manager.state import View
 from pyswarm.objects import Reason, Service, Task, TaskState
+from pyswarm.objects.tasks import Interruption
 from pyswarm.rules.tasks import (
     age_order,
+    fits_nowhere,
     holds_resources,
     is_job,
     iteration_of,
     last_runs,
+    live,
     running,
     slot_key,
     wanted,
@@ -38,6 +41,7 @@ from pyswarm.rules.up_to_date import Matcher
 from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.validation.volume_groups import namespace_owners
 from pyswarm.workloads import DEPENDS_ON_HEALTH
 
 _CONDITIONS = {
@@ -69,21 +73,48 @@ def find_pause(view: View, service: Service) -> Reason | None:
     return None
 
 
-def unmet(view: View, service: Service) -> Reason | None:
+def unmet(view: View, service: Service, after: Interruption | None = None) -> Reason | None:
     """Return a reason that lists the service's unmet `depends_on` conditions, or None if its tasks may start.
 
     A renamed service first waits for the tasks that it had under its old name. `volumes_from` also waits for
-    the volumes that it shares."""
+    the volumes that it shares. `after` is the task's `resumes_after`."""
     if pause := find_pause(view, service):
         return pause
     replaced = (task for id in service.replaces for task in view.tasks_of_service(id))
     if any(holds_resources(task) and not node_lost(view, task.node_id) for task in replaced):
         return reason(Code.WAITING_FOR_PREVIOUS_TASK)
-    causes = [cause for dep in service.spec.depends_on if (cause := _unmet(view, dep))] or [
+    awaited = (dep for dep in service.spec.depends_on if _is_awaited(view, service, dep, after))
+    causes = [cause for dep in awaited if (cause := _unmet(view, dep))] or [
         reason(Code.DEPENDENCY_UNMET, service=name, condition=_CONDITIONS["service_started"])
         for name in shared_volumes.awaited(view, service)
     ]
     return reason(Code.WAITING_FOR_DEPENDENCIES, *causes) if causes else None
+
+
+def _is_awaited(view: View, service: Service, dep: Dependency, after: Interruption | None) -> bool:
+    # A container cannot start without the one whose namespace it joins.
+    if after is None or dep.service in namespace_owners(service.spec.task):
+        return True
+    # A step has completed before the replica served, and no accident runs it again.
+    if after == "crash" or dep.condition == "service_completed_successfully":
+        return False
+    # A dependency that was lost with the same node is worth the wait, but one that cannot start is not.
+    return after == "reboot" or _is_on_its_way(view, dep.service)
+
+
+def _is_on_its_way(view: View, name: str) -> bool:
+    """Return whether the service has a task that is about to run, and is not in a crash loop."""
+    service = view.by_name(Service, name)
+    tasks = view.tasks_of_service(service.id) if service else ()
+    return any(
+        live(task) and not (running(task) or task.backoff > 1 or fits_nowhere(task) or _awaits_other(task))
+        for task in tasks
+    )
+
+
+def _awaits_other(task: Task) -> bool:
+    """Return whether a task that has never served waits for a service, which may never become ready."""
+    return bool(task.waiting_for) and task.resumes_after is None
 
 
 def _unmet(view: View, dep: Dependency) -> Reason | None:

@@ -169,7 +169,9 @@ def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
         return _successors(view, task.service_id) if ended and task.spec.container.mounts else []
     is_rolling = updating(service) or view.has_leaving_tasks(service.id)
     if before is not None and after is not None and not _moved(before, after):
-        return [("service", service.id)] if is_rolling and _became_unschedulable(before, after) else []
+        if not _became_unschedulable(before, after):
+            return []
+        return [*_dependents(view, service), *([("service", service.id)] if is_rolling else [])]
     keys = _dependents(view, service)
     # A task was deleted without having been marked for removal, and left its slot empty.
     slot_emptied = after is None and task.desired_state != TaskState.REMOVE and not view.tasks_of_slot(task)

@@ -12,7 +12,7 @@ from functools import cached_property
 from typing import Literal
 
 from manager import replica_volumes, shared_volumes
-from manager.orchestrator import first_start, pre_start
+from manager.orchestrator import first_start, pre_start, resumption
 from manager.orchestrator.depends import dependency_ids, find_pause, unmet
 from manager.orchestrator.serving.ports import PortEvidence
 from manager.orchestrator.tasks import new_task, node_lost, paused
@@ -163,6 +163,12 @@ class ServiceContext:
     def waiting_for(self) -> Reason | None:
         return unmet(self.view, self.service)
 
+    def find_wait(self, task: Task) -> Reason | None:
+        """Return what keeps this task from starting. `waiting_for` applies to a start that a user asked for."""
+        if self.waiting_for is None or task.resumes_after is None:
+            return self.waiting_for
+        return unmet(self.view, self.service, task.resumes_after)
+
     @cached_property
     def dependencies(self) -> tuple[str, ...]:
         return dependency_ids(self.view, self.service)
@@ -251,7 +257,7 @@ def settle(context: ServiceContext, slot: Slot) -> None:
         if slot.newest.not_before > context.now and slot.newest.status.state in SELF_ENDED:
             # It failed during its restart delay (a missing image, for example), so the delay still has to pass.
             context.wake_at(("slot", slot.key), slot.newest.not_before)
-        else:
+        elif not _restart_previous_version(context, slot):
             create_successor(context, slot)
     release(context, slot)
 
@@ -391,6 +397,26 @@ def completed(slot: Slot) -> bool:
     return any(t.status.state == TaskState.COMPLETE for t in slot.tasks)
 
 
+def _restart_previous_version(context: ServiceContext, slot: Slot) -> bool:
+    """Restart an interrupted replica in the version that it ran, if the current one has to wait, for example for a
+    migration that has failed. Returns whether it did."""
+    if context.waiting_for is None or slot.live:
+        return False
+    view, service, old = context.view, context.service, resumption.find_last_run(slot.tasks)
+    if old is None or up_to_date(service, old):
+        return False
+    interruption, spec = resumption.classify_end(view, old), resumption.find_previous_spec(view, service, old)
+    if interruption is None or spec is None:
+        return False
+    previous = replace(service, spec=spec, spec_version=old.spec_version, update_status=None)
+    task = _blank(ServiceContext(view, previous, context.now), slot)
+    ended_itself = old.status.state in SELF_ENDED
+    succession = restarts.after_end(old, previous) if ended_itself else restarts.after_eviction(old)
+    task = replace(task, endpoint=old.endpoint, not_before=context.now + succession.delay)
+    context.put(slot, replace(_with_counters(task, succession), resumes_after=interruption))
+    return True
+
+
 def create_successor(context: ServiceContext, slot: Slot) -> Task:
     """Create a replacement for the newest task of a slot (replica). The new task's restart delay and restart counters
     depend on the restart policy and on why the old task ended."""
@@ -416,18 +442,23 @@ def create_successor(context: ServiceContext, slot: Slot) -> Task:
     not_before = (
         context.now + succession.delay if succession.delay else 0.0 if exited_by_itself else old.not_before
     )
+    last_run = resumption.find_last_run(slot.tasks)
+    is_same_version = last_run is not None and up_to_date(service, last_run)
+    interruption = resumption.classify_end(context.view, last_run) if last_run and is_same_version else None
+    task = _with_counters(_blank(context, slot), succession)
     return context.put(
-        slot,
-        replace(
-            _blank(context, slot),
-            restarts=succession.restarts,
-            backoff=succession.backoff,
-            failing_since=succession.failing_since,
-            window_start=succession.window_start,
-            window_restarts=succession.window_restarts,
-            not_before=not_before,
-            rollout=rollout,
-        ),
+        slot, replace(task, not_before=not_before, rollout=rollout, resumes_after=interruption)
+    )
+
+
+def _with_counters(task: Task, succession: restarts.Succession) -> Task:
+    return replace(
+        task,
+        restarts=succession.restarts,
+        backoff=succession.backoff,
+        failing_since=succession.failing_since,
+        window_start=succession.window_start,
+        window_restarts=succession.window_restarts,
     )
 
 
@@ -502,17 +533,16 @@ def release(context: ServiceContext, slot: Slot) -> None:
     waiting for."""
     _pass_on_volumes(context, slot)
     for task in slot.live:
-        if task.desired_state != TaskState.READY or _may_have_to_wait(slot, task):
+        if task.desired_state != TaskState.READY or _may_have_to_wait(context, slot, task):
             continue
         start = max(task.not_before, _stop_deadline(context, slot, task))
-        if start <= context.now and not context.waiting_for and blocked_by(context, slot, task):
+        waiting = context.find_wait(task)
+        if start <= context.now and not waiting and blocked_by(context, slot, task):
             start = _NEVER  # `update` or `drain` stops the old task once this one is prepared
         if start > context.now:
             if start < _NEVER:
                 context.wake_at(("slot", slot.key), start)
             waiting = None
-        else:
-            waiting = context.waiting_for
         if start <= context.now and not waiting:
             _start_in_turn(context, slot, task)
         else:
@@ -600,12 +630,14 @@ def blocked_by(context: ServiceContext, slot: Slot, task: Task) -> list[Task]:
     return [old for old in slot.live if running(old) and not context.clean(old)]
 
 
-def _may_have_to_wait(slot: Slot, task: Task) -> bool:
-    """Return whether the new `task` has no node yet while the slot (replica) still has a running task.
+def _may_have_to_wait(context: ServiceContext, slot: Slot, task: Task) -> bool:
+    """Return whether the new `task` has no node yet, and it is too early to decide whether it may start.
 
-    If the scheduler finds no room for the new task, the running task has to stop first.
+    If the scheduler finds no room for it, the slot's running task has to stop first. If its node was lost, the node
+    that takes it may be one that boots, and starts its dependencies too.
     """
-    return task.status.state < TaskState.ASSIGNED and slot.runs
+    follows_loss = task.resumes_after == "node_loss" and bool(context.service.spec.depends_on)
+    return task.status.state < TaskState.ASSIGNED and (slot.runs or follows_loss)
 
 
 def _stop_deadline(context: ServiceContext, slot: Slot, task: Task) -> float:

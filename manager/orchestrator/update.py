@@ -597,8 +597,8 @@ def _obstacle(
     context: ServiceContext, capacity: CapacityCheck, slot: Slot, start_first: bool
 ) -> Reason | None:
     """Return why the slot's running task may not be replaced yet; None when it may."""
-    if not slot.runs:
-        return None
+    if not slot.runs:  # a replica that is restarting is not given up for a task that would have to wait
+        return context.waiting_for if any(task.resumes_after for task in slot.live) else None
     if context.waiting_for or start_first:
         return context.waiting_for
     refusal = capacity.reason_after_stop(slot)

@@ -12,6 +12,8 @@ from pyswarm.objects.contents import MountContent
 from pyswarm.objects.meta import Meta, Reason
 from pyswarm.specs import EndpointSpec, GenericResource, Mount, PortConfig, Route, StrMap, TaskSpec
 
+Interruption = Literal["crash", "node_loss", "reboot"]
+
 
 class TaskState(IntEnum):
     """SwarmKit's ordered task states, with its numbers."""
@@ -296,6 +298,8 @@ class Task(Message):
     """The evidence that the running task fails its visitors. See `manager.orchestrator.serving.failures`."""
     stopped_by_refill: bool = False
     """Whether a refill has told it to stop. It is then replaced even with `restart: "no"`."""
+    resumes_after: Interruption | None = None
+    """What interrupted its replica, which had served in this version. See `manager.orchestrator.resumption`."""
 
     @property
     def kept_container(self) -> str:

@@ -906,14 +906,20 @@ def _check_update_failure_ratio(old: Service, new: Service, tasks: list[Task]) -
 def _check_dependencies(
     changed: Mapping[str, tuple[Object | None, Object | None]], after: World, completed: Container[str]
 ) -> None:
-    """No task starts before its dependencies are met."""
+    """No task starts before its dependencies are met, unless its replica has served. That one awaits no step, and
+    only a reboot makes it await the others."""
     for old, new in changed.values():
+        if isinstance(new, Task):
+            _check_resumption(old is None, new, changed, after)
         if not isinstance(new, Task) or new.desired_state not in (TaskState.RUNNING, TaskState.COMPLETE):
             continue
         if isinstance(old, Task) and old.desired_state >= TaskState.RUNNING:
             continue
         service = after.services.get(new.service_id)
         for dep in service.spec.depends_on if service is not None else ():
+            is_step = dep.condition == "service_completed_successfully"
+            if new.resumes_after and (is_step or new.resumes_after != "reboot"):
+                continue
             other = next((s for s in after.services.values() if s.spec.name == dep.service), None)
             if other is None:
                 require(not dep.required, f"started though {dep.service} is not there: {show(new)}")
@@ -936,6 +942,25 @@ def _check_dependencies(
                 "service_started": done or up or any(_starting(t) for t in siblings),
             }[dep.condition]
             require(met or not dep.required, f"started before {dep.service} ({dep.condition}): {show(new)}")
+
+
+def _check_resumption(
+    is_created: bool, task: Task, changed: Mapping[str, tuple[Object | None, Object | None]], after: World
+) -> None:
+    """Only a replica that has served in this version resumes, and after a crash it waits for no dependency."""
+    if task.resumes_after == "crash" and task.waiting_reason is not None:
+        is_held = task.waiting_reason.code == Code.WAITING_FOR_DEPENDENCIES
+        require(not is_held, f"a crashed replica waits for a dependency: {show(task)}")
+    if is_created and task.resumes_after:
+        before_commit = [old for old, _ in changed.values() if isinstance(old, Task)]
+        has_served = any(
+            slot_key(other) == slot_key(task)
+            and other.spec.container == task.spec.container
+            and (other.status.running_since or running(other) or other.resumes_after)
+            for other in (*after.tasks.values(), *before_commit)
+            if other.id != task.id
+        )
+        require(has_served, f"resumes a replica that has not served: {show(task)}")
 
 
 def _starting(task: Task) -> bool:
