@@ -17,7 +17,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.diagnosis.convergence.causes import Cause, recorded_cause, reported_as
 from pyswarm.diagnosis.convergence.progress import Progress, assess
-from pyswarm.diagnosis.failed_releases import advice_for, rollback_hint, summarize_failure
+from pyswarm.diagnosis.failed_releases import advice_for, rollback_hint, skip_hint, summarize_failure
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import StackRevision
 from pyswarm.remote import releases
@@ -160,7 +160,7 @@ class Rollout:
             return error
         unseen = replace(revision, output="") if cause.log else revision
         brief = releases.explained(unseen, summary=summarize_failure(revision, cause))
-        return error.abridged("\n".join(filter(None, (brief, ending))))
+        return error.abridged("\n".join(filter(None, (brief, skip_hint(revision), ending))))
 
     async def _rollback(self, failed: StackRevision) -> str:
         """Wait for a failed revision's rollback, and return the line that gives its outcome."""
@@ -168,7 +168,9 @@ class Rollout:
         self.on_event(events.RollingBack(failed.stack, failed.number, rollback.restores))
         rollback = await self._outcome(rollback, _ProgressEvents(self.on_event))
         text = f"The stack was rolled back to revision {rollback.restores}"
-        return text if rollback.state == "succeeded" else f"{text}, but {releases.explained(rollback)}"
+        if rollback.state == "succeeded":
+            return text
+        return "\n".join(filter(None, (f"{text}, but {releases.explained(rollback)}", skip_hint(rollback))))
 
     async def _service_ids(self, stack: str, names: Sequence[str]) -> list[str]:
         services = await self.client.services([stack_filter(stack)])

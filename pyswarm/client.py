@@ -20,7 +20,7 @@ from pyswarm.api import (
     EventMessage,
     methods,
 )
-from pyswarm.compatibility import Feature, manager_without
+from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.container_ids import task_reference
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable, Unconfirmed
 from pyswarm.objects import (
@@ -644,13 +644,34 @@ class Client:
         )
 
     async def rollback_stack(
-        self, stack: str, number: int = 0, *, dry_run: bool = False, keep_secrets: bool = False
+        self,
+        stack: str,
+        number: int = 0,
+        *,
+        dry_run: bool = False,
+        keep_secrets: bool = False,
+        skipped_steps: Sequence[str] = (),
     ) -> api.DeployResponse:
         """Roll a stack back to a revision, by default the last successful one. The rollback is recorded as a new
-        revision."""
+        revision. The `skipped_steps`, such as a migration, count as completed without running."""
         request = api.RollbackStackRequest(
-            stack=stack, number=number, dry_run=dry_run, keep_secrets=keep_secrets
+            stack=stack,
+            number=number,
+            dry_run=dry_run,
+            keep_secrets=keep_secrets,
+            skipped_steps=tuple(skipped_steps),
         )
+        if skipped_steps:  # an older leader would ignore them, and run the steps
+            planned = await self._send_write(
+                methods.ROLLBACK_STACK, replace(request, dry_run=True), timeout=300
+            )
+            if not supports(planned, Feature.SKIPPED_STEPS):
+                raise Invalid(
+                    f"skipping a step needs pyswarm {Feature.SKIPPED_STEPS.release} on the managers: "
+                    "run `pyswarm upgrade` first"
+                )
+            if dry_run:
+                return planned
         return await self._send_write(methods.ROLLBACK_STACK, request, timeout=300)
 
     async def builds(self) -> tuple[api.RunningBuild, ...]:

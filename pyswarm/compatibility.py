@@ -212,4 +212,9 @@ class Feature:
     REFILLS = _by_version(
         "0.9.0", "`database upgrade` is refused for the node, and with such a manager for all"
     )
+    SKIPPED_STEPS: Reported[DeployResponse] = Reported(
+        "0.9.0",
+        "a rollback with --skip-step is refused",
+        lambda dry_run: dry_run.stack_revision is not None and bool(dry_run.stack_revision.steps),
+    )
     ROUTE_CHECKS = _by_version("0.9.0", "failed requests count neither against its tasks nor their updates")

@@ -12,7 +12,7 @@ from typing import Any
 from aiohttp import web
 
 from pyswarm.api import RevisionContent, SourceFile
-from pyswarm.diagnosis.failed_releases import failure_text
+from pyswarm.diagnosis.failed_releases import failure_text, skip_hint
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound
 from pyswarm.objects import StackRevision
 from pyswarm.rules.revisions import (
@@ -66,6 +66,8 @@ def _serialize(revision: StackRevision) -> dict[str, Any]:
         "failed_service": revision.reason.argument("service")
         if revision.reason and revision.applied_at
         else "",
+        "restores": revision.restores,
+        "has_failed_step": bool(skip_hint(revision)),
         "output": revision.output,
         "rolled_back_by": revision.rolled_back_by,
         "rollback_refusal": str(revision.rollback_refusal or ""),
@@ -119,18 +121,25 @@ async def rollback_plan(call: Call) -> web.StreamResponse:
 
     name, number = call.part("name"), revision_number(call.part("number"))
     keep_secrets = call.text("keep_secrets") == "true"
-    dry_run = await call.client.rollback_stack(name, number, dry_run=True, keep_secrets=keep_secrets)
+    dry_run = await call.client.rollback_stack(
+        name, number, dry_run=True, keep_secrets=keep_secrets, skipped_steps=call.texts("skipped_steps")
+    )
     running = (await call.client.revision(name)).content
     wanted = dry_run.restored or restored(running, (await call.client.revision(name, number)).content)
     changes = await _changes(call, running, wanted, ("running", f"revision {number}"))
     can_keep_secrets = dry_run.restored is not None and bool(running.secrets)
-    return json_response({**changes, "warnings": dry_run.warnings, "can_keep_secrets": can_keep_secrets})
+    steps = dry_run.stack_revision.steps if dry_run.stack_revision else ()
+    return json_response(
+        {**changes, "warnings": dry_run.warnings, "can_keep_secrets": can_keep_secrets, "steps": steps}
+    )
 
 
 async def rollback(call: Call) -> web.StreamResponse:
     name, number = call.part("name"), revision_number(call.part("number"))
-    keep_secrets = Form(await call.body()).flag("keep_secrets")
-    done = await call.client.rollback_stack(name, number, keep_secrets=keep_secrets)
+    form = Form(await call.body())
+    done = await call.client.rollback_stack(
+        name, number, keep_secrets=form.flag("keep_secrets"), skipped_steps=form.texts("skipped_steps")
+    )
     return json_response(
         {"revision": done.stack_revision and done.stack_revision.number, "warnings": done.warnings}
     )

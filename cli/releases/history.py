@@ -157,6 +157,13 @@ def _show_changes(
 @click.option("--dry-run", is_flag=True, help="Show the plan without changing anything.")
 @click.option("--keep-secrets", is_flag=True, help="Keep the current values of secrets that have changed.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress the plan and progress output.")
+@click.option(
+    "--skip-step",
+    "skipped_steps",
+    metavar="SERVICE",
+    multiple=True,
+    help="Count this awaited step, such as a migration, as completed without running it.",
+)
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
 @yes_option
 @connected
@@ -171,8 +178,10 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     from deployer.rollout import Rollout
 
     revisions = await history_of(client, name)
-    keep_secrets = options["keep_secrets"]
-    planned = await client.rollback_stack(name, number or 0, dry_run=True, keep_secrets=keep_secrets)
+    keep_secrets, skipped = options["keep_secrets"], options["skipped_steps"]
+    planned = await client.rollback_stack(
+        name, number or 0, dry_run=True, keep_secrets=keep_secrets, skipped_steps=skipped
+    )
     if keep_secrets and not supports(planned, Feature.KEEP_SECRETS):
         release = Feature.KEEP_SECRETS.release
         raise Invalid(f"--keep-secrets needs pyswarm {release} on the managers: run `pyswarm upgrade` first")
@@ -186,7 +195,7 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
         for text in planned.warnings:
             show_warning(text)
         return
-    response = await client.rollback_stack(name, target, keep_secrets=keep_secrets)
+    response = await client.rollback_stack(name, target, keep_secrets=keep_secrets, skipped_steps=skipped)
     left_data = response.left_data if options["detach"] else ()  # otherwise it is reported after the rollout
     for warning in (*response.other_warnings, *left_data):
         show_warning(str(warning))

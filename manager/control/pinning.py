@@ -159,7 +159,7 @@ def _choose_for_commit(
     if source is None:
         return {}
     candidates = [read_candidate(view, spec) for spec in by_tag]
-    second_chances = find_second_chances(view, request.stack, newest)
+    second_chances = find_second_chances(view, request, newest)
     fallbacks = find_fallbacks(view, request.stack, newest, second_chances)
     choices = choose_digests(candidates, fallbacks, equivalents)
     if _is_automatic(request, view) or (source.has_new_variables and source.keep_changes):

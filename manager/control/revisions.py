@@ -89,7 +89,13 @@ class RevisionService:
         access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
         before = files_revision(tx.view.revisions(request.stack))
         response = rollbacks.rollback(
-            tx, self.factory, request.stack, request.number, access, keep_secrets=request.keep_secrets
+            tx,
+            self.factory,
+            request.stack,
+            request.number,
+            access,
+            keep_secrets=request.keep_secrets,
+            skip=request.skipped_steps,
         )
         notes = self._variable_warnings(tx.view, before)
         response = replace(response, warnings=(*response.warnings, *notes))

@@ -7,7 +7,13 @@ from collections.abc import Iterator, Sequence
 from manager.changes.data_warnings import anonymous_volume_notes
 from manager.notifications.quoting import body_of
 from manager.state import View
-from pyswarm.diagnosis.failed_releases import advice_for, failure_text, output_origin, rollback_hint
+from pyswarm.diagnosis.failed_releases import (
+    advice_for,
+    failure_text,
+    output_origin,
+    rollback_hint,
+    skip_hint,
+)
 from pyswarm.docker import human
 from pyswarm.objects import GitSource, Notice, Service, StackRevision
 from pyswarm.rules.exposure import list_guards
@@ -147,7 +153,8 @@ def _rollback_note(view: View, revision: StackRevision, rollback: StackRevision 
     if not revision.applied_at:
         return "No service was changed."
     if rollback is not None and rollback.state == "failed":
-        return f"The rollback to revision {rollback.restores} failed too: {rollback.reason}"
+        text = f"The rollback to revision {rollback.restores} failed too: {rollback.reason}"
+        return "\n".join(filter(None, (text, skip_hint(rollback))))
     if rollback is not None:
         commit = (
             f" It runs commit {short_commit(rollback)}."

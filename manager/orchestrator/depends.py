@@ -23,8 +23,10 @@ from manager import shared_volumes
 from manager.orchestrator.jobs_state import job_complete, tasks_of_iteration
 from manager.orchestrator.tasks import node_lost, paused
 from manager.state import View
+from pyswarm.grouping import group_by
 from pyswarm.objects import Reason, Service, Task, TaskState
 from pyswarm.objects.tasks import Interruption
+from pyswarm.rules.steps import find_completion
 from pyswarm.rules.tasks import (
     age_order,
     fits_nowhere,
@@ -178,11 +180,8 @@ def completed(view: View, service: Service) -> bool:
     """Return whether a job or one-shot service has completed all its work successfully."""
     if is_job(service):
         return job_complete(view, service)
-    newest: dict[str, Task] = {}
-    for task in sorted(view.tasks_of_service(service.id), key=age_order):
-        if task.desired_state != TaskState.REMOVE:
-            newest[slot_key(task)] = task
+    tasks = (task for task in view.tasks_of_service(service.id) if task.desired_state != TaskState.REMOVE)
+    slots = group_by(sorted(tasks, key=age_order, reverse=True), slot_key).values()
     want = service.replicas if service.spec.mode.kind == "replicated" else 1
     matcher = Matcher(view, service)
-    done = [t for t in newest.values() if t.status.state == TaskState.COMPLETE and matcher.clean(t)]
-    return bool(done) and len(done) >= want and len(done) == len(newest)
+    return len(slots) >= max(1, want) and all(find_completion(slot, matcher.clean) for slot in slots)

@@ -153,9 +153,9 @@ def _planned_time(service: Service) -> float:
 
 def _known(view: View, services: Sequence[Service]) -> Known:
     needed = filter(None, (view.service_named(dep.service) for s in services for dep in s.spec.depends_on))
-    return Known(
-        {node.id: node for node in view.nodes()}, {service.id: service for service in (*needed, *services)}
-    )
+    dependents = (other for service in services for other in view.services_depending_on(service.spec.name))
+    related = (*needed, *dependents, *services)
+    return Known({node.id: node for node in view.nodes()}, {service.id: service for service in related})
 
 
 def _blame_rank(progress: Progress) -> tuple[bool, bool]:

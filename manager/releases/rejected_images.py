@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+import hashlib
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from manager.planner import Transaction
@@ -13,7 +14,7 @@ from manager.state import View
 from pyswarm.api import DeployRequest
 from pyswarm.objects import ImageWatch, Service, StackRevision
 from pyswarm.rules.revisions import in_progress, recorded_stack
-from pyswarm.specs import ServiceSpec
+from pyswarm.specs import ConfigSpec, ServiceSpec
 
 MAX_REJECTED = 100
 SKIPPED = (
@@ -52,29 +53,45 @@ def record_settings(tx: Transaction, request: DeployRequest, number: int) -> Non
 
     Its content would not do: a deploy completes the specs, so they differ from those of the next request."""
     for revision in tx.view.revisions(request.stack):
-        if revision.number == number and revision.image_changes and not revision.settings_hashes:
-            names = {change.service for change in revision.image_changes}
-            hashes = {spec.name: hash_settings(spec) for spec in request.services if spec.name in names}
-            tx.put(replace(revision, settings_hashes=hashes))
+        if revision.number == number and revision.trigger == "git" and not revision.settings_hashes:
+            tx.put(replace(revision, settings_hashes=_hash_services(request.services, request.configs)))
 
 
-def find_second_chances(view: View, stack: str, specs: Sequence[ServiceSpec]) -> set[str]:
-    """Return the images that last failed together with new settings, which a commit's `specs` may have corrected."""
-    hashes = {spec.name: hash_settings(spec) for spec in specs}
+def _hash_services(specs: Sequence[ServiceSpec], configs: Sequence[ConfigSpec]) -> dict[str, str]:
+    """Return a hash of each service's settings and configs. Secrets are left out, since viewers can read the hashes."""
+    contents = {config.name: hashlib.sha256(config.data).hexdigest() for config in configs}
+    hashes: dict[str, str] = {}
+    for spec in specs:
+        own = "".join(contents.get(file.source_name, "") for file in spec.task.container.configs)
+        settings = hash_settings(spec)
+        hashes[spec.name] = hashlib.sha256((settings + own).encode()).hexdigest() if own else settings
+    return hashes
+
+
+def find_second_chances(view: View, request: DeployRequest, specs: Sequence[ServiceSpec]) -> set[str]:
+    """Return the failed images that a commit tries again, because it changes a service that has failed with them.
+
+    `specs` are the request's services, pinned to their newest digests."""
+    hashes = _hash_services(specs, request.configs)
+    live_hashes: Mapping[str, str] = {}
     images: set[str] = set()
-    for revision in view.revisions(stack):
+    for revision in view.revisions(request.stack):
+        # An image update ran with the settings of the commit that was live.
+        tried = revision.settings_hashes or live_hashes
         if revision.state == "succeeded":
             images.difference_update(revision.images)
+            live_hashes = tried
         culprit = _culprit(view, revision)
         if culprit is None or is_outage(revision.reason):
             continue
-        name = culprit.spec.name
-        is_edited = name in revision.settings_hashes and revision.settings_hashes[name] != hashes.get(name)
-        for change in (change for change in revision.image_changes if change.service == name):
-            if change.with_settings and is_edited:
-                images.add(change.new)
+        for failed in (
+            change.new for change in revision.image_changes if change.service == culprit.spec.name
+        ):
+            users = (change.service for change in revision.image_changes if change.new == failed)
+            if any(name in tried and tried[name] != hashes.get(name) for name in users):
+                images.add(failed)
             else:
-                images.discard(change.new)
+                images.discard(failed)
     return images
 
 

@@ -19,7 +19,7 @@ from manager.changes.stacks import remove_unused_networks
 from manager.mount_contents import find_contents
 from manager.planner import Transaction
 from manager.releases import content as contents
-from manager.releases import history, order, rotated_secrets, scope, stack_settings
+from manager.releases import history, order, rotated_secrets, scope, skipped_steps, stack_settings
 from manager.releases.scope import Baseline, Specs
 from manager.releases.views import RevisionOutcome, RevisionRequest, RevisionScope, updated
 from manager.routing.previews import read_routed_specs
@@ -42,6 +42,7 @@ from pyswarm.rules.revisions import (
     warnings,
 )
 from pyswarm.rules.rollback import Change, restored_spec, same_version
+from pyswarm.rules.steps import find_steps
 from pyswarm.specs import ServiceSpec, domain_secrets, with_replicas
 from pyswarm.stack_names import has_stack_label
 from pyswarm.status.codes import Code
@@ -60,8 +61,10 @@ def rollback(
     access: Access,
     *,
     keep_secrets: bool = False,
+    skip: Sequence[str] = (),
 ) -> DeployResponse:
-    """Return the whole stack to the revision `number`, or by default to the last one that worked."""
+    """Return the whole stack to the revision `number`, or by default to the last one that worked. The steps named
+    in `skip` do not run."""
     order.refuse_during_pre_deploy(tx.view, stack)
     before = history.baseline(tx, factory, stack)
     target = history.find(tx.view, stack, number) if number else _default_target(tx.view, stack)
@@ -76,7 +79,8 @@ def rollback(
     if target.state == "succeeded":  # it may have succeeded beside a service that never worked
         for name in recorded.keys() - good_services(target) - before.proven(recorded):
             origins[name] = last_good(earlier, name) or last_good(undone, name) or target
-    plan = _Plan(target, origins, before.running.keys() - recorded.keys(), undone, keep_secrets=keep_secrets)
+    removed = before.running.keys() - recorded.keys()
+    plan = _Plan(target, origins, removed, undone, keep_secrets=keep_secrets, skip=skip)
     return _restore(tx, factory, plan, before, access)
 
 
@@ -112,6 +116,7 @@ class _Plan:
     undone: Sequence[StackRevision]
     automatic: bool = False
     keep_secrets: bool = False
+    skip: Sequence[str] = ()
 
 
 def _cannot_open(view: View, factory: ObjectFactory, revision: StackRevision, name: str) -> bool:
@@ -181,6 +186,14 @@ def _restore(
         versions = (risk for risk in response.risks if risk.code == RiskCode.DATABASE_VERSION_MISMATCH)
         risks.refuse_automatic(versions, "Correct the new version, or restore older data")
     restored = replace(contents.snapshot(tx.view, stack), sources=content.sources, declared=content.declared)
+    steps = find_steps(restored.services) & contents.specs_by_name(restored).keys()
+    for step in filter(
+        None, map(tx.view.service_named, skipped_steps.resolve_names(stack, plan.skip, steps))
+    ):
+        skipped_steps.skip(tx, step)
+        notes.append(
+            f"step {step.spec.name} is skipped: it counts as completed, and runs when it next changes"
+        )
     revision = StackRevision(
         id="",
         stack=stack,
@@ -196,6 +209,8 @@ def _restore(
             if name in good_services(origin) and not plan.keep_secrets
         ),
         declared_replicas=target.declared_replicas,
+        steps=tuple(sorted(steps)),
+        keeps_secrets=plan.keep_secrets,
         automatic=plan.automatic,
         from_watch=plan.automatic and plan.undone[-1].from_watch,
         reported=plan.automatic,  # the failed revision's notification covers it

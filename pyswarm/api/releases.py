@@ -184,6 +184,8 @@ class RollbackStackRequest(Message):
     """Keep the current value of each secret that has changed since that revision."""
     accepted_risks: tuple[str, ...] | None = None
     """As in CreateRequest."""
+    skipped_steps: tuple[str, ...] = ()
+    """The steps that count as completed without running, with or without the stack's prefix."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from pyswarm.diagnosis.convergence.causes import Cause, recorded_cause, summary
 from pyswarm.objects import Reason, Service, StackRevision
 from pyswarm.rules.revisions import current, recorded_stack, rollback_target
+from pyswarm.stack_names import member_key
 from pyswarm.status.codes import Code
 from pyswarm.status.wording import advice, plain_text
 
@@ -43,7 +44,7 @@ def advice_for(revision: StackRevision) -> str:
         return ""
     service = failure.argument("service")
     if revision.applied_at:
-        return advice(failure, name=service)
+        return " ".join(filter(None, (advice(failure, name=service), skip_hint(revision))))
     text = f"`pyswarm stack deploy-log {revision.stack} {revision.number}` shows the whole output."
     if revision.not_started and failure.find(Code.EXITED):
         text += (
@@ -51,6 +52,18 @@ def advice_for(revision: StackRevision) -> str:
             f"needs one, add that to the `depends_on` of {service}."
         )
     return text
+
+
+def skip_hint(revision: StackRevision) -> str:
+    """Return how to repeat a rollback without the step that made it fail; "" for any other revision."""
+    step = revision.reason.argument("service") if revision.reason else ""
+    if step not in revision.steps:
+        return ""
+    name, secrets = member_key(revision.stack, step), " --keep-secrets" if revision.keeps_secrets else ""
+    return (
+        f"If revision {revision.restores} can run without its step {name}, for example on a newer schema, run "
+        f"`pyswarm stack rollback --skip-step {name}{secrets} {revision.stack} {revision.restores}`."
+    )
 
 
 def rollback_command(service: Service) -> str:

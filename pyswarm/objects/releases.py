@@ -91,8 +91,6 @@ class ImageChange(Message):
     service: str = ""
     old: str = ""
     new: str = ""
-    with_settings: bool = False
-    """Whether anything else of the service changed too, apart from its scale."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -196,11 +194,15 @@ class StackRevision(Message):
     new_warnings: tuple[str, ...] = ()
     """The warnings to send with the revision's outcome. See `manager.releases.unattended`."""
     settings_hashes: StrMap = field(default_factory=dict[str, str])
-    """For a deploy from git: by service in `image_changes`, the `hash_settings` of the spec that the commit gave."""
+    """For a deploy from git: by service, a hash of the settings and configs that the commit gave it."""
     update_obstacles: tuple[str, ...] = ()
     """Not stored. In a listing, a stack's newest revision says why `auto_update` does not replace it."""
     protection_digest: str = ""
     """Equal for revisions whose volumes have the same replica and backup settings. Empty before 0.8.0."""
+    steps: tuple[str, ...] = ()
+    """For a rollback: the restored services that others await with `service_completed_successfully`."""
+    keeps_secrets: bool = False
+    """Whether this is a rollback with `keep_secrets`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,6 +11,7 @@ from pyswarm.data.contents import contents_of_task, place_of, server_contents
 from pyswarm.data.engines import SERVER_PROGRAMS
 from pyswarm.data.mounts import is_written
 from pyswarm.objects import SLOT_OF_LABEL, Reason, Service, Task, Volume
+from pyswarm.rules.steps import find_steps
 from pyswarm.rules.tasks import running, wanted
 from pyswarm.specs import Mount, ServiceSpec, with_replicas
 from pyswarm.status.codes import Code
@@ -115,8 +116,7 @@ def _group_writers(
 ) -> dict[_Files, list[Writer]]:
     """Group the writers by their files, without steps that end and files that every deploy ships."""
     per_node = {volume.spec.name for volume in volumes if volume.spec.per_node}
-    awaited = (dependency for spec in specs for dependency in spec.depends_on)
-    steps = {step.service for step in awaited if step.condition == "service_completed_successfully"}
+    steps = find_steps(specs)
     groups: dict[_Files, list[Writer]] = defaultdict(list)
     for spec in specs:
         shipped = per_node & {mount.source for mount in spec.task.container.mounts if mount.project_path}

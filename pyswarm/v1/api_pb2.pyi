@@ -608,18 +608,20 @@ class GetRevisionResponse(_message.Message):
     def __init__(self, revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., content: _Optional[_Union[RevisionContent, _Mapping]] = ...) -> None: ...
 
 class RollbackStackRequest(_message.Message):
-    __slots__ = ("stack", "number", "dry_run", "keep_secrets", "accepted_risks")
+    __slots__ = ("stack", "number", "dry_run", "keep_secrets", "accepted_risks", "skipped_steps")
     STACK_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     KEEP_SECRETS_FIELD_NUMBER: _ClassVar[int]
     ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_STEPS_FIELD_NUMBER: _ClassVar[int]
     stack: str
     number: int
     dry_run: bool
     keep_secrets: bool
     accepted_risks: _objects_pb2.StringList
-    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ..., keep_secrets: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
+    skipped_steps: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ..., keep_secrets: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ..., skipped_steps: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CancelReleaseRequest(_message.Message):
     __slots__ = ("stack",)

@@ -23,6 +23,7 @@ ROUTINES = (
     Routine("setting", in_projects(releases.change_setting)),
     Routine("new-version", in_projects(releases.deploy_new_version)),
     Routine("bad-release", releases.roll_back_bad_release),
+    Routine("past-migration", releases.roll_back_past_migration),
     Routine("scale", in_projects(releases.restart_and_scale, ["shop", "chat"])),
     Routine("image-update", in_projects(releases.follow_image, ["blog", "chat"])),
     Routine("git-connect", in_projects(releases.connect_repository)),

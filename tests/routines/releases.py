@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 
 from pyswarm.objects import StackRevision
@@ -12,6 +13,17 @@ from tests.routines.playing import in_projects
 from tests.routines.shells import Project, Team
 
 GIT_GUIDE = "docs/guides/git.md"
+RELEASES_GUIDE = "docs/guides/releases.md"
+_STRICT_MIGRATION = """\
+from django.core.management import call_command
+from django.db import connection
+from django.db.migrations.loader import MigrationLoader
+loader = MigrationLoader(connection)
+unknown = loader.applied_migrations.keys() - loader.disk_migrations.keys()
+assert not unknown, f"unknown revision {unknown}"
+call_command("migrate")
+"""
+"""Makes Django refuse a schema that is newer than its code, as Alembic does."""
 
 
 def deploy_unchanged(project: Project) -> None:
@@ -53,6 +65,39 @@ def _deploy_and_roll_back(project: Project) -> None:
     assert "failed" in history
     assert project.about()["version"] == good_version
     project.run("cp -a ../good/. . && rm -r ../good")
+
+
+def roll_back_past_migration(team: Team) -> None:
+    team.is_accident = True  # the first rollback fails
+    in_projects(_roll_back_past_migration, ["shop"])(team)
+
+
+def _roll_back_past_migration(project: Project) -> None:
+    app = project.app
+    project.may_restart(*app.own_services, times=3)
+    project.may_warn("step shop_migrate is skipped")
+    with app.editing() as file:
+        usual_command = file["services"]["migrate"]["command"]
+        file["services"]["migrate"]["command"] = ["python", "manage.py", "shell", "-c", _STRICT_MIGRATION]
+    project.deploy()
+    old_version, old_revision = project.about()["version"], project.lab.state().newest_revision(app.name)
+    new_version = app.prepare_release()
+    project.deploy()
+    _check_version(project, new_version)
+
+    names = {"1": str(old_revision.number)}
+    plain, skipping = project.commands("Rolling back past a migration", names, RELEASES_GUIDE)
+    output = project.attempt(plain)
+    assert output.code == 1 and "unknown revision" in output.text, "the rollback fails with the step's error"
+    assert skipping in re.sub(r"\s+", " ", output.text), "the error names the manual's command"
+    assert project.about()["version"] == new_version
+    project.run(skipping)
+    assert project.about()["version"] == old_version
+
+    with app.editing() as file:
+        file["services"]["migrate"]["command"] = usual_command
+    project.deploy()
+    _check_version(project, new_version)
 
 
 def restart_and_scale(project: Project) -> None:

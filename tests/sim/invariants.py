@@ -949,12 +949,12 @@ def _check_resumption(
 ) -> None:
     """Only a replica that has served in this version resumes, and after a crash it waits for no dependency."""
     if task.resumes_after == "crash" and task.waiting_reason is not None:
-        is_held = task.waiting_reason.code == Code.WAITING_FOR_DEPENDENCIES
+        is_held = task.waiting_reason.code == "waiting_for_dependencies"
         require(not is_held, f"a crashed replica waits for a dependency: {show(task)}")
     if is_created and task.resumes_after:
         before_commit = [old for old, _ in changed.values() if isinstance(old, Task)]
         has_served = any(
-            slot_key(other) == slot_key(task)
+            (other.service_id, other.slot or other.node_id) == (task.service_id, task.slot or task.node_id)
             and other.spec.container == task.spec.container
             and (other.status.running_since or running(other) or other.resumes_after)
             for other in (*after.tasks.values(), *before_commit)

@@ -5,7 +5,7 @@ import pytest
 from pyswarm import __version__
 from pyswarm.api import DeployResponse, RevisionContent, SessionMessage
 from pyswarm.compatibility import OLDEST_PEER, Feature, Introduced, Reported, supports
-from pyswarm.objects import Node, NodeDescription, Service
+from pyswarm.objects import Node, NodeDescription, Service, StackRevision
 from pyswarm.specs import Autoscale, ServiceSpec
 
 FEATURES = {name: value for name, value in vars(Feature).items() if isinstance(value, Introduced)}
@@ -17,6 +17,7 @@ IN_RESPONSES = {
     "RELEASE_OPTIONS": (DeployResponse(), DeployResponse(keeps_revisions=True)),
     "MANUAL_SCALING": (Service(id="s", spec=ServiceSpec(autoscale=Autoscale(min=2))), Service(id="s")),
     "KEEP_SECRETS": (DeployResponse(), DeployResponse(restored=RevisionContent())),
+    "SKIPPED_STEPS": (DeployResponse(), DeployResponse(stack_revision=StackRevision(id="r", steps=("s",)))),
 }
 OF_NODES = {name for name in FEATURES.keys() - IN_RESPONSES.keys() if isinstance(FEATURES[name], Reported)}
 

@@ -38,6 +38,7 @@ customElements.define(
     #changes = { path: "" }; // the latest request for a diff or plan: its `path`, and its `found` or `error`
     #busy = false;
     #keepSecrets = false;
+    #skippedSteps = new Set();
 
     get #stack() {
       return this.route.parts[0] ?? "";
@@ -58,6 +59,7 @@ customElements.define(
     }
 
     opened() {
+      this.#skippedSteps = new Set(this.route.query.getAll("skip"));
       this.#load();
     }
 
@@ -67,6 +69,7 @@ customElements.define(
 
     routeChanged(route) {
       super.routeChanged(route);
+      this.#skippedSteps = new Set(route.query.getAll("skip"));
       this.#load();
     }
 
@@ -90,7 +93,8 @@ customElements.define(
     async #loadChanges() {
       const chosen = this.#chosen;
       if (!chosen?.number) return;
-      const endpoint = this.#rollingBack ? `rollback?current=${this.#history.current}&keep_secrets=${this.#keepSecrets}` : `diff?${new URLSearchParams({ from: this.route.query.get("from") ?? "" })}`;
+      const skipped = [...this.#skippedSteps].map((step) => `&skipped_steps=${encodeURIComponent(step)}`).join("");
+      const endpoint = this.#rollingBack ? `rollback?current=${this.#history.current}&keep_secrets=${this.#keepSecrets}${skipped}` : `diff?${new URLSearchParams({ from: this.route.query.get("from") ?? "" })}`;
       const path = `${this.#api}/${chosen.number}/${endpoint}`;
       if (path === this.#changes.path && !this.#changes.error) return;
       const changes = (this.#changes = path === this.#changes.path ? this.#changes : { path });
@@ -106,7 +110,7 @@ customElements.define(
     async #rollBack(number) {
       this.#busy = true;
       this.update();
-      const done = await act("POST", `${this.#api}/${number}/rollback`, { keep_secrets: this.#keepSecrets }, `Rolling ${this.#stack} back to revision ${number}.`);
+      const done = await act("POST", `${this.#api}/${number}/rollback`, { keep_secrets: this.#keepSecrets, skipped_steps: [...this.#skippedSteps] }, `Rolling ${this.#stack} back to revision ${number}.`);
       this.#busy = false;
       for (const warning of done?.warnings ?? []) notify(warning);
       if (done) go(this.#link());
@@ -118,6 +122,13 @@ customElements.define(
       this.#loadChanges();
       this.update();
     };
+
+    #chooseStep(step, isSkipped) {
+      if (isSkipped) this.#skippedSteps.add(step);
+      else this.#skippedSteps.delete(step);
+      this.#loadChanges();
+      this.update();
+    }
 
     #link(number = "", query = "") {
       return `${linkTo.history(this.#stack)}${number && `/${number}`}${query}`;
@@ -173,6 +184,7 @@ customElements.define(
         h("h2", {}, `Roll back to revision ${number}${found && summary(found) ? `: ${summary(found)}` : ""}`),
         h("p", { class: "muted" }, "These changes are made in one step. Volumes and their data are not touched."),
         (this.#keepSecrets || found?.can_keep_secrets) && h("label", { class: "checkbox", key: "secrets" }, h("input", { type: "checkbox", checked: this.#keepSecrets, onchange: this.#chooseSecrets }), "Keep the current values of secrets"),
+        (found?.steps ?? [...this.#skippedSteps]).map((step) => h("label", { class: "checkbox", key: `step ${step}` }, h("input", { type: "checkbox", checked: this.#skippedSteps.has(step), onchange: (event) => this.#chooseStep(step, event.target.checked) }), `Skip the step ${step}`)),
         found?.warnings?.map(warningLine),
         changes,
         h(
@@ -195,6 +207,7 @@ customElements.define(
           h("h2", {}, `Revision ${number}`),
           h("span", { class: "grow" }),
           logButton(this.#stack, chosen),
+          chosen.has_failed_step && number === current && may("operator") && h("a", { class: "button", href: this.#link(chosen.restores, `?rollback&skip=${encodeURIComponent(chosen.failed_service)}`) }, "Roll back without this step"),
           chosen.going && cancelButton(this.#stack, chosen, () => this.#load()),
           may("operator") && chosen.has_files && h("a", { class: "button", href: `/deploy?${new URLSearchParams({ stack: this.#stack, revision: number })}` }, icon("deploy"), "Edit files"),
           may("operator") && chosen.applied && number !== current && h("a", { class: "button", href: this.#link(number, "?rollback") }, icon("back"), "Roll back to this"),

@@ -25,6 +25,7 @@ from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus, aliv
 from pyswarm.rules import jobs, startup
 from pyswarm.rules.pending_reasons import end_reason, pending_reason, restart_delay
 from pyswarm.rules.restarts import STABLE, fails_each_time, followed, is_step
+from pyswarm.rules.steps import find_completion, find_steps
 from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
     SELF_ENDED,
@@ -223,12 +224,17 @@ class _Snapshot:
         self.tasks = [task for task in tasks if not self._unconfirmed(task)]
         self.started_slots = {task.slot or task.node_id for task in tasks if task.status.running_since}
         self._matcher = Matcher(known, service)
+        self._is_awaited = service.spec.name in find_steps(other.spec for other in known.services.values())
         in_order = sorted(self.tasks, key=lambda task: (task.slot, task.node_id if not task.slot else ""))
         self.slots = [sorted(slot, key=age_order, reverse=True) for slot in by_slot(in_order)]
 
     def _unconfirmed(self, task: Task) -> bool:
         """Return whether the task was told to stop, but its node is down and cannot confirm it."""
         return jobs.may_still_work(task) and lost(self.known.node(task.node_id))
+
+    def is_step(self, task: Task) -> bool:
+        """Return whether the task has to complete, whatever its restart policy."""
+        return self._is_awaited or is_step(task)
 
     def desired(self) -> int:
         """Return the desired number of slots."""
@@ -254,6 +260,8 @@ class _Snapshot:
         completed. Returns None if there is none."""
         if is_job(self.service):
             return next((task for task in slot if task.status.state == TaskState.COMPLETE), None)
+        if self._is_awaited:
+            return find_completion(slot, self._matcher.clean)
         for task in slot:
             if (
                 live(task)
@@ -328,7 +336,9 @@ def _progress(snapshot: _Snapshot, every_replica: bool) -> Progress:
     rest = [slot for slot in rest if slot[0].id not in excused]
     desired = snapshot.desired()
     completed = len(done) >= desired > 0 and not rest and not any(map(running, done))
-    has_to_complete = is_job(snapshot.service) or any(is_step(slot[0]) and running(slot[0]) for slot in rest)
+    has_to_complete = is_job(snapshot.service) or any(
+        snapshot.is_step(slot[0]) and running(slot[0]) for slot in rest
+    )
     failed = [task for task in snapshot.tasks if task.status.state in (TaskState.FAILED, TaskState.REJECTED)]
     lagging = tuple(_lagging(snapshot, slot) for slot in rest)
     loops = not any(lag.keeps_completing for lag in lagging) and any(
@@ -431,7 +441,7 @@ def _refused_image(snapshot: _Snapshot, base: Progress) -> Reason | None:
 
 def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
     task = next((task for task in slot if wanted(task)), slot[0])
-    needs = _needs(snapshot.service, task)
+    needs = _needs(snapshot, task)
     previous = next((other for other in slot if other is not task), None)
     if not needs and fails_each_time(task, previous, snapshot.now):
         needs = "repair"
@@ -482,16 +492,16 @@ def _is_retrying(task: Task, previous: Task | None, now: float) -> bool:
     return task.not_before > now or (previous is not None and bool(previous.status.err))
 
 
-def _needs(service: Service, task: Task) -> Needs:
+def _needs(snapshot: _Snapshot, task: Task) -> Needs:
     if not live(task) or in_preflight(task):
         return ""
     if fits_nowhere(task):
         return "place"
     if waiting := task_waiting(task):
         return "deploy" if waiting.find(Code.DEPENDENCY_NOT_DEPLOYED) else "service"
-    if not running(task) or is_job(service) or is_step(task):
+    if not running(task) or is_job(snapshot.service) or snapshot.is_step(task):
         return ""
-    return "place" if _no_capacity_reason(service) else "turn"
+    return "place" if _no_capacity_reason(snapshot.service) else "turn"
 
 
 def _no_capacity_reason(service: Service) -> Reason | None:

@@ -179,6 +179,41 @@ def test_a_digest_that_failed_with_new_settings_is_retried_when_they_change(
     assert image(swarm) == pinned(2)
 
 
+def test_a_commit_that_adds_a_variable_tries_the_failed_digest_once_more(
+    moved_tag, swarm, repository, monkeypatch
+):
+    def set_mode(mode: str) -> None:
+        commit = repository.push(mode, compose(1, image="app", environment={"MODE": mode}))
+        announce(swarm)
+        wait_for_commit(swarm, commit)
+
+    failing = fail_pulls(monkeypatch, pinned(2), outage=False)
+    edit_readme(swarm, repository, "One")
+    set_mode("wrong")
+    edit_readme(swarm, repository, "Two")
+    assert [revision.message for revision in history(swarm) if revision.state == "failed"] == ["One", "wrong"]
+    failing.clear()
+    set_mode("right")
+    assert image(swarm) == pinned(2)
+
+
+def test_a_commit_that_edits_a_config_tries_the_failed_digest(moved_tag, swarm, repository, monkeypatch):
+    def set_config(text: str) -> None:
+        services = {"web": service(image="app", configs=["site"])}
+        file = {"services": services, "configs": {"site": {"content": text}}}
+        commit = repository.push(text, {"compose.yml": json.dumps(file)})
+        announce(swarm)
+        wait_for_commit(swarm, commit)
+
+    failing = fail_pulls(monkeypatch, pinned(2), outage=False)
+    set_config("wrong")
+    failing.clear()
+    edit_readme(swarm, repository, "Unrelated")
+    assert image(swarm) == pinned(1)
+    set_config("right")
+    assert image(swarm) == pinned(2)
+
+
 def test_a_digest_that_failed_does_not_fail_the_next_commit(moved_tag, swarm, repository, monkeypatch):
     fail_pulls(monkeypatch, pinned(2), outage=False)
     edit_readme(swarm, repository, "One")

@@ -1,0 +1,119 @@
+"""Deploys and rollbacks of a stack with a migration step, against a manager with simulated agents."""
+
+import re
+import shlex
+from dataclasses import replace
+
+import pytest
+
+from pyswarm.objects import TaskState
+from pyswarm.rules.tasks import live, running
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_error
+from tests.unit import stack_releases
+from tests.unit.stack_releases import CRASH, history, pinned, service, states, write
+
+AWAITS = {"migrate": {"condition": "service_completed_successfully"}}
+RUN_TIME = 0.4
+
+
+@pytest.fixture
+def schema(monkeypatch):
+    """Make `migrate` take a moment and, like Alembic, refuse a newer schema. Returns the versions that it applied."""
+    applied, play = [0], stack_releases._next_status
+
+    def next_status(task, now):
+        if task.service_name != "shop_migrate":
+            return play(task, now)
+        if task.job_iteration is not None:
+            task = replace(task, job_iteration=None)
+        if not (live(task) and running(task)):
+            return play(task, now)
+        if now < task.status.running_since + RUN_TIME:
+            return None
+        version, ended = (
+            int(task.spec.container.image[-1]),
+            replace(task.status, timestamp=now, finished_at=now),
+        )
+        if version < applied[-1]:
+            failed = replace(ended, state=TaskState.FAILED, exit_code=1)
+            return with_error(failed, reason(Code.EXITED, exit_code=1), now)
+        applied.append(version)
+        return replace(ended, state=TaskState.COMPLETE, exit_code=0)
+
+    monkeypatch.setattr(stack_releases, "_next_status", next_status)
+    return applied
+
+
+def release(project, version, step, **web):
+    write(project, {"migrate": service(version, **step), "web": service(version, depends_on=AWAITS, **web)})
+
+
+def serving(swarm):
+    tasks = swarm.objects(lambda view: list(view.tasks()))
+    return [
+        task.spec.container.image
+        for task in tasks
+        if task.service_name == "shop_web" and live(task) and running(task)
+    ]
+
+
+def follow_advice(swarm, text):
+    [command] = re.findall(r"`pyswarm (stack rollback --skip-step [^`]+)`", text)
+    return swarm(*shlex.split(command))
+
+
+@pytest.mark.parametrize("restart", [None, "no", "on-failure", "always"])
+def test_a_deploy_awaits_a_changed_step_whose_dependent_is_unchanged(swarm, project, schema, restart):
+    step = {"restart": restart} if restart else {}
+    for version in (1, 2):
+        write(project, {"migrate": service(version, **step), "web": service(1, depends_on=AWAITS)})
+        swarm("stack", "deploy", "shop")
+        assert schema[-1] == version
+
+
+@pytest.mark.parametrize("mode", ["replicated", "global", "replicated-job"])
+def test_a_rollback_whose_step_fails_names_a_command_that_skips_it(swarm, project, schema, mode):
+    step = {"deploy": {"mode": mode, "restart_policy": {"condition": "none"}, **stack_releases.QUICK}}
+    for version in (1, 2):
+        release(project, version, step)
+        swarm("stack", "deploy", "shop")
+    error = swarm("stack", "rollback", "--keep-secrets", "shop", code=1).stderr
+    assert "--skip-step migrate --keep-secrets shop 1`" in error
+    assert serving(swarm) == [pinned(2)]
+    assert "step shop_migrate is skipped" in follow_advice(swarm, error).stderr
+    assert serving(swarm) == [pinned(1)] and states(swarm)[-1] == (4, "succeeded")
+
+    swarm("service", "scale", "shop_web=2")
+    release(project, 3, step)
+    swarm("stack", "deploy", "shop")
+    assert schema[-1] == 3
+
+
+def test_a_skipped_step_never_starts(swarm, project, schema):
+    for version in (1, 2):
+        release(project, version, {"restart": "no"})
+        swarm("stack", "deploy", "shop")
+    before = len(swarm.started)
+    swarm("stack", "rollback", "--skip-step", "shop_migrate", "shop")
+    swarm("service", "update", "--force", "shop_web")
+    assert [task.service_name for task in swarm.started[before:]] == ["shop_web", "shop_web"]
+    assert "skipped by a rollback" in swarm("service", "ps", "--no-trunc", "shop_migrate").stdout
+
+
+def test_an_automatic_rollback_runs_the_step_and_names_the_command(swarm, project, schema):
+    release(project, 1, {"restart": "no"})
+    swarm("stack", "deploy", "shop")
+    release(project, 2, {"restart": "no"}, **CRASH)
+    error = swarm("stack", "deploy", "--atomic", "shop", code=1).stderr
+    assert states(swarm) == [(1, "succeeded"), (2, "failed"), (3, "failed")]
+    follow_advice(swarm, error)
+    assert serving(swarm) == [pinned(1)]
+
+
+def test_only_a_step_can_be_skipped(swarm, project, schema):
+    for version in (1, 2):
+        release(project, version, {"restart": "no"})
+        swarm("stack", "deploy", "shop")
+    assert "its steps are migrate" in swarm("stack", "rollback", "--skip-step", "web", "shop", code=1).stderr
+    assert len(history(swarm)) == 2
