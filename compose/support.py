@@ -62,7 +62,7 @@ SUPPORT: Mapping[str, Support] = {
     "services.*.cpu_percent": _refused("it is for Windows containers only: use cpus"),
     "services.*.credential_spec": _refused("it is for Windows containers only"),
     "services.*.depends_on": _differs(
-        "the managers delay the service's tasks until the condition is met, also after a restart"
+        "the managers delay the service's tasks until the condition is met, except after a crash"
     ),
     "services.*.develop": _differs("applies to `compose watch`"),
     "services.*.expose": _differs(

@@ -80,6 +80,8 @@ def tasks(
         name = task_name(task, resolve)
         node = nodes.get(task.node_id)
         error = "its node is down" if is_lost(task.status) else str(blocking_reason(task, now) or "")
+        if task.skipped:
+            error = "skipped by a rollback"
         shown.append(
             row(
                 ID=human.short(task.id, full),

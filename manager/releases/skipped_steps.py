@@ -45,7 +45,7 @@ def skip(tx: Transaction, service: Service) -> None:
         task = create(context, slot)
         status = replace(task.status, state=TaskState.COMPLETE, message="skipped by a rollback")
         desired = TaskState.COMPLETE if is_job(service) else TaskState.SHUTDOWN
-        context.put(slot, replace(task, desired_state=desired, status=status))
+        context.put(slot, replace(task, desired_state=desired, status=status, skipped=True))
     for task in context.puts.values():
         tx.put(task)
 

@@ -300,6 +300,8 @@ class Task(Message):
     """Whether a refill has told it to stop. It is then replaced even with `restart: "no"`."""
     resumes_after: Interruption | None = None
     """What interrupted its replica, which had served in this version. See `manager.orchestrator.resumption`."""
+    skipped: bool = False
+    """Whether the task never ran, and is COMPLETE because a rollback has skipped its step."""
 
     @property
     def kept_container(self) -> str:

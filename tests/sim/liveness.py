@@ -124,13 +124,32 @@ class WaitingCommands:
             reason = deadline.over([found], [service], now)
             if found.verdict != "going" or reason or found.works:
                 self.ended.setdefault(service.id, reason or found.verdict)
-            if _matches_spec(service, by_service.get(service.id, ()), world):
+            if _is_unfinished_step(service, by_service.get(service.id, ()), world):
+                require(
+                    found.verdict != "stable", f"the step {service.spec.name} converged before it completed"
+                )
+            elif _matches_spec(service, by_service.get(service.id, ()), world):
                 require(
                     found.verdict == "stable",
                     f"{service.spec.name} matches its spec, but its command still waits: {found}",
                 )
         for service in world.services.values():
             require(service.id in self.ended, f"the command for {service.spec.name} never ends")
+
+
+def _is_unfinished_step(service: Service, tasks: Sequence[Task], world: World) -> bool:
+    """Return whether another service awaits this one's completion, and a first run of it is under way."""
+    is_awaited = any(
+        (dependency.service, dependency.condition) == (service.spec.name, "service_completed_successfully")
+        for other in world.services.values()
+        for dependency in other.spec.depends_on
+    )
+    if not is_awaited or service.spec.mode.kind.endswith("job"):
+        return False
+    completed = {task.slot or task.node_id for task in tasks if task.status.state == TaskState.COMPLETE}
+    return any(
+        live(task) and running(task) and (task.slot or task.node_id) not in completed for task in tasks
+    )
 
 
 def _desired_count(service: Service, world: World) -> int:

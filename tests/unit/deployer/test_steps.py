@@ -74,7 +74,7 @@ def test_a_deploy_awaits_a_changed_step_whose_dependent_is_unchanged(swarm, proj
 
 @pytest.mark.parametrize("mode", ["replicated", "global", "replicated-job"])
 def test_a_rollback_whose_step_fails_names_a_command_that_skips_it(swarm, project, schema, mode):
-    step = {"deploy": {"mode": mode, "restart_policy": {"condition": "none"}, **stack_releases.QUICK}}
+    step = {"deploy": {"mode": mode, "restart_policy": {"condition": "none"}}}
     for version in (1, 2):
         release(project, version, step)
         swarm("stack", "deploy", "shop")
