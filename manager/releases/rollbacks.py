@@ -187,13 +187,7 @@ def _restore(
         risks.refuse_automatic(versions, "Correct the new version, or restore older data")
     restored = replace(contents.snapshot(tx.view, stack), sources=content.sources, declared=content.declared)
     steps = find_steps(restored.services) & contents.specs_by_name(restored).keys()
-    for step in filter(
-        None, map(tx.view.service_named, skipped_steps.resolve_names(stack, plan.skip, steps))
-    ):
-        skipped_steps.skip(tx, step)
-        notes.append(
-            f"step {step.spec.name} is skipped: it counts as completed, and runs when it next changes"
-        )
+    response = skipped_steps.apply(tx, skipped_steps.resolve_names(stack, plan.skip, steps), response)
     revision = StackRevision(
         id="",
         stack=stack,

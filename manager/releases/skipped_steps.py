@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from manager.orchestrator.slots import ServiceContext, Slot, create, group
 from manager.planner import Transaction
+from pyswarm.api import DeployResponse
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, TaskState
 from pyswarm.rules.steps import find_completion
@@ -32,7 +33,18 @@ def resolve_names(stack: str, names: Iterable[str], steps: Collection[str]) -> l
     return sorted(resolved)
 
 
-def skip(tx: Transaction, service: Service) -> None:
+def apply(tx: Transaction, steps: Collection[str], response: DeployResponse) -> DeployResponse:
+    """Skip these steps of a staged rollback, and return its response with that change."""
+    for service in filter(None, map(tx.view.service_named, steps)):
+        _skip(tx, service)
+    actions = (action for action in response.actions if not (action.retry and action.name in steps))
+    warnings = (
+        f"step {name} is skipped: it counts as completed, and runs when it next changes" for name in steps
+    )
+    return replace(response, actions=tuple(actions), warnings=(*response.warnings, *warnings))
+
+
+def _skip(tx: Transaction, service: Service) -> None:
     """Stop the step's runs, and record its current version as completed without running it."""
     context = ServiceContext(tx.view, service, tx.now)
     for slot in _list_slots(context):

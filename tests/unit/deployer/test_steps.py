@@ -81,7 +81,9 @@ def test_a_rollback_whose_step_fails_names_a_command_that_skips_it(swarm, projec
     error = swarm("stack", "rollback", "--keep-secrets", "shop", code=1).stderr
     assert "--skip-step migrate --keep-secrets shop 1`" in error
     assert serving(swarm) == [pinned(2)]
-    assert "step shop_migrate is skipped" in follow_advice(swarm, error).stderr
+    skipping = follow_advice(swarm, error)
+    assert "step shop_migrate is skipped" in skipping.stderr
+    assert "Retrying the failed tasks of service shop_migrate" not in skipping.stdout
     assert serving(swarm) == [pinned(1)] and states(swarm)[-1] == (4, "succeeded")
 
     swarm("service", "scale", "shop_web=2")
