@@ -316,8 +316,8 @@ def frees_space(command: Callable[P, None]) -> Callable[P, None]:
     return callback
 
 
-class ResolvedArgument(click.Argument):
-    """An argument whose values `connected` and `read_only` look up in the cluster before the command runs."""
+class ResolvedParameter(click.Parameter):
+    """An argument or option whose values `connected` and `read_only` look up in the cluster before the command runs."""
 
     @abstractmethod
     async def resolve(self, client: Client, value: str) -> str: ...
@@ -326,11 +326,22 @@ class ResolvedArgument(click.Argument):
 async def _resolve_arguments(client: Client, values: Mapping[str, Any]) -> dict[str, Any]:
     resolved = dict(values)
     for param in click.get_current_context().command.params:
-        if isinstance(param, ResolvedArgument) and param.name and (value := values.get(param.name)):
+        if isinstance(param, ResolvedParameter) and param.name and (value := values.get(param.name)):
             words: Sequence[str] = [value] if param.nargs == 1 else value
             names = tuple([await param.resolve(client, word) for word in words])
             resolved[param.name] = names[0] if param.nargs == 1 else names
     return resolved
+
+
+def resolves_names(command: Callable[P, None]) -> Callable[P, None]:
+    """Look up the `ResolvedParameter`s of a command that connects by itself, as `connected` does."""
+
+    @functools.wraps(command)
+    def callback(*args: P.args, **kwargs: P.kwargs) -> None:
+        resolved: Callable[..., None] = command
+        resolved(*args, **current_app().run(lambda client: _resolve_arguments(client, kwargs)))
+
+    return callback
 
 
 def _callback(

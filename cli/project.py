@@ -11,11 +11,11 @@ import os
 import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast
 
 import click
 
-from cli.app import App, ResolvedArgument, current_app
+from cli.app import App, ResolvedParameter, current_app
 from cli.completers import Complete, complete_from, complete_stacks
 from cli.lazy import OmissibleArgument, option_set
 from pyswarm.errors import Conflict, Invalid, NoSuchObject, NotFound, PermissionDenied
@@ -99,6 +99,17 @@ def _directory_project() -> str:
     return name
 
 
+def declared_services() -> set[str]:
+    """Return the services in the Compose files of the working directory; none if they cannot be read."""
+    from compose.load import load_template
+
+    with suppress(Invalid, OSError):
+        services = load_template((), profiles=("*",), environ=os.environ).get("services")
+        if isinstance(services, dict):
+            return set(cast("dict[str, object]", services))  # a mapping of YAML
+    return set()
+
+
 # ------------------------------------------------------------------------------------------- stacks
 
 Following = Literal["nothing", "revision", "service", "assignment"]
@@ -141,7 +152,7 @@ class StackArgument(OmissibleArgument):
             if self.following == "revision":
                 return not await client.revisions(word)  # a removed stack keeps its history
             members = await short_names(client, current_project(ctx), SERVICE)
-            return word in members or word in members.values()
+            return word in members or word in members.values() or word in declared_services()
 
         return ctx.ensure_object(App).run(is_following)
 
@@ -152,7 +163,8 @@ class StackArgument(OmissibleArgument):
 
 def is_service_of_project(ctx: click.Context, short_name: str) -> bool:
     async def has_service(client: Client) -> bool:
-        return short_name in await short_names(client, current_project(ctx), SERVICE)
+        deployed = await short_names(client, current_project(ctx), SERVICE)
+        return short_name in deployed or short_name in declared_services()
 
     return bool(current_project(ctx)) and ctx.ensure_object(App).run(has_service)
 
@@ -189,8 +201,8 @@ def stack_argument(name: str = "name", *, following: Following = "nothing") -> C
 # ------------------------------------------------------------------------------ services and volumes
 
 
-class NameArgument(ResolvedArgument):
-    """An argument that names objects. The command receives their full names."""
+class _NameParameter(ResolvedParameter):
+    """A parameter that names objects. The command receives their full names."""
 
     def __init__(
         self,
@@ -216,6 +228,14 @@ class NameArgument(ResolvedArgument):
         short = [] if self.deletes else complete_short_names(self.meanings)(ctx, self, incomplete)
         full = [] if _GIVEN in ctx.meta else super().shell_complete(ctx, incomplete)
         return list({item.value: item for item in (*short, *full)}.values())
+
+
+class NameArgument(_NameParameter, click.Argument):
+    """An argument that takes short names."""
+
+
+class NameOption(_NameParameter, click.Option):
+    """An option that takes short names."""
 
 
 def name_argument(name: str, meanings: Sequence[Meaning], **settings: Any) -> Callable[[Command], Command]:

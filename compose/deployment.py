@@ -151,14 +151,13 @@ async def planned(
     deploy of `specs`). Image tags are resolved to digests as in a real deploy. Raises Invalid for a
     dependency cycle.
     """
-    from compose.plan import StackState, plan_stack, versions_in, with_retries  # a deploy needs no plan
+    # A deploy needs no plan.
+    from compose.plan import StackState, plan_stack, presume_versions, versions_in, with_retries
 
     request = request or request_of(specs)
-    versions: Versions = {}
     answer, refused = DeployResponse(), ""
     try:
         answer = await managers.deploy(replace(request, prune=prune, dry_run=True))
-        versions = versions_in(request, answer)
     except PyswarmError as error:
         refused = str(error)
     current = StackState(
@@ -168,6 +167,7 @@ async def planned(
         secrets=await managers.secrets(),
         configs=await managers.configs(),
     )
+    versions = presume_versions(specs, current) if refused else versions_in(request, answer)
     services = {each.name: each for each in answer.actions if each.kind == "service"}
     images = {name: each.image for name, each in services.items() if each.image}
     pinned = (with_container(s, image=images.get(s.name, s.task.container.image)) for s in specs.services)

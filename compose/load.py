@@ -28,7 +28,7 @@ from compose.paths import Resolver, absolute, is_remote
 from compose.project import Content, Project, canonical_form
 from compose.read import decode, documents
 from compose.schema import canonical
-from compose.selection import is_enabled, select
+from compose.selection import is_enabled, read_profiles, select
 from compose.short_syntax import count_ports
 from compose.start import DISK, Files, begin, decrypt_secret, shown_path
 from compose.start import find_files as find_files
@@ -803,7 +803,7 @@ class _Loader:
         disabled services. The services that `names` select are always enabled.
         """
         if not chosen:
-            chosen = [part.strip() for part in self._environment.get("COMPOSE_PROFILES", "").split(",")]
+            chosen = read_profiles(self._environment)
         services = root.get("services")
         selected = select(mapping(services), names, chosen)
         enabled: dict[str, Node] = {}

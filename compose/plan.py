@@ -6,6 +6,7 @@ dry run (`stack plan`), and shows any drift between the Compose file and the run
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -88,6 +89,8 @@ class Version:
     """The id of an existing object, or a provisional id for one that would be created."""
     stored: bool = False
     """Whether the version was recorded in an earlier revision of the stack, and therefore already exists."""
+    is_presumed: bool = False
+    """Whether it is only the version in use, because nobody has compared the content."""
 
 
 Versions = Mapping[Key, Version]
@@ -216,6 +219,27 @@ def versions_in(request: DeployRequest, answer: DeployResponse) -> Versions:
     return found
 
 
+def presume_versions(desired: StackSpecs, current: StackState) -> Versions:
+    """Stand in for `versions_in` if the managers have refused the dry run.
+
+    A config's content can be compared here. A secret's cannot, so it counts as unchanged."""
+    versions: dict[Key, Version] = {}
+    for spec in desired.configs:
+        for config in current.configs:
+            if _base_name(config) == spec.name and config.spec.data == spec.data:
+                versions["config", spec.name] = Version(name=config.spec.name, id=config.id)
+        if any(_base_name(config) == spec.name for config in current.configs):
+            changed = Version(name=f"{spec.name}-{hashlib.sha256(spec.data).hexdigest()[:10]}")
+            versions.setdefault(("config", spec.name), changed)
+    services = [service.spec for service in current.services if stack_of(service) == desired.stack]
+    in_use = {name for service in services for kind, name in _dependencies(service) if kind == "secret"}
+    for spec in desired.secrets:
+        if stored := [secret for secret in current.secrets if _base_name(secret) == spec.name]:
+            secret = max(stored, key=lambda secret: (secret.spec.name in in_use, secret.meta.created_at))
+            versions["secret", spec.name] = Version(name=secret.spec.name, id=secret.id, is_presumed=True)
+    return versions
+
+
 # ------------------------------------------------------------------------------------------- the graph
 
 
@@ -316,7 +340,10 @@ def _version_change(kind: Kind, spec: Spec, version: Version, objects: Sequence[
         labels = {key: value for key, value in known.spec.labels.items() if key != VERSION_OF_LABEL}
         fields = diff(labels, dict(spec.labels), "labels")
         action: Action = "update" if fields else "unchanged"
-        return Change(action=action, kind=kind, name=spec.name, id=known.id, fields=fields, spec=spec)
+        unknown = ("data",) if version.is_presumed else ()
+        return Change(
+            action=action, kind=kind, name=spec.name, id=known.id, fields=fields, spec=spec, unknown=unknown
+        )
     existing = [object_ for object_ in objects if _base_name(object_) == spec.name]
     if not existing:
         return Change(action="create", kind=kind, name=spec.name, spec=spec)

@@ -22,6 +22,7 @@ from pyswarm.specs import (
     with_container,
 )
 from pyswarm.stack_names import stack_of
+from pyswarm.url_passwords import mask_passwords
 
 MAX_DIFF_LINES = 5_000
 """Longer files are not compared line by line, because that can take quadratic time."""
@@ -129,5 +130,6 @@ def _unified(old: bytes, new: bytes, old_name: str, new_name: str) -> list[str]:
     before, after = (data.decode(errors="replace").splitlines() for data in (old, new))
     if max(len(before), len(after)) > MAX_DIFF_LINES:
         return [*header, f"The contents differ, and have more than {MAX_DIFF_LINES} lines"]
-    lines = list(difflib.unified_diff(before, after, old_name, new_name, lineterm=""))
+    # Masked afterwards, so that a line whose password has changed still shows.
+    lines = list(map(mask_passwords, difflib.unified_diff(before, after, old_name, new_name, lineterm="")))
     return lines or [*header, "Only the line endings or the encoding differ"]

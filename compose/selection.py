@@ -12,6 +12,11 @@ def _profiles_of(service: Node) -> set[str]:
     return {item.text() for item in sequence(service.get("profiles"))}
 
 
+def read_profiles(variables: Mapping[str, str]) -> list[str]:
+    """Return the profiles in `COMPOSE_PROFILES`."""
+    return [name for part in variables.get("COMPOSE_PROFILES", "").split(",") if (name := part.strip())]
+
+
 def is_enabled(service: Node, profiles: Collection[str]) -> bool:
     """Return whether the service has no profile, or one of `profiles`."""
     own = _profiles_of(service)

@@ -201,6 +201,14 @@ def load_environment(
     If `env_files` is empty, the files named in `COMPOSE_ENV_FILES` are read, or else `.env` in `directory`. Raises
     ComposeErrors if a specified file is missing or a file is malformed.
     """
+    paths = find_env_files(directory, env_files, environ, disk)
+    return {**read_variables(paths, environ, disk, budget, advice), "PWD": str(Path.cwd()), **environ}
+
+
+def find_env_files(
+    directory: Path | str, env_files: Sequence[Path | str], environ: Mapping[str, str], disk: Files
+) -> list[str]:
+    """Return the paths of the env files that `load_environment` reads."""
     paths = [str(Path(directory) / path) for path in env_files]
     if not paths:
         named = [part.strip() for part in environ.get("COMPOSE_ENV_FILES", "").split(",")]
@@ -208,7 +216,7 @@ def load_environment(
     if not paths and environ.get("COMPOSE_DISABLE_ENV_FILE", "").lower() not in ("1", "t", "true"):
         default = Path(directory) / ".env"
         paths = [str(default)] if disk.is_file(str(default)) else []
-    return {**read_variables(paths, environ, disk, budget, advice), "PWD": str(Path.cwd()), **environ}
+    return paths
 
 
 def read_variables(

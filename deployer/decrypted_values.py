@@ -12,6 +12,7 @@ from compose.builds import in_order
 from compose.convert import StackSpecs
 from compose.errors import ComposeErrors, Problem
 from deployer.events import Notice
+from pyswarm.url_passwords import mask_passwords
 
 if TYPE_CHECKING:
     from compose.plan import FieldChange, StackPlan
@@ -52,6 +53,7 @@ def hidden_in_errors(values: Collection[str]) -> Generator[None]:
 
 def hide_in_plan(plan: StackPlan, values: Collection[str]) -> StackPlan:
     """Hide the fields that hold a value, and every environment variable, because the old values are unknown."""
+    values = {*values, *map(mask_passwords, values)}  # as the plan's fields have them
 
     def hide(field: FieldChange) -> FieldChange:
         if "env" in field.path.split(".") or _holds([field.old, field.new], values):

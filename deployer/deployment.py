@@ -10,7 +10,17 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from compose import deployment as requests
-from deployer import credentials, decrypted_values, defaults, generation, lfs, ownership, target, variables
+from deployer import (
+    credentials,
+    decrypted_values,
+    defaults,
+    earlier_selection,
+    generation,
+    lfs,
+    ownership,
+    target,
+    variables,
+)
 from deployer.anonymous_volumes import with_renewal
 from deployer.binds import bundles, nodes, project_files
 from deployer.binds.copying import copied
@@ -225,8 +235,13 @@ class Deployment:
         )
         warnings = dict.fromkeys((*planned.warnings, *await platform_warnings(self.client, self.stack.specs)))
         plan = await generation.hide_in_plan(self.client, self.stack, planned.plan)
+        own_risks = [risk.text for risk in await self._find_own_risks()]
         return replace(
-            planned, plan=plan, warnings=tuple(warnings), refused=await self._refusal() or planned.refused
+            planned,
+            plan=plan,
+            warnings=(*own_risks, *warnings),
+            left_data=(*own_risks, *planned.left_data),
+            refused=await self._refusal() or planned.refused,
         )
 
     async def make_ready(
@@ -261,15 +276,22 @@ class Deployment:
         if refusal := await self._refusal():
             raise Invalid(refusal)
         answer = await requests.check(self.client, self.request, self.stack.specs.external_volumes)
-        self.risks = answer.risks
+        own_risks = await self._find_own_risks()
+        self.risks = (*own_risks, *answer.risks)
         if self.risks and self.options.confirm_risks is not None:
             self.options.confirm_risks(self.risks)
         elif self.client.consent is None:
             self._report(self.risks)
         if self.client.consent is not None:
-            self.client.consent.announce(answer.all_risks)
+            self.client.consent.announce((*own_risks, *answer.all_risks))
         if answer.left_data and self.options.confirm_left_data is not None:
             self.options.confirm_left_data([notice.text for notice in answer.left_data])
+
+    async def _find_own_risks(self) -> list[Reason]:
+        """Return the risks that the leader cannot find, because a request does not say what its user named."""
+        selection = self.stack.selection
+        difference = selection and await earlier_selection.compare(self.client, self.stack.name, selection)
+        return [difference.risk] if difference else []
 
     async def _refusal(self) -> str:
         from_git = self.options.release.git_attempt  # such a deploy is confined to its checkout

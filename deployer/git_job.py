@@ -26,6 +26,7 @@ from deployer.fetching import fetch_inputs, load_stack
 from deployer.inputs import StackInputs
 from deployer.loading import Loader, Stack, advise_own_file
 from deployer.plan_report import plan_report
+from deployer.selection import Part, Selection
 from deployer.variables import git_env_files
 from pyswarm.api import (
     PLAN_ATTEMPT,
@@ -123,7 +124,22 @@ async def _load(client: Client, job: GitJob, checkout: Checkout) -> Stack:
     # The leader refuses a preview's privileged build, with advice that suits previews.
     privileged = settings.privileged or bool(job.source.preview_of)
     checkout.check(device_volumes.as_binds(stack.project, stack.specs, running=()), privileged=privileged)
-    return replace(stack, compose_defaults=settings.compose_defaults, reader=DiskReader(directory, checkout))
+    return replace(
+        stack,
+        compose_defaults=settings.compose_defaults,
+        reader=DiskReader(directory, checkout),
+        selection=stack.selection and _as_connected(stack.selection, job),
+    )
+
+
+def _as_connected(selection: Selection, job: GitJob) -> Selection:
+    """Return the selection with only those parts as named that the git connection names."""
+    unnamed = set(selection.unnamed)
+    if not job.source.settings.files:
+        unnamed.add(Part.FILES)
+    if job.inputs.variables or job.inputs.env_files:
+        unnamed.discard(Part.ENV_FILES)
+    return replace(selection, unnamed=frozenset(unnamed))
 
 
 def _without_position(warning: Problem) -> Problem:

@@ -18,13 +18,16 @@ from compose.importing.coolify import hints_in_errors, import_hints, is_coolify_
 from compose.load import load_name, load_project
 from compose.previews import without_fixed_names
 from compose.project import Project
+from compose.selection import read_profiles
 from compose.sources import Recorder
 from compose.start import (
     DEFAULT_FILES,
     DISK,
     OVERRIDE_FILES,
     Files,
+    Start,
     begin,
+    find_env_files,
     find_files,
     keyring_of,
     load_environment,
@@ -36,6 +39,7 @@ from deployer.decrypted_values import build_warnings, hidden_in_errors, hide_in_
 from deployer.events import Notice
 from deployer.inputs import StackInputs
 from deployer.notes import lasting_notice
+from deployer.selection import Part, Selection
 from pyswarm import sops
 from pyswarm.api import KEPT_SECRET, StackSources
 from pyswarm.generated_values import find_placeholders, is_value
@@ -85,6 +89,8 @@ class Stack:
     """Set if the stack is a preview; see `deployer.previews`."""
     absent_files: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
     """The files that would have been read if they existed."""
+    selection: Selection | None = field(default=None, compare=False, repr=False)
+    """The files, profiles and env files that were read. None for a preview, whose branch or user replaces them."""
 
     @property
     def load_warnings(self) -> list[Problem]:
@@ -158,7 +164,9 @@ class Loader:
         self._disk = _ReadOnce(self.disk, self.keyring)
         self._stdin = self.stdin and cache(self.stdin)
         self._located_while_locked: list[tuple[Callable[[Files], object], object]] = []
+        self._named: set[Part] = {Part.FILES} if self.paths else set()
         if self.disk is DISK and len(self.paths) == 1 and (directory := Path(self.paths[0])).is_dir():
+            self._named.clear()
             self._environ["PWD"] = os.path.normpath(directory.absolute())
             self.paths = self._locate(partial(_files_in, directory, self._env_files, self._environ))
 
@@ -200,6 +208,46 @@ class Loader:
         loader.keyring = Keyring(remedy=advise_own_file(preview.of))
         loader._disk = _ReadOnce(self._disk, loader.keyring)
         return loader
+
+    def find_selection(self, inputs: StackInputs) -> Selection:
+        """Return what `load` would read, even if the project is invalid that way. Locked env files count as empty."""
+        environ = {**inputs.usable_variables, **self._environ}
+        disk = _WithoutEncrypted(self._disk, self.keyring) if self.keyring.has_locked_files else self._disk
+        return self._select(begin(self.paths, self.project_directory, self._env_files, environ, disk))
+
+    def with_selection(self, selection: Selection, parts: Collection[Part]) -> Loader:
+        """Return a loader that takes these parts from `selection`. The user has confirmed the others as they are."""
+        loader = copy(self)
+        loader._named, loader._located_while_locked = set(Part), []
+        if Part.FILES in parts:
+            loader.paths = selection.files
+            loader.project_directory = self.project_directory or Path(selection.directory)
+        if Part.PROFILES in parts:
+            loader.profiles = selection.profiles
+        if Part.ENV_FILES in parts:
+            loader._env_files = [Path(path) for path in selection.env_files or [os.devnull]]
+        return loader
+
+    def _select(self, start: Start) -> Selection:
+        variables = start.environment
+        env_files = find_env_files(start.directory, self._env_files, variables, self._disk)
+        is_named = {
+            Part.FILES: variables.get("COMPOSE_FILE"),
+            Part.PROFILES: self.profiles or "COMPOSE_PROFILES" in variables,
+            Part.ENV_FILES: self._env_files
+            or variables.get("COMPOSE_ENV_FILES")
+            or variables.get("COMPOSE_DISABLE_ENV_FILE"),
+        }
+        return Selection(
+            disk=self.disk,
+            directory=os.path.normpath(start.directory),
+            files=tuple(
+                path if path == "-" else os.path.normpath(Path(path).absolute()) for path in start.files
+            ),
+            profiles=tuple(sorted(set(self.profiles or read_profiles(variables)))),
+            env_files=tuple(os.path.normpath(path) for path in env_files if path != os.devnull),
+            unnamed=frozenset(part for part in Part if not is_named[part]) - self._named,
+        )
 
     def _locate(self, find: Callable[[Files], T]) -> T:
         """Find the project's name or files. Skip locked env files if needed, because their key depends on the name."""
@@ -292,10 +340,15 @@ class Loader:
         specs = replace(specs, warnings=(*specs.warnings, *advice), advice=())
         if any(map(is_coolify_variable, project.blank_variables)):
             specs = replace(specs, warnings=(*specs.warnings, *import_hints([project.tree.pos.source])))
+        selection = self._select(Start(tuple(project.given_files), project.directory, project.environment))
+        names_env_files = self._env_files or environ.get("COMPOSE_ENV_FILES")
         return Stack(
             specs,
             project,
-            recorder.sources(project, specs, environ, [str(path) for path in self._env_files], self.profiles),
+            recorder.sources(
+                project, specs, environ, selection.env_files if names_env_files else (), self.profiles
+            ),
+            selection=None if inputs.preview else selection,
             derived_name=not (self.stack_name or environ.get("COMPOSE_PROJECT_NAME")),
             compose_defaults=self._compose_defaults,
             reader=DiskReader(Path(project.directory)) if self.disk is DISK else None,

@@ -19,7 +19,7 @@ from cli.consent import accepts_all_risks, yes_option
 from cli.interrupts import omit_interrupt_note
 from cli.lazy import GoCommand
 from cli.output.status_line import StatusLine
-from cli.project import SERVICE, NameArgument
+from cli.project import SERVICE, VOLUME, NameArgument, NameOption
 from pyswarm.concurrency import readable
 from pyswarm.dumps.loading import describe
 from pyswarm.errors import Invalid
@@ -54,6 +54,8 @@ STEPS = {
 @click.option("-i", "--input", "source", metavar="FILE", help="Read from a file, instead of STDIN.")
 @click.option(
     "--from-volume",
+    cls=NameOption,
+    meanings=VOLUME,
     metavar="VOLUME",
     shell_complete=complete("volume"),
     help="Return to the files that an earlier load has copied out of a bind mount.",

@@ -27,7 +27,6 @@ from pyswarm.remote.volume_warnings import (
     reporting_service_change,
 )
 from pyswarm.risks import unlikely_values
-from pyswarm.risks.database_ports import database_warnings
 from pyswarm.specs import ContainerSpec, Route, ServiceSpec, TaskSpec
 
 if TYPE_CHECKING:
@@ -57,7 +56,6 @@ async def create(client: Client, image: str, **options: Any) -> None:
     click.echo(service.id)
     _warn_unpinned(service, options)
     _warn_of_unlikely_values(service.spec.domains)
-    await _warn_of_database_ports(client, service.spec)
     await converge(client, [service.id], options)
     for note in await anonymous_volume_warnings(client, [service.spec.name]):
         warn(f"warning: {note}")
@@ -72,12 +70,6 @@ def _warn_unpinned(service: Service, options: Mapping[str, Any]) -> None:
             f"image {image} could not be accessed on a registry to record\nits digest. Each node will access "
             f"{image} independently,\npossibly leading to different nodes running different\nversions of the image.\n"
         )
-
-
-async def _warn_of_database_ports(client: Client, spec: ServiceSpec) -> None:
-    if spec.endpoint.ports:
-        for note in database_warnings([spec], await client.nodes()):
-            warn(f"warning: {note}")
 
 
 def _warn_of_unlikely_values(routes: Iterable[Route]) -> None:
@@ -126,8 +118,6 @@ async def update(client: Client, name: str, **options: Any) -> None:
     if options["image"] and not rolling_back:
         _warn_unpinned(changed, options)
     _warn_of_unlikely_values(route for route in changed.spec.domains if route not in found.spec.domains)
-    if changed.spec.endpoint != found.spec.endpoint:
-        await _warn_of_database_ports(client, changed.spec)
     async with reporting_service_change(client, found, changed, show_warning):
         await converge(client, [changed.id], options, rolling_back)
     if changed.spec.domains != found.spec.domains:

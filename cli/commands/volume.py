@@ -32,7 +32,7 @@ from cli.output import inspection
 from cli.output.status_line import StatusLine
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
-from cli.project import VOLUME, NameArgument, name_argument
+from cli.project import VOLUME, NameArgument, NameOption, name_argument
 from engine_api import structs
 from pyswarm.api.node_commands import VerifyBackup
 from pyswarm.backups.reference import LATEST
@@ -442,6 +442,8 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
 @at_option
 @click.option(
     "--from-volume",
+    cls=NameOption,
+    meanings=VOLUME,
     metavar="VOLUME",
     shell_complete=complete("volume"),
     help="Restore this other volume's backup.",

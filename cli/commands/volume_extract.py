@@ -12,7 +12,7 @@ from typing import IO
 import click
 
 from cli import extraction
-from cli.app import current_app
+from cli.app import current_app, resolves_names
 from cli.backups.selection import at_option, selected_backup
 from cli.commands.volume import repository_node_option
 from cli.completers import complete
@@ -35,6 +35,7 @@ from pyswarm.remote import node_client
 @click.option("--snapshot", default=LATEST, show_default=True, help="Backup to read.")
 @at_option
 @repository_node_option
+@resolves_names
 def extract(ref: str, path: str, destination: str, snapshot: str, at: str | None, node: str) -> None:
     """Copy a file or directory from a volume's backup to this machine. The volume is not changed.
 

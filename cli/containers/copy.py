@@ -7,6 +7,7 @@ from __future__ import annotations
 import asyncio
 import os
 import posixpath
+import shlex
 import stat
 import sys
 import tarfile
@@ -24,7 +25,8 @@ from cli.extraction import extract
 from cli.lazy import GoCommand
 from cli.output.pipes import write_all
 from cli.output.status_line import show_transfer
-from cli.project import TASK, NameArgument, name_argument
+from cli.project import TASK, NameArgument, current_project, name_argument
+from cli.releases.first_run import OneOff, advise_before_deploy
 from engine_api.containers.logs_stats import find
 from engine_api.containers.view import Container
 from pyswarm.api.node_commands import ReadFiles, StatFile, WriteFiles
@@ -32,6 +34,8 @@ from pyswarm.errors import Conflict, Invalid, NoSuchFile, NoSuchObject, NotFound
 from pyswarm.host import listed_files
 from pyswarm.remote import node_client
 from pyswarm.remote.terminal_session import running_task
+from pyswarm.rules.revisions import recorded_stack
+from pyswarm.stack_names import member_key
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -55,7 +59,13 @@ async def cp(client: Client, archive: bool, follow_link: bool, source: str, targ
     a directory's contents, and `-` is a tar archive on standard input or output.
     """
     name, container_path, local_path, into = parse(source, target)
-    copier = Copier(client, await _find_container(client, name), archive, follow_link)
+    try:
+        container = await _find_container(client, name)
+    except (Conflict, NoSuchObject) as error:
+        command = _as_upload(local_path, container_path) if into else _as_download(container_path, local_path)
+        await _advise_one_off(client, name, command, error)
+        raise
+    copier = Copier(client, container, archive, follow_link)
     await (copier.upload(local_path, container_path) if into else copier.download(container_path, local_path))
 
 
@@ -70,6 +80,39 @@ async def _find_container(client: Client, name: str) -> Container:
         if container.service is None:
             raise
         return container
+
+
+async def _advise_one_off(client: Client, name: str, command: OneOff, error: Conflict | NoSuchObject) -> None:
+    """Raise an error that says how to reach the volumes, if `name` is a stack's service that has no container."""
+    if isinstance(error, NoSuchObject):
+        if advice := await advise_before_deploy(client, current_project(), name, command):
+            raise NotFound(advice) from None
+        return
+    for service in await client.services([("name", name)]):
+        if service.spec.name == name and (stack := recorded_stack(service.spec)):
+            line = command.in_stack(stack, member_key(stack, name))
+            raise Conflict(f"{error}. If the path is in one of its volumes, run:\n  {line}") from None
+
+
+def _as_upload(source: str, target: str) -> OneOff:
+    """Return a one-off command that copies into a volume. Unlike `cp`, it needs `sh` and `tar` in the image."""
+    shell = ["-T", "--entrypoint", "sh"]
+    path = Path(source)
+    if source != "-" and not path.is_dir():
+        script = 'to=$0; [ ! -d "$to" ] || to=$to/$1; cat > "$to"'
+        return OneOff(shell, ["-c", script, target, path.name], after=f" < {shlex.quote(source)}")
+    name = "" if _names_contents(source) or source == "-" else path.name
+    script = 'to=$0; [ ! -d "$to" ] || to=$to/$1; mkdir -p "$to" && tar -xf - -C "$to"'
+    packing = "" if source == "-" else f"tar -cf - -C {shlex.quote(source)} . | "
+    return OneOff(shell, ["-c", script, target, name], before=packing)
+
+
+def _as_download(source: str, target: str) -> OneOff:
+    """Return a one-off command that copies out of a volume, into `target` if that is a directory, or else beside it."""
+    parent, name = (source, ".") if _names_contents(source) else posixpath.split(source.rstrip("/"))
+    directory = target if Path(target).is_dir() else str(Path(target).parent)
+    unpacking = "" if target == "-" else f" | tar -xkf - -C {shlex.quote(directory)}"
+    return OneOff(["-T", "--entrypoint", "tar"], ["-cf", "-", "-C", parent or "/", name], after=unpacking)
 
 
 def parse(source: str, target: str) -> tuple[str, str, str, bool]:

@@ -23,6 +23,7 @@ from cli.output.deploy import changes_anything, deploy_display
 from cli.output.domains import show_addresses
 from cli.parsing.parameters import DURATION
 from cli.releases import project
+from cli.releases.earlier_choice import EarlierChoice
 from pyswarm.api import DeployResponse, PlanReport, Release
 from pyswarm.consent import Consent
 from pyswarm.stack_names import stack_filter
@@ -304,8 +305,13 @@ def _watch(sources: Sources, name: str | None, options: Mapping[str, Any]) -> No
         files = [Path(sources.directory or Path.cwd())]
     named = [*files, *(file.parent for file in files if file.is_file()), *sources.env_files]
 
+    offer = EarlierChoice()
+
     async def load(client: Client) -> Stack:
-        stack = await project.load(client, project.make_loader(sources, name), options["preview"])
+        loader = project.make_loader(sources, name)
+        if options["preview"] is None:
+            loader = await offer.apply(client, loader)
+        stack = await project.load(client, loader, options["preview"])
         if stack.preview is None:
             await project.refuse_foreign_file(client, sources, stack)
         return stack

@@ -14,6 +14,7 @@ import click
 
 from cli.app import current_app, warn
 from cli.compose.files import Sources, explained, show_warnings
+from cli.releases.earlier_choice import EarlierChoice
 from pyswarm.errors import Invalid, PyswarmError, Unreachable
 from pyswarm.stack_names import shared_name, stack_filter
 
@@ -75,11 +76,16 @@ def run_with_stack(
 
     loader: Loader | None = None
     loaded: list[Stack] = []
+    offer = EarlierChoice()
 
     async def load_and_work(loader: Loader, client: Client) -> T:
         with explained():
             reading = reading_ahead(client, loader.name()) if preview is None else client.sharing_reads()
         async with current_app().learning_managers(client), reading as reader:
+            if deploying and preview is None:
+                loader = await outlast_outages(
+                    client, partial(offer.apply, reader, loader), warn, connected=False
+                )
             read = partial(load, reader, loader, preview)
             loaded.append(await outlast_outages(client, read, warn, connected=False))
             show_loaded(loaded[0])

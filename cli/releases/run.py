@@ -18,13 +18,14 @@ from cli.compose.state import exit_code
 from cli.lazy import GoCommand
 from cli.parsing import values
 from cli.project import complete_stack_services, current_project, is_service_of_project, stack_argument
+from cli.releases.first_run import OneOff, advise_before_deploy
 from cli.releases.services import find_services
 from pyswarm.api import LogsRequest
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import run_concurrently
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.diagnosis.convergence.progress import Progress, assess
-from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.errors import Invalid, NoSuchObject, NotFound, PyswarmError
 from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.one_off import one_off, without_logging
 from pyswarm.operations.restarting import run_job
@@ -90,7 +91,12 @@ async def run(client: Client, name: str, service: str, command: tuple[str, ...],
     The exit code is the command's. If the service is a scheduled job and you give no command or options, the job
     runs immediately.
     """
-    (found,) = await find_services(client, name, [service])
+    try:
+        (found,) = await find_services(client, name, [service])
+    except NoSuchObject:
+        if advice := await advise_before_deploy(client, name, service, OneOff(_as_words(options), command)):
+            raise NotFound(advice) from None
+        raise
     tasks = await client.tasks([stack_filter(name)])
     for warning in overlap_warnings(tasks, await client.nodes(), [found.spec.name]):
         show_warning(warning)
@@ -107,6 +113,17 @@ async def run(client: Client, name: str, service: str, command: tuple[str, ...],
         assert isinstance(job, Service), "the manager returns the service that it created"
         code = await Foreground(client, job, _Watcher(client, job), tty, stdin).run(remove=True)
     click.get_current_context().exit(code)
+
+
+def _as_words(options: Mapping[str, Any]) -> list[str]:
+    """Return the options of `stack run` as the user could have typed them."""
+    words = ["-T"] if options["no_tty"] else []
+    words += ["--entrypoint", options["entrypoint"]] if options["entrypoint"] is not None else []
+    for entry in options["env"]:
+        words += ["-e", entry]
+    words += ["-u", options["user"]] if options["user"] else []
+    words += ["-w", options["workdir"]] if options["workdir"] else []
+    return words
 
 
 def _overridden(spec: ServiceSpec, command: tuple[str, ...], options: Mapping[str, Any]) -> ServiceSpec:

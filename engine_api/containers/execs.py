@@ -28,6 +28,7 @@ from pyswarm.objects import Task
 from pyswarm.remote import node_client
 from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 from pyswarm.remote.terminal_session import Session
+from pyswarm.url_passwords import mask_passwords
 
 MAX_EXECS = 1_000
 """Number of exec instances remembered, with their exit codes."""
@@ -140,7 +141,7 @@ async def _user_problem(client: Client, task: Task, user: str) -> str:
 
 def _event_command(argv: Sequence[str]) -> str:
     """Format a command as Docker's exec events do, always with a space after the program's name."""
-    return f"{argv[0]} {' '.join(argv[1:])}"
+    return mask_passwords(f"{argv[0]} {' '.join(argv[1:])}")
 
 
 def _size(value: object) -> tuple[int, int]:

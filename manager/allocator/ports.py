@@ -4,7 +4,7 @@ requests."""
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
 from manager.state import View
@@ -65,10 +65,15 @@ def still_wanted(spec: EndpointSpec, endpoint: Endpoint) -> tuple[PortConfig, ..
 
 
 def check_ports(
-    view: View, service: Service, shown_name: Callable[[Service], str] = lambda other: other.spec.name
+    view: View,
+    service: Service,
+    shown_name: Callable[[Service], str] = lambda other: other.spec.name,
+    leftovers: Mapping[str, str] | None = None,
 ) -> None:
     """Raise Conflict if another service requests or has one of this service's published ports. Call it after all of a
-    request's changes are staged, so that a port can move between services in one request."""
+    request's changes are staged, so that a port can move between services in one request.
+
+    `leftovers` has the advice for each service, by id, that the deployed files no longer define."""
     requests: dict[tuple[int, str], list[tuple[int, PortConfig]]] = {}
     for number, wanted in enumerate(service.spec.endpoint.ports):
         if wanted.published_port:
@@ -86,8 +91,9 @@ def check_ports(
         }
         if clashes:
             number = min(clashes)
+            advice = "publish another port, or remove the port from that service first"
             raise Conflict(
                 f"service {service.spec.name}: ports[{number}]: port "
                 f"{clashes[number].published_port}/{clashes[number].protocol} is already published by "
-                f"service {shown_name(other)}: publish another port, or remove the port from that service first"
+                f"service {shown_name(other)}: {(leftovers or {}).get(other.id, advice)}"
             )

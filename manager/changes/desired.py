@@ -124,10 +124,12 @@ class RemovalPending(Conflict):
         return found is None or not found.pending_delete
 
 
-def check_addresses(tx: Transaction, service: Service) -> None:
-    """Raise Conflict if another service has one of this service's published ports or domains."""
-    check_ports(tx.view, service, tx.shown_name)
-    check_domains(tx, service)
+def check_addresses(tx: Transaction, service: Service, leftovers: Mapping[str, str] | None = None) -> None:
+    """Raise Conflict if another service has one of this service's published ports or domains.
+
+    A deploy passes the result of `manager.changes.leftovers.advise` as `leftovers`."""
+    check_ports(tx.view, service, tx.shown_name, leftovers)
+    check_domains(tx, service, leftovers or {})
 
 
 def create_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:

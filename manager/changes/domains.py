@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from manager.planner import HIDDEN_NAME, Transaction
 from manager.state import View
@@ -17,7 +17,7 @@ from pyswarm.status.reasons import reason
 from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
 
 
-def check_domains(tx: Transaction, service: Service) -> None:
+def check_domains(tx: Transaction, service: Service, leftovers: Mapping[str, str]) -> None:
     """Raise Conflict if the service's domains cannot be served, or its ports are in the way of domains. The cases are:
 
     - another service already uses the same host and path, or the web UI uses the host;
@@ -51,7 +51,7 @@ def check_domains(tx: Transaction, service: Service) -> None:
                 advice = _how_to_move(spec, other.spec) if tx.sees(other) else "ask an administrator"
                 raise Conflict(
                     f"service {spec.name}: domain {address} is already used by service {tx.shown_name(other)}: "
-                    f"use another host or path, or {advice}"
+                    + leftovers.get(other.id, f"use another host or path, or {advice}")
                 )
     publishers = (
         view.services_with_port(HTTP_PORT) + view.services_with_port(HTTPS_PORT) if spec.domains else []
@@ -64,9 +64,10 @@ def check_domains(tx: Transaction, service: Service) -> None:
                 advice = f"give {tx.shown_name(published)} a domain instead"
                 if published.spec.domains and tx.sees(published):
                     advice = "remove that entry from its `ports`, because a domain needs none"
+                advice = leftovers.get(other.id, f"publish another port, or {advice}")
                 raise Conflict(
                     f"service {tx.shown_name(published)} publishes port {port}, which every node's proxy needs for the "
-                    f"domain {host} of service {tx.shown_name(routed)}: publish another port, or {advice}"
+                    f"domain {host} of service {tx.shown_name(routed)}: {advice}"
                 )
 
 

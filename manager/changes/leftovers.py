@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from manager.planner import Transaction
+from pyswarm.api import DeployRequest
 from pyswarm.data.mounts import share_data, written_sources
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
@@ -30,6 +31,16 @@ def refuse_shared_volumes(
 
 def warning(spec: ServiceSpec) -> str:
     return f"service {spec.name} is no longer in the stack's files, and keeps running: --prune removes it"
+
+
+def advise(tx: Transaction, request: DeployRequest) -> dict[str, str]:
+    """Return what to do about each leftover, by its id, if it has an address that the deploy needs."""
+    defined = {spec.name for spec in request.services}
+    return {
+        service.id: f"{service.spec.name} is no longer in the stack's files, so deploy with --prune, which removes it"
+        for service in tx.view.stack(request.stack).members(Service)
+        if service.spec.name not in defined and any(map(recorded_stack, request.services))
+    }
 
 
 def start_after_removed(tx: Transaction, ids: Iterable[str]) -> None:

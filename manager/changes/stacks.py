@@ -23,6 +23,7 @@ from manager.changes.factory import ObjectFactory
 from manager.changes.removal import users_of
 from manager.changes.retry import retry_failed
 from manager.changes.risks import openings
+from manager.changes.risks.staged import Staged
 from manager.changes.scaling import with_stored_count
 from manager.changes.schedules import ended_pauses, schedule_warnings
 from manager.changes.volume_notes import volume_warnings
@@ -110,7 +111,7 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     warnings += handover.begin(tx, existing, request.stack)
     if request.prune:
         actions += _prune_resources(tx, request, names, warnings)
-    problems += _port_problems(tx, existing)
+    problems += _port_problems(tx, existing, leftovers.advise(tx, request))
     problems += _protection_problems(request)
     if problems:
         raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
@@ -121,7 +122,8 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     shown = select_new(lasting, () if request.dry_run else known_notes)
     if any(note.code in OPENINGS for note in shown):  # when it is new, such a note is shown as a risk
         shown = select_new(shown, openings.find_staged(tx))
-    warnings += (note.text for note in shown)
+    new_ports = {risk.text for risk in openings.find_database_ports(Staged(tx, factory))}  # likewise
+    warnings += (note.text for note in shown if note.text not in new_ports)
     warnings += [*schedule_warnings(tx.view, existing), *ended_pauses(tx, request.stack)]
     leftovers.start_after_removed(tx, (service.id for service in changed))
     warnings += notes_on_named_volumes(tx, request.stack)
@@ -273,11 +275,11 @@ def _kept_versions(view: View, stack: str, kind: Kind, names: Mapping[tuple[Kind
     return {o.spec.name for o in found if (kind, base_name(o)) in names}
 
 
-def _port_problems(tx: Transaction, services: Iterable[Service]) -> list[str]:
+def _port_problems(tx: Transaction, services: Iterable[Service], advice: Mapping[str, str]) -> list[str]:
     problems: list[str] = []
     for service in services:
         try:
-            check_addresses(tx, service)
+            check_addresses(tx, service, advice)
         except Conflict as error:
             problems.append(str(error))
     return problems

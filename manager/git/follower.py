@@ -40,6 +40,7 @@ from pyswarm.objects import BrokenCommit, Cluster, GitSource, StackPreviews, Sta
 from pyswarm.stack_kinds import GETS_GIT_INPUTS, StackKind, classify_stack
 from pyswarm.stack_names import owner_of, shared_name
 from pyswarm.transport.wire import from_bytes, to_bytes
+from pyswarm.url_passwords import mask_passwords
 
 log = logging.getLogger(__name__)
 
@@ -474,7 +475,7 @@ def _with_failure(
     """Return the stack's `GitSource` record, updated with the error of a broken commit, and post a notification."""
     if source.attempt != attempt:
         return source
-    failure = _shorten(result.error)
+    failure = _shorten(mask_passwords(result.error))
     log.warning(
         "commit %s of stack %s failed to deploy and is marked as broken: %s",
         source.preparing[:7],

@@ -44,6 +44,7 @@ from pyswarm.specs import SecretSpec, ServiceSpec
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.url_passwords import mask_passwords
 
 MAX_MESSAGE = 200
 """The maximum length of a revision's commit id and of its description."""
@@ -382,5 +383,5 @@ def _keep_only_new_resources(tx: Transaction, mark: int) -> None:
 
 
 def one_line(text: str) -> str:
-    """Return the text's first line without controls, cut to `MAX_MESSAGE` characters."""
-    return plain(text.partition("\n")[0]).rstrip()[:MAX_MESSAGE]
+    """Return the text's first line without controls and passwords, cut to `MAX_MESSAGE` characters."""
+    return mask_passwords(plain(text.partition("\n")[0])).rstrip()[:MAX_MESSAGE]

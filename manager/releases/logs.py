@@ -13,6 +13,7 @@ from pyswarm.api import LogSection, ReleaseLog
 from pyswarm.logs.bounded import GAP, MAX_BYTES, shortened
 from pyswarm.objects import StackRevision
 from pyswarm.transport.wire import from_bytes, to_bytes
+from pyswarm.url_passwords import mask_passwords
 
 MAX_STORED = 128 << 10
 """The most bytes of one release's log after compression."""
@@ -43,6 +44,7 @@ def pack_build(factory: ObjectFactory, text: str) -> bytes:
 
 def with_section(factory: ObjectFactory, revision: StackRevision, section: LogSection) -> StackRevision:
     """Add a task's output to the revision's log. Its last lines become the revision's `output`."""
-    excerpt = "".join(section.text[-EXCERPT_LENGTH:].splitlines(keepends=True)[-EXCERPT_LINES:])
+    masked = mask_passwords(section.text)
+    excerpt = "".join(masked[-EXCERPT_LENGTH:].splitlines(keepends=True)[-EXCERPT_LINES:])
     log = pack(factory, (*unpack(factory, revision.log), section)) if section.text else revision.log
     return replace(revision, log=log, output=excerpt)

@@ -50,7 +50,7 @@ class StackSources(Message):
     compose_files: tuple[str, ...] = ()
     """The names of the files that were given with `-c`, in order."""
     env_files: tuple[str, ...] = ()
-    """The names of the files that were given with `--env-file`."""
+    """The names of the files that were given with `--env-file` or `COMPOSE_ENV_FILES`."""
     profiles: tuple[str, ...] = ()
     variables: StrMap = field(default_factory=dict[str, str])
     """The shell variables that the Compose files use, with their values at the time of the deploy."""

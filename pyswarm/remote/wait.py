@@ -19,6 +19,7 @@ from pyswarm.printable import plain_lines
 from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
 from pyswarm.rules.up_to_date import Known
 from pyswarm.status.wording import advice, plain_text
+from pyswarm.url_passwords import mask_passwords
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -330,7 +331,7 @@ async def last_lines(client: Client, task: str) -> list[str]:
                     lines += plain_lines(message.data.decode(errors="replace"))
     except (PyswarmError, TimeoutError):
         pass
-    return lines[-LOG_LINES:]
+    return [mask_passwords(line) for line in lines[-LOG_LINES:]]
 
 
 def reason_of(lag: Lagging) -> str:

@@ -10,6 +10,7 @@ from typing import Any  # the value of any field of a spec
 
 from pyswarm.message import own_fields
 from pyswarm.specs import Driver
+from pyswarm.url_passwords import mask_passwords
 from pyswarm.validation.mount_options import without_passwords
 
 _KEYS: Mapping[str, tuple[str, ...]] = {
@@ -96,8 +97,10 @@ def entries(value: Any, name: str) -> dict[str, Any] | None:
 
 
 def shown(value: object) -> object:
-    """Convert a spec value to JSON-compatible data. Unset dataclass fields are omitted, and bytes are shown as size and
-    digest."""
+    """Convert a spec value to JSON-compatible data. Unset dataclass fields are omitted, bytes are shown as size and
+    digest, and the passwords in URLs are masked."""
+    if isinstance(value, str):
+        return mask_passwords(value)
     if isinstance(value, bytes):
         return size_and_digest(value)
     if isinstance(value, Driver):

@@ -23,14 +23,18 @@ from pyswarm.objects import (
 )
 from pyswarm.status import released, wording
 from pyswarm.status.codes import Code
+from pyswarm.url_passwords import mask_passwords
 
 
 def reason(code: Code, /, *causes: Reason | None, **arguments: object) -> Reason:
-    """Create a reason and render its text. Arguments are stored as strings; empty ones are left out."""
+    """Create a reason and render its text. Arguments are stored as strings, without the passwords of URLs.
+    Empty ones are left out."""
     result = Reason(
         code=code.value,
         arguments=tuple(
-            Argument(name=name, value=str(value)) for name, value in sorted(arguments.items()) if value != ""
+            Argument(name=name, value=mask_passwords(str(value)))
+            for name, value in sorted(arguments.items())
+            if value != ""
         ),
         causes=tuple(filter(None, causes)),
     )

@@ -1,6 +1,7 @@
 """Creates and identifies risks: the reasons that a user should know before a change. Does no I/O.
 
-Only the leader's table finds them (`manager.changes.risks.table`)."""
+The leader's table finds them (`manager.changes.risks.table`), except the one about a deploy's files, which only the
+loader can know (`deployer.earlier_selection`)."""
 
 from __future__ import annotations
 
@@ -19,6 +20,8 @@ class RiskCode(StrEnum):
     DATA_DISCARDED = "data-discarded"
     FOREIGN_VOLUME_WRITTEN = "foreign-volume-written"
     DATABASE_VERSION_MISMATCH = "database-version-mismatch"
+    DATABASE_PORT_PUBLISHED = "database-port-published"
+    OTHER_FILES_READ = "other-files-read"
     OLD_PASSWORD_NEEDED = "old-password-needed"
     DATA_HAS_OTHER_PASSWORD = "data-has-other-password"
     DATA_LACKS_MIGRATION = "data-lacks-migration"

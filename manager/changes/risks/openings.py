@@ -9,12 +9,14 @@ from manager.changes.risks.staged import Staged
 from manager.planner import HIDDEN_NAME, Transaction
 from manager.routing.previews import guard_preview
 from pyswarm.objects import Object, PreviewSettings, Reason, Service, StackPreviews
+from pyswarm.risks.database_ports import find_new_ports
 from pyswarm.risks.private_domains import describe_openings
 from pyswarm.rules.exposure import Specs
 from pyswarm.specs import Route, ServiceSpec
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.workloads import is_project_service
 
 
 def find_shown(staged: Staged) -> Iterator[Reason]:
@@ -30,6 +32,17 @@ def find_shown(staged: Staged) -> Iterator[Reason]:
             yield reason(Code(opening.code), **arguments | {"address": f"{host}/{HIDDEN_NAME}"})
         else:
             yield opening
+
+
+def find_database_ports(staged: Staged) -> Iterator[Reason]:
+    """Find the database ports that services begin to publish. As in Docker, a container may do so unasked."""
+    for before, after in staged.changed(Service):
+        if after and after.spec.endpoint.ports and not (after.pending_delete or _is_container(after.spec)):
+            yield from find_new_ports(before and before.spec, after.spec, list(staged.view.nodes()))
+
+
+def _is_container(spec: ServiceSpec) -> bool:
+    return bool(spec.standalone) or is_project_service(spec)
 
 
 def _list_addresses(service: Service) -> set[str]:

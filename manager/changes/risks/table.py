@@ -42,6 +42,7 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     services.find_left_data,
     services.find_added_writers,
     openings.find_shown,
+    openings.find_database_ports,
     sign_in.find_broken_sign_ins,
     volumes.find_stopped_runs,
     volumes.find_passed_over_replicas,

@@ -1,0 +1,126 @@
+"""Compares the Compose files, profiles and env files that a deploy reads with those of the stack's last deploy."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shlex
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from compose.selection import read_profiles
+from compose.sources import STDIN
+from compose.start import DISK
+from deployer import variables
+from deployer.selection import Part, Selection
+from pyswarm.api import StackSources
+from pyswarm.objects import Reason
+from pyswarm.printable import escaped
+from pyswarm.status.risks import RiskCode, new_risk
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@dataclass(frozen=True, slots=True)
+class Difference:
+    """The unnamed parts in which a deploy differs from the revision that was last deployed from files."""
+
+    stack: str
+    revision: int
+    earlier: Selection
+    """With the paths that its files have in the current checkout."""
+    current: Selection
+    parts: tuple[Part, ...]
+
+    @property
+    def earlier_paths(self) -> list[str]:
+        """The files that repeating the earlier choice would read."""
+        return [path for part in self.parts if part != Part.PROFILES for path in self.earlier.get(part)]
+
+    def describe(self, selection: Selection) -> str:
+        """Return the differing parts of `earlier` or `current`, such as `file compose.yml, and no profile`."""
+        phrases: list[str] = []
+        for part in self.parts:
+            names = ["standard input" if name == "-" else name for name in self._list_names(selection, part)]
+            plural = "s" if len(names) > 1 else ""
+            phrases.append(f"{part}{plural} {' and '.join(names)}" if names else f"no {part}")
+        return escaped(", and ".join(phrases))
+
+    def _list_names(self, selection: Selection, part: Part) -> list[str]:
+        if part == Part.PROFILES:
+            return list(selection.profiles)
+        base = str(Path.cwd()) if self.current.disk is DISK else self.current.directory
+        return [_shorten(path, base) for path in selection.get(part)]
+
+    def _list_options(self) -> Iterator[str]:
+        options = {Part.FILES: "-c", Part.PROFILES: "--profile", Part.ENV_FILES: "--env-file"}
+        for part in self.parts:
+            for name in self._list_names(self.earlier, part) or [os.devnull]:
+                yield from (options[part], name)
+
+    @property
+    def risk(self) -> Reason:
+        earlier, current = self.describe(self.earlier), self.describe(self.current)
+        text = (
+            f"stack {self.stack} was deployed with {earlier} (revision {self.revision}). This deploy names none, and "
+            f"so uses {current}. To repeat the earlier choice, name it: `{escaped(shlex.join(self._list_options()))}`"
+        )
+        return new_risk(RiskCode.OTHER_FILES_READ, text, stack=self.stack, earlier=earlier, current=current)
+
+
+async def compare(client: Client, stack: str, current: Selection) -> Difference | None:
+    """Return how the unnamed parts differ from the last deploy's, or None if they do not, or if that is unknown."""
+    if not current.unnamed:
+        return None
+    revision, sources = await variables.deployed_sources(client, stack)
+    if not sources.compose_files:  # a new stack, one without files, or a viewer
+        return None
+    profiles = sources.profiles or read_profiles(await asyncio.to_thread(variables.values_in, sources))
+    earlier = await asyncio.to_thread(_read_earlier, sources, set(profiles), current)
+    parts = tuple(part for part in Part if part in current.unnamed and earlier.get(part) != current.get(part))
+    return Difference(stack, revision, earlier, current, parts) if parts else None
+
+
+def _read_earlier(sources: StackSources, profiles: Collection[str], current: Selection) -> Selection:
+    """Return a revision's selection, with its paths in the checkout of `current`."""
+    deployed_from = os.path.normpath(Path(sources.root, sources.directory))
+
+    def relative(name: str) -> str:
+        return os.path.relpath(Path(sources.root, name), deployed_from)
+
+    files = [relative(name) for name in sources.compose_files]
+    project = _find_project(deployed_from, files[0], current)
+
+    def locate(name: str) -> str:
+        moved = os.path.normpath(Path(project, name))
+        # A file outside the project, such as /etc/shop/prod.env, need not move with the checkout.
+        stays = name.startswith("../") and not current.has_file(moved)
+        return os.path.normpath(Path(deployed_from, name)) if stays else moved
+
+    has_dotenv = any(relative(file.name) == ".env" for file in sources.files)
+    env_files = [relative(name) for name in sources.env_files] or ([".env"] if has_dotenv else [])
+    return Selection(
+        disk=current.disk,
+        directory=project,
+        files=tuple("-" if name == STDIN else locate(name) for name in files),
+        profiles=tuple(sorted(profiles)),
+        env_files=tuple(map(locate, env_files)),
+    )
+
+
+def _find_project(deployed_from: str, main_file: str, current: Selection) -> str:
+    """Return the earlier project directory in this checkout. It lies below the current one if the user had named a file
+    such as deploy/compose.yml."""
+    directory = current.directory
+    if deployed_from == directory:
+        return directory
+    names = Path(deployed_from).parts[1:]
+    candidates = (Path(directory, *names[start:]) for start in range(len(names)))
+    return next((str(path) for path in candidates if current.has_file(str(path / main_file))), directory)
+
+
+def _shorten(path: str, directory: str) -> str:
+    return os.path.relpath(path, directory) if Path(path).is_relative_to(directory) else path
