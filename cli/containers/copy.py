@@ -22,11 +22,11 @@ import click
 
 from cli.app import connected
 from cli.extraction import extract
+from cli.first_run import OneOff, advise_before_deploy
 from cli.lazy import GoCommand
 from cli.output.pipes import write_all
 from cli.output.status_line import show_transfer
 from cli.project import TASK, NameArgument, current_project, name_argument
-from cli.releases.first_run import OneOff, advise_before_deploy
 from engine_api.containers.logs_stats import find
 from engine_api.containers.view import Container
 from pyswarm.api.node_commands import ReadFiles, StatFile, WriteFiles

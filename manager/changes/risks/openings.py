@@ -38,7 +38,14 @@ def find_database_ports(staged: Staged) -> Iterator[Reason]:
     """Find the database ports that services begin to publish. As in Docker, a container may do so unasked."""
     for before, after in staged.changed(Service):
         if after and after.spec.endpoint.ports and not (after.pending_delete or _is_container(after.spec)):
-            yield from find_new_ports(before and before.spec, after.spec, list(staged.view.nodes()))
+            nodes, is_first = list(staged.view.nodes()), before is None and not _joins_stack(staged, after)
+            yield from find_new_ports(before and before.spec, after.spec, nodes, only_public=is_first)
+
+
+def _joins_stack(staged: Staged, service: Service) -> bool:
+    """Return whether the service's stack had services before the transaction."""
+    stack = stack_of(service)
+    return bool(stack) and any(map(staged.tx.original, staged.view.stack(stack).members(Service)))
 
 
 def _is_container(spec: ServiceSpec) -> bool:

@@ -1,12 +1,14 @@
 """The warning about database ports on public addresses."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from pyswarm.objects import Cluster, NodeAddresses
 from pyswarm.risks.database_ports import database_warnings
 from pyswarm.specs import PortConfig
+from tests.unit import stack_releases
 from tests.unit.cli_manager import CliManager
 from tests.unit.rounds import network, node, service
 
@@ -55,3 +57,26 @@ def test_an_external_address_counts_as_public(host_ip, warned):
     server = replace(node("n", addr=PRIVATE, data_path_addr=PRIVATE), external_addrs=(PUBLIC,))
     database = service("db", ports=[PortConfig(target_port=5432, published_port=5432, host_ip=host_ip)])
     assert any(PUBLIC in note.text for note in database_warnings([database.spec], [server])) == warned
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "is_risk"),
+    [
+        ([], ["15432:5432"], True),
+        (["127.0.0.1:5432:5432"], ["5432:5432"], True),
+        (["5432:5432"], ["15432:5432"], False),
+        ([], ["127.0.0.1:5432:5432"], False),
+        ([], ["8080:80"], False),
+    ],
+)
+def test_newly_publishing_a_database_is_a_risk_on_any_network(
+    swarm, project, monkeypatch, before, after, is_risk
+):
+    swarm("network", "create", "--ingress", "ingress")
+    stack_releases.write(project, {"db": stack_releases.service(ports=before)}, name="shop")
+    swarm("deploy", "-d")
+    stack_releases.write(project, {"db": stack_releases.service(ports=after)}, name="shop")
+    terminal = SimpleNamespace(isatty=lambda: True)
+    monkeypatch.setattr("cli.consent.sys", SimpleNamespace(stdin=terminal, stderr=terminal))
+    shown = swarm("deploy", "-d", input="n\n", code=130 if is_risk else 0).stderr
+    assert shown.count("(PostgreSQL) to other machines") == is_risk

@@ -10,6 +10,7 @@ import click
 import pytest
 from click.shell_completion import ShellComplete
 
+from cli import app
 from cli.main import cli, run
 from pyswarm.errors import NoSuchObject, NotFound
 from pyswarm.objects import Cluster, Node, Task, TaskState, TaskStatus
@@ -298,3 +299,46 @@ def test_a_project_without_a_valid_name_says_so(outside, tmp_path, monkeypatch, 
     (root / ".env").write_text(env)
     monkeypatch.chdir(root)
     assert cause in outside("stack", "status", code=2).stderr
+
+
+def volume_parameters(command=cli, words=()):
+    """Yield the command line and the parameter for each place where a command takes a volume's name."""
+    context = click.Context(command)
+    if isinstance(command, click.Group):
+        for name in command.list_commands(context):
+            yield from volume_parameters(command.get_command(context, name), (*words, name))
+    for param in command.params:
+        is_in_volume_group = words[:1] == ("volume",) and param.name in (
+            "ref",
+            "refs",
+            "volumes",
+            "source",
+            "target",
+        )
+        has_volumes = "volume" in getattr(param, "meanings", ()) or "VOLUME" in (param.metavar or "")
+        if is_in_volume_group or has_volumes:
+            yield words, command, param
+
+
+def test_every_command_that_reads_a_volume_takes_its_short_name(shop, monkeypatch):
+    class Resolved(BaseException):
+        pass
+
+    async def stop_after_resolving(client, values):
+        raise Resolved(await resolve(client, values))
+
+    resolve, checked = app._resolve_arguments, set()
+    monkeypatch.setattr(app, "_resolve_arguments", stop_after_resolving)
+    for words, command, param in volume_parameters():
+        # These name a new volume, one of Docker's, or one whose data they delete.
+        if words in (("volume", "create"), ("migrate",)) or getattr(param, "deletes", False):
+            continue
+        arguments = [
+            p for p in command.params if isinstance(p, click.Argument) and (p.required or p is param)
+        ]
+        option = [param.opts[0], "data"] if isinstance(param, click.Option) else []
+        with pytest.raises(Resolved) as raised:
+            shop(*words, *option, *("data" if argument is param else "x" for argument in arguments))
+        assert raised.value.args[0][param.name] in ("shop_data", ("shop_data",)), words
+        checked.add(" ".join(words))
+    assert {"volume extract", "volume restore", "volume backup", "database load", "inspect", "why"} <= checked

@@ -1,45 +1,60 @@
-"""Mistakes in a Compose file neither disable its cluster check nor make `deploy || rollback` undo a good release."""
+"""What a refused deploy advises, and what its plan lists."""
 
-from __future__ import annotations
+import json
 
 import pytest
 
-from tests.unit.stack_releases import service, specs, write
+from tests.unit.previews import running_with_domains
+from tests.unit.stack_releases import service, write
+
+DOMAIN = {"x-pyswarm": {"domains": ["a.test"]}}
+
+
+@pytest.fixture
+def manager(tmp_path, project):
+    with running_with_domains(tmp_path / "run") as manager:
+        yield manager
 
 
 @pytest.mark.parametrize(
-    ("arguments", "text", "stack"),
+    ("old", "new"),
     [
-        ("shop", "services: [", "shop"),
-        ("-p shop missing.yml", "", "shop"),
-        ("compose.yml", "services: [", "project"),
-        (".", "services: [\r\nname: 'shop' # ours\r\n  name: other", "shop"),
-        ("", "{name: shop, services: {web: {imag: app}}}", "shop"),
+        ({"ports": ["8080:80"]}, {"ports": ["8080:80"]}),
+        ({"ports": ["80:80"]}, DOMAIN),
+        (DOMAIN, {"ports": ["80:80"]}),
     ],
 )
-def test_a_rollback_after_an_invalid_file_undoes_nothing(swarm, project, arguments, text, stack):
-    for version in (1, 2):
-        write(project, {"web": service(version)})
-        swarm("stack", "deploy", "-p", stack)
-    (project / "compose.yml").write_text(text)
-    swarm("stack", "deploy", "--dry-run", *arguments.split(), code=1)
-    swarm("stack", "rollback", "--dry-run", stack)
-    swarm("stack", "deploy", *arguments.split(), code=1)
-    assert "already runs revision 2" in swarm("stack", "rollback", stack, code=1).stderr
+def test_a_conflict_with_a_leftover_names_prune(manager, project, old, new):
+    write(project, {"web": service(**old)}, name="shop")
+    manager("deploy", "-d")
+    write(project, {"site": service(**new)}, name="shop")
+    assert "shop_web is no longer in the stack's files" in manager("deploy", "-d", code=1).stderr
+    assert "--prune" not in manager("deploy", "-d", "-p", "other", code=1).stderr
+    manager("deploy", "-d", "--prune")
 
 
-def test_a_misspelt_cluster_key_stops_the_deploy(swarm, project):
-    for top in (
-        *({"x-pyswarm": {key: "other"}} for key in ("clustr", "clusters", "cluster_id", "ClusterID")),
-        {"x-pyswam": {"cluster": "other"}},
-        {"x-pyswarm.cluster": "other"},
-        {"x-pyswarm": "cluster:other"},
-    ):
-        write(project, {"web": service()}, **top)
-        assert "x-pyswarm: {cluster: ID}" in swarm("stack", "deploy", "shop", code=1).stderr
-    assert not specs(swarm)
+@pytest.mark.parametrize(("edited", "listed"), [("two", []), ("three", ["shop_settings", "shop_web"])])
+def test_a_refused_plan_lists_only_known_changes(manager, project, edited, listed):
+    def define(config, secret, internal):
+        (project / "key").write_text(secret)
+        write(
+            project,
+            {"web": service(configs=["settings"], secrets=["key"]), "db": service(networks=["back"])},
+            name="shop",
+            networks={"back": {"internal": internal}},
+            configs={"settings": {"content": config}},
+            secrets={"key": {"file": "key"}},
+        )
 
-
-def test_the_cluster_key_and_other_extensions_cause_no_warning(swarm, project):
-    write(project, {"web": service()}, **{"x-pyswarm": {"cluster": "c" * 25}, "x-swarm": {"cluster": 1}})
-    assert "ignored" not in swarm("stack", "deploy", "--strict", "shop").stderr
+    for content in ("one", "two"):
+        define(content, content, internal=False)
+        manager("deploy")
+    define(edited, "two", internal=True)
+    planned = manager("stack", "plan", "--format", "json")
+    changes = {change["name"]: change for wave in json.loads(planned.stdout)["waves"] for change in wave}
+    assert "would be refused" in planned.stderr
+    assert sorted(name for name in changes if changes[name]["action"] != "unchanged") == [
+        "shop_back",
+        *listed,
+    ]
+    assert changes["shop_key"]["unknown"] == ["data"]
