@@ -50,12 +50,10 @@ async def advise_before_deploy(client: Client, stack: str, service: str, command
 
 async def _needs_stack(client: Client, stack: str) -> bool:
     """Return whether the project uses what only a stack has: stored or generated variables, or the stack's key."""
-    from cli.compose.files import explained
     from deployer.fetching import fetch_inputs, load_stack
     from deployer.loading import Loader
 
-    with explained():
-        loader = Loader((), project_name=given_project(), profiles=("*",))
-        loaded = await load_stack(client, loader, await fetch_inputs(client, stack))
+    loader = Loader((), project_name=given_project(), profiles=("*",))
+    loaded = await load_stack(client, loader, await fetch_inputs(client, stack))
     assert loaded.sources is not None, "it was loaded from files"
     return bool(loaded.sources.stored_variables or loaded.placeholders or loader.keyring.has_stack_key)

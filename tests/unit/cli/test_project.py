@@ -327,11 +327,13 @@ def test_every_command_that_reads_a_volume_takes_its_short_name(shop, monkeypatc
     async def stop_after_resolving(client, values):
         raise Resolved(await resolve(client, values))
 
+    for command in ("why", "inspect"):  # these take names of several kinds, and look them up later
+        assert "shop_data" in shop(command, "data", code=None).stdout
     resolve, checked = app._resolve_arguments, set()
     monkeypatch.setattr(app, "_resolve_arguments", stop_after_resolving)
     for words, command, param in volume_parameters():
-        # These name a new volume, one of Docker's, or one whose data they delete.
-        if words in (("volume", "create"), ("migrate",)) or getattr(param, "deletes", False):
+        # The others name a new volume, one of Docker's, or one whose data they delete.
+        if words in (("volume", "create"), ("migrate",), ("why",)) or getattr(param, "deletes", False):
             continue
         arguments = [
             p for p in command.params if isinstance(p, click.Argument) and (p.required or p is param)
@@ -341,4 +343,4 @@ def test_every_command_that_reads_a_volume_takes_its_short_name(shop, monkeypatc
             shop(*words, *option, *("data" if argument is param else "x" for argument in arguments))
         assert raised.value.args[0][param.name] in ("shop_data", ("shop_data",)), words
         checked.add(" ".join(words))
-    assert {"volume extract", "volume restore", "volume backup", "database load", "inspect", "why"} <= checked
+    assert {"volume extract", "volume restore", "volume backup", "database load"} <= checked
