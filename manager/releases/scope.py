@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
-from manager.releases.content import comparable_spec
+from manager.releases.content import comparable_spec, hash_settings
 from manager.releases.views import RevisionScope, RevisionViews, updated, views
 from pyswarm.objects import ImageChange, InheritedChanges, Rescaling, StackRevision
 from pyswarm.rules.change_sentences import summarize_service
@@ -116,7 +116,8 @@ def _list_image_changes(before: Specs, after: Specs) -> tuple[ImageChange, ...]:
     for name in sorted(before.keys() & after.keys()):
         old, new = before[name].task.container.image, after[name].task.container.image
         if old != new:
-            changes.append(ImageChange(service=name, old=old, new=new))
+            with_settings = hash_settings(before[name]) != hash_settings(after[name])
+            changes.append(ImageChange(service=name, old=old, new=new, with_settings=with_settings))
     return tuple(changes)
 
 

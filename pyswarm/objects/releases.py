@@ -91,6 +91,8 @@ class ImageChange(Message):
     service: str = ""
     old: str = ""
     new: str = ""
+    with_settings: bool = False
+    """Whether anything else of the service changed too, apart from its scale."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

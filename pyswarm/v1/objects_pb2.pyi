@@ -2541,14 +2541,16 @@ class Rescaling(_message.Message):
     def __init__(self, service: _Optional[str] = ..., before: _Optional[int] = ..., after: _Optional[int] = ...) -> None: ...
 
 class ImageChange(_message.Message):
-    __slots__ = ("service", "old", "new")
+    __slots__ = ("service", "old", "new", "with_settings")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     OLD_FIELD_NUMBER: _ClassVar[int]
     NEW_FIELD_NUMBER: _ClassVar[int]
+    WITH_SETTINGS_FIELD_NUMBER: _ClassVar[int]
     service: str
     old: str
     new: str
-    def __init__(self, service: _Optional[str] = ..., old: _Optional[str] = ..., new: _Optional[str] = ...) -> None: ...
+    with_settings: bool
+    def __init__(self, service: _Optional[str] = ..., old: _Optional[str] = ..., new: _Optional[str] = ..., with_settings: _Optional[bool] = ...) -> None: ...
 
 class StackRevision(_message.Message):
     __slots__ = ("id", "meta", "stack", "number", "author", "author_id", "trigger", "commit", "message", "restores", "atomic", "timeout", "state", "reason", "output", "rolled_back_by", "rollback_refusal", "started_at", "applied_at", "finished_at", "services", "changed", "pre_deploy", "job", "started_early", "images", "files", "bundles", "reported", "has_sources", "content", "log", "commit_author", "min_wait", "start", "digest", "live_commit", "excused", "worked", "created", "rescaled", "declared_replicas", "guard", "automatic", "not_started", "build_node", "from_watch", "headlines", "missed_attempts", "image_changes", "update_warnings", "new_warnings", "settings_hashes", "update_obstacles", "protection_digest", "steps", "keeps_secrets")

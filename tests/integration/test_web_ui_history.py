@@ -7,6 +7,7 @@ import re
 from playwright.sync_api import expect
 
 from tests.e2e.browser import check, open_web_ui, visit
+from tests.unit import stack_releases
 from tests.unit.stack_releases import history, settled, specs
 
 FILE = """services:
@@ -76,3 +77,22 @@ def test_a_release_is_compared_edited_and_rolled_back(swarm, project, tmp_path):
         check(page, "phone")
     settled(swarm, (1, "succeeded"), (2, "failed"), (3, "succeeded"), (4, "succeeded"))
     assert swarm.objects(lambda view: [each.spec.data for each in view.secrets()]) == [b"hunter2"]
+
+
+def test_a_failed_rollback_is_repeated_without_its_step(swarm, project, tmp_path, monkeypatch):
+    stack_releases.play_migrations(monkeypatch)
+    awaits = {"migrate": {"condition": "service_completed_successfully"}}
+    for version in (1, 2):
+        migrate, web = (
+            stack_releases.service(version, restart="no"),
+            stack_releases.service(version, depends_on=awaits),
+        )
+        stack_releases.write(project, {"migrate": migrate, "web": web})
+        swarm("stack", "deploy", "shop")
+    swarm("stack", "rollback", "shop", code=1)
+    with open_web_ui({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
+        visit(page, "/history/shop")
+        page.get_by_role("link", name="Roll back without this step").click()
+        expect(page.get_by_label("Skip the step shop_migrate")).to_be_checked()
+        page.get_by_role("button", name="Roll back shop").click()
+        stack_releases.settled(swarm, (1, "succeeded"), (2, "succeeded"), (3, "failed"), (4, "succeeded"))

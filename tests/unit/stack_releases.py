@@ -13,6 +13,7 @@ from pathlib import Path
 from manager.mount_contents import record_contents
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Cluster, Node, Task, TaskState, TaskStatus, alive
+from pyswarm.rules.tasks import live
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from tests.unit import docker_engine
@@ -70,6 +71,33 @@ def fail_pulls(monkeypatch, image: str, *, outage: bool = True) -> set[str]:
 
     monkeypatch.setattr(f"{__name__}._next_status", next_status)
     return images
+
+
+def play_migrations(monkeypatch) -> list[int]:
+    """Make `migrate` take a moment and, like Alembic, refuse a newer schema. Returns the versions that it applied."""
+    applied, play = [0], _next_status
+
+    def next_status(task, now):
+        if task.service_name != "shop_migrate":
+            return play(task, now)
+        if task.job_iteration is not None:
+            task = replace(task, job_iteration=None)
+        if not live(task) or task.status.state != TaskState.RUNNING:
+            return play(task, now)
+        if now < task.status.running_since + 0.4:
+            return None
+        version, ended = (
+            int(task.spec.container.image[-1]),
+            replace(task.status, timestamp=now, finished_at=now),
+        )
+        if version < applied[-1]:
+            failed = replace(ended, state=TaskState.FAILED, exit_code=1)
+            return with_error(failed, reason(Code.EXITED, exit_code=1), now)
+        applied.append(version)
+        return replace(ended, state=TaskState.COMPLETE, exit_code=0)
+
+    monkeypatch.setattr(f"{__name__}._next_status", next_status)
+    return applied
 
 
 def report_database(manager: CliManager, name: str) -> None:

@@ -117,6 +117,9 @@ FLAGS_LEFT_OUT = {
         "stack rollback": "keep-secrets",
         "volume create": "driver opt",
     },
+    "the project has no step; tests/unit/deployer/test_steps.py rolls back past one": {
+        "stack rollback": "skip-step",
+    },
     "the project's files, a storm or `tests.sim` set the same part of the spec": {
         "service update": "constraint-* domain-* max-concurrent replicas-max-* restart-* update-* rollback-*",
         "node update": "label-*",

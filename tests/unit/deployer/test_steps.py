@@ -2,47 +2,19 @@
 
 import re
 import shlex
-from dataclasses import replace
 
 import pytest
 
-from pyswarm.objects import TaskState
 from pyswarm.rules.tasks import live, running
-from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason, with_error
 from tests.unit import stack_releases
 from tests.unit.stack_releases import CRASH, history, pinned, service, states, write
 
 AWAITS = {"migrate": {"condition": "service_completed_successfully"}}
-RUN_TIME = 0.4
 
 
 @pytest.fixture
 def schema(monkeypatch):
-    """Make `migrate` take a moment and, like Alembic, refuse a newer schema. Returns the versions that it applied."""
-    applied, play = [0], stack_releases._next_status
-
-    def next_status(task, now):
-        if task.service_name != "shop_migrate":
-            return play(task, now)
-        if task.job_iteration is not None:
-            task = replace(task, job_iteration=None)
-        if not (live(task) and running(task)):
-            return play(task, now)
-        if now < task.status.running_since + RUN_TIME:
-            return None
-        version, ended = (
-            int(task.spec.container.image[-1]),
-            replace(task.status, timestamp=now, finished_at=now),
-        )
-        if version < applied[-1]:
-            failed = replace(ended, state=TaskState.FAILED, exit_code=1)
-            return with_error(failed, reason(Code.EXITED, exit_code=1), now)
-        applied.append(version)
-        return replace(ended, state=TaskState.COMPLETE, exit_code=0)
-
-    monkeypatch.setattr(stack_releases, "_next_status", next_status)
-    return applied
+    return stack_releases.play_migrations(monkeypatch)
 
 
 def release(project, version, step, **web):
