@@ -30,13 +30,17 @@ _HTTPS = "{ var(txn.scheme) -m str https }"
 _MAX_VISITORS = 100_000
 """The size of a rate limit's table. When it is full, HAProxy forgets the visitors that it saw longest ago."""
 _COMPRESSED_TYPES = (
-    "text/html text/plain text/css text/csv text/javascript text/markdown text/xml application/javascript "
-    "application/json application/ld+json application/manifest+json application/xml application/xhtml+xml "
+    "text/html text/css text/csv text/javascript text/markdown text/xml application/javascript "
+    "application/ld+json application/manifest+json application/xml application/xhtml+xml "
     "application/atom+xml application/rss+xml application/wasm image/svg+xml font/otf font/ttf "
     "application/problem+json application/vnd.api+json application/hal+json application/geo+json "
     "application/graphql-response+json"
 )
 """Streaming types such as `text/event-stream` are left out, because compression can hold back an event's end."""
+_SOMETIMES_STREAMED_TYPES = "text/plain application/json"
+"""Apps stream progress and generated text in these types. Before HAProxy 2.8.1, the compressor (libslz) cannot flush,
+so it keeps the end of each piece until the next. No rule can exempt only the responses of unknown length: HAProxy
+chooses to compress before it runs the `http-response` rules."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,6 +196,7 @@ def _response(route: Route) -> Iterator[str]:
     if route.compress:
         yield "compression algo gzip"
         yield f"compression type {_COMPRESSED_TYPES}"
+        yield from (".if version_atleast(2.8.1)", f"compression type {_SOMETIMES_STREAMED_TYPES}", ".endif")
 
 
 def _headers(phase: str, headers: Mapping[str, str]) -> Iterator[str]:

@@ -85,14 +85,18 @@ class App:
                 await stream.send_str(message.data)
             return stream
         if request.path == "/events":
-            events = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
+            events = web.StreamResponse(
+                headers={"Content-Type": request.query.get("type", "text/event-stream")}
+            )
             await events.prepare(request)
             await events.write(b"data: first\n\n")
         if request.path in ("/events", "/silent"):
             await asyncio.Event().wait()
         headers = {name.lower(): ",".join(request.headers.getall(name)) for name in request.headers}
         body = {"task": self.name, "path": request.raw_path, "size": len(await request.read()), **headers}
-        return web.json_response(body, status=self.status)
+        return web.json_response(
+            body, status=self.status, content_type=request.query.get("type", "application/json")
+        )
 
 
 def service(name: str, routes: list[Route], *targets: ProxyTarget | App, **more) -> ProxyService:

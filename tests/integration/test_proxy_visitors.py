@@ -194,16 +194,26 @@ async def test_a_rate_limit_counts_each_request_once_per_visitor_and_route(rig):
 async def test_text_is_compressed_and_event_streams_are_not(rig):
     await rig.serve(service("web", [plain("a.test", compress=True), plain("b.test")], await rig.app("web")))
     for method in ("GET", "POST"):
-        response = await rig.fetch("a.test", method)
+        response = await rig.fetch("a.test/?type=text/html", method)
         assert (response.headers["Content-Encoding"], response.headers["Vary"]) == ("gzip", "Accept-Encoding")
-        assert (await response.json())["task"] == "web"
+        assert json.loads(await response.text())["task"] == "web"
     for host, accepted in (("a.test", "identity"), ("b.test", "gzip")):
         assert (
-            "Content-Encoding" not in (await rig.fetch(host, headers={"Accept-Encoding": accepted})).headers
+            "Content-Encoding"
+            not in (await rig.fetch(f"{host}/?type=text/html", headers={"Accept-Encoding": accepted})).headers
         )
     async with rig.client.get(rig.url("a.test/events")) as events:
         assert "Content-Encoding" not in events.headers
         assert await events.content.readline() == b"data: first\n"
+
+
+async def test_compression_holds_back_no_part_of_a_stream(rig):
+    await rig.serve(service("web", [plain("a.test", compress=True)], await rig.app("web")))
+    for kind in ("text/plain", "application/json", "application/jsonl"):
+        for method in ("GET", "POST"):
+            url = rig.url(f"a.test/events?type={kind}")
+            async with asyncio.timeout(10), rig.client.request(method, url) as stream:
+                assert await stream.content.readexactly(13) == b"data: first\n\n"
 
 
 async def test_a_task_that_speaks_only_tls_gets_the_host_as_its_server_name(rig, tmp_path):
