@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import AsyncGenerator, Collection, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from cli.app import warn
-from pyswarm.errors import Conflict
+from cli.app import current_app, warn
+from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.objects import Task
 from pyswarm.objects.anonymous_volumes import ANONYMOUS
-from pyswarm.rules.stopping import stop_time
-from pyswarm.rules.tasks import lost
-from pyswarm.stack_names import stack_filter
+from pyswarm.rules.stopping import describe_finishing, describe_kill, stop_time
+from pyswarm.rules.tasks import ended_at, lost
+from pyswarm.stack_names import stack_filter, stack_of
 from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
@@ -52,11 +54,13 @@ async def wait_until_gone(
     loop = asyncio.get_running_loop()
     started_at = changed = loop.time()
     before = ""
+    announced: set[str] = set()
     while True:
         left = await _remaining(client, stack, services)
         if not left.names:
             break
         now = loop.time()
+        _announce_finishing(left.tasks, announced)
         if left.names != before:
             before, changed = left.names, now
         if timeout is not None and now - started_at >= timeout:
@@ -74,6 +78,35 @@ async def wait_until_gone(
         warn(f"{node} is down: its tasks of {stack} will be stopped when it returns")
 
 
+def _announce_finishing(tasks: Sequence[Task], announced: set[str]) -> None:
+    """Say how long the tasks may take, once for each service that is not in `announced` yet."""
+    for task in tasks:
+        if task.service_id not in announced and (finishing := describe_finishing(task, current_app().now())):
+            announced.add(task.service_id)
+            warn(f"{task.service_name}: {finishing}")
+
+
+@asynccontextmanager
+async def reporting_kills(client: Client, stacks: Collection[str]) -> AsyncGenerator[None]:
+    """Warn once of each of the stacks' services that has a task killed at its stop during the block. Only events show
+    that, because a removed task is deleted soon after it ends."""
+    began_at = current_app().now()
+    reported: set[str] = set()
+
+    async def report() -> None:
+        with suppress(PyswarmError):  # the removal reports a lost connection itself
+            async for event in client.events([("type", "task")]):
+                task = event.object.task
+                if task is None or stack_of(task) not in stacks or task.service_id in reported:
+                    continue
+                if ended_at(task) >= began_at and (kill := describe_kill(task)):
+                    reported.add(task.service_id)
+                    warn(f"warning: {task.service_name}: a task was {kill}")
+
+    async with run_concurrently(report()):
+        yield
+
+
 async def show_kept_volumes(client: Client, stack: str) -> None:
     """Name the volumes that outlast a removed stack."""
     volumes = await client.volumes([stack_filter(stack)])
@@ -88,7 +121,7 @@ async def show_kept_volumes(client: Client, stack: str) -> None:
 
 def _stop_timeout(tasks: Sequence[Task]) -> float:
     """Return the number of seconds that the slowest container may take to stop."""
-    return STOP_MARGIN + max((stop_time(task.spec, proxied=task.proxied) for task in tasks), default=0.0)
+    return STOP_MARGIN + max(map(stop_time, tasks), default=0.0)
 
 
 async def on_live_nodes(client: Client, tasks: Sequence[Task]) -> list[Task]:

@@ -450,7 +450,8 @@ class Domain(Part, extensions=False):
     open_paths = STRING_OR_LIST
     """The path prefixes that need no sign-in, such as a webhook's."""
     compress = BOOL
-    """Compresses text responses with gzip, except event streams. Default: `false`."""
+    """Compresses text responses with gzip, except event streams. JSON and plain text need HAProxy 2.8.1.
+    Default: `false`."""
     rate_limit = TEXT
     """Requests per visitor and period, such as `10/s` or `100/5m`; more get 429."""
     check = CHECK
@@ -490,7 +491,8 @@ class Pyswarm(Part, extensions=False):
     placement_strategy = Enum("spread", "binpack")
     """Whether tasks go to the emptiest or the fullest suitable node. Default: `spread`."""
     progress_deadline = SPAN
-    """An update fails if it makes no progress for this long; `0s` disables the limit. Default: `10m`."""
+    """An update fails if it makes no progress for this long, not counting configured waits such as
+    `stop_grace_period`; `0s` disables the limit. Default: `10m`."""
     restart_max_delay = SPAN
     """The longest delay between restarts in a crash loop. Default: `5m`."""
     pre_deploy = maybe(SCRIPT)

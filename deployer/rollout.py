@@ -7,7 +7,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from deployer import events
@@ -25,6 +25,7 @@ from pyswarm.remote.wait import (
     NotConverged,
     Wait,
     converged,
+    kill_warnings,
     lagging_lines,
     port_advice,
     report_progress,
@@ -191,6 +192,8 @@ class _ProgressEvents:
 
     on_event: events.Listener
     latest: Sequence[Progress] = ()
+    kills: list[str] = field(default_factory=list[str])
+    """The kills that have been reported. Each is reported when it is seen, because the deploy may yet fail."""
 
     def add(self, cause: Cause) -> None:
         """Show a cause that the leader saw before the progress did."""
@@ -204,6 +207,10 @@ class _ProgressEvents:
             )
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
+        for text in kill_warnings(found):
+            if text not in self.kills:
+                self.kills.append(text)
+                self.on_event(events.Notice(text))
         self.latest = found
         self.on_event(events.Converging(found, waiting))
 

@@ -184,6 +184,8 @@ class Exit:
     finished_at: float = 0.0
     node_out_of_memory: bool = False
     """Whether an OOM kill was caused by the node's memory, not by the container's limit."""
+    killed_after: float = 0.0
+    """The grace period after which the agent had to kill the container; 0 if it did not."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

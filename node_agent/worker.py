@@ -174,7 +174,7 @@ class Worker:
     ) -> None:
         """Stop a task that the managers will reschedule elsewhere, with a grace period of at most `grace` seconds."""
         supervisor = self._supervisors[task_id]
-        configured = grace_period(supervisor.task.spec)
+        configured = grace_period(supervisor.task)
         supervisor.stop_overrides = StopOverrides(grace=min(grace, configured) if configured >= 0 else grace)
         if supervisor.advance_to(TaskState.SHUTDOWN):
             _log.warning("stopping task %s: %s", task_id, why)

@@ -173,7 +173,7 @@ async def ps(
 @connected
 async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: float | None) -> None:
     """Remove one or more stacks, and wait until their tasks have stopped."""
-    from cli.removal import show_kept_volumes, wait_until_gone
+    from cli.removal import reporting_kills, show_kept_volumes, wait_until_gone
 
     for name in names:
         check_name(name)
@@ -198,5 +198,6 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
             if await client.variables(name):
                 warn(f"note: its variables are kept: remove them with `pyswarm stack env unset --all {name}`")
     if not detach:
-        for name in removed:
-            await wait_until_gone(client, name, timeout)
+        async with reporting_kills(client, removed):
+            for name in removed:
+                await wait_until_gone(client, name, timeout)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 
+from cli.app import current_app
 from cli.output.status_line import StatusLine
 from pyswarm.api import Withdrawal
+from pyswarm.objects import Task
 from pyswarm.operations.events import (
     ApplyingRoutes,
     CopyingImages,
@@ -18,6 +20,7 @@ from pyswarm.operations.events import (
 )
 from pyswarm.risks.held_images import name_images
 from pyswarm.risks.held_volumes import move_progress
+from pyswarm.rules.stopping import describe_finishing
 
 
 async def show_drain(
@@ -33,7 +36,7 @@ def _step(event: DrainEvent) -> str:
         case MovingVolumes(held):
             return move_progress(held)
         case StoppingTasks(tasks):
-            return f"Stopping the tasks of {', '.join(sorted({task.service_name for task in tasks}))}"
+            return f"Stopping the tasks of {', '.join(sorted(set(map(_name_stopping, tasks))))}"
         case StartingReplacements(replacements):
             first, *others = replacements
             more = f" and {len(others)} more" if others else ""
@@ -45,6 +48,11 @@ def _step(event: DrainEvent) -> str:
             return f"Waiting for {', '.join(hostnames)} to apply the new routes"
         case LeavingDns(withdrawal):
             return _dns_step(withdrawal)
+
+
+def _name_stopping(task: Task) -> str:
+    finishing = describe_finishing(task, current_app().now())
+    return f"{task.service_name} ({finishing})" if finishing else task.service_name
 
 
 def _dns_step(state: Withdrawal) -> str:

@@ -25,6 +25,7 @@ from pyswarm.remote.wait import (
     Wait,
     closing_lines,
     converged,
+    kill_warnings,
     reason_of,
     warnings,
 )
@@ -61,7 +62,7 @@ def causes_once(quiet: bool) -> Generator[None]:
 
 
 def _warning_lines(found: Sequence[Progress]) -> list[str]:
-    return [f"warning: {text}" for text in warnings(found)]
+    return [f"warning: {text}" for text in (*warnings(found), *kill_warnings(found))]
 
 
 class _NewCauses:
@@ -105,7 +106,8 @@ class View:
 
 
 class _Lines(View):
-    """A progress display for pipes, which prints each service's causes, canary phase, image transfers and outcome."""
+    """A progress display for pipes, which prints each service's causes, canary phase, image transfers, long stops and
+    outcome."""
 
     def __init__(self, out: TextIO) -> None:
         self._out = out
@@ -120,7 +122,7 @@ class _Lines(View):
             if progress.phase:
                 self._print_once(f"{progress.name}: {progress.phase}")
             for lag in progress.lagging[:MOST_REASONS]:
-                if lag.receives_image:
+                if lag.receives_image or lag.awaits_stop:
                     self._print_once(reason_of(lag))
             if progress.verdict != "stable":
                 self._awaited.add(progress.name)

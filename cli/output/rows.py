@@ -11,6 +11,7 @@ from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.rules.pending_reasons import blocking_reason
 from pyswarm.rules.replica_counts import ServiceCounts
+from pyswarm.rules.stopping import describe_finishing, describe_kill
 
 SERVICES = Layout(columns=("ID", "Name", "Mode", "Replicas", "Image", "Ports"))
 TASKS = Layout(columns=("ID", "Name", "Image", "Node", "DesiredState", "CurrentState", "Error", "Ports"))
@@ -79,7 +80,8 @@ def tasks(
     for task in ordered:
         name = task_name(task, resolve)
         node = nodes.get(task.node_id)
-        error = "its node is down" if is_lost(task.status) else str(blocking_reason(task, now) or "")
+        cause = blocking_reason(task, now) or describe_finishing(task, now) or describe_kill(task)
+        error = "its node is down" if is_lost(task.status) else str(cause or "")
         if task.skipped:
             error = "skipped by a rollback"
         shown.append(

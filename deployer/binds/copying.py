@@ -25,6 +25,7 @@ from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import copies_of
+from pyswarm.rules.stopping import stop_time
 from pyswarm.rules.tasks import holds_resources, wanted
 from pyswarm.specs import VolumeSpec
 from pyswarm.stack_names import stack_filter, stack_labels
@@ -198,8 +199,9 @@ class _Copier:
                 self._stopped.append(service)
                 await self._client.amend(service, lambda spec: replace(spec, stopped=True))
         ids = {service.id for service in services if service.spec.mode.kind != "global"}
+        tasks = [task for task in await self._client.tasks(self._stack_filter) if task.service_id in ids]
         try:
-            async with asyncio.timeout(_STOP_TIMEOUT):
+            async with asyncio.timeout(_STOP_TIMEOUT + max(map(stop_time, tasks), default=0.0)):
                 while any(
                     task.service_id in ids and holds_resources(task)
                     for task in await self._client.tasks(self._stack_filter)

@@ -221,6 +221,7 @@ def same_for_agent(one: Task, other: Task) -> bool:
         and one.routes == other.routes
         and one.asked_at == other.asked_at
         and one.trial == other.trial
+        and one.raised_grace_period == other.raised_grace_period
     )
 
 

@@ -13,7 +13,7 @@ Replicas with volumes follow their data instead: see `volume_migration`."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from manager.orchestrator import replacement, shutdowns
@@ -24,6 +24,7 @@ from manager.scheduler.volume_affinity import Homes
 from manager.state import Plan, View
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState
 from pyswarm.rules import restarts
+from pyswarm.rules.configured_waits import waits_end
 from pyswarm.rules.tasks import SELF_ENDED, ended_at, fits_nowhere, live, running, running_since, updating
 from pyswarm.workloads import FOLLOWS_AVAILABILITY
 
@@ -91,7 +92,7 @@ def advance(context: ServiceContext, slots: Sequence[Slot]) -> None:
     context.wake_at(context.service_key, context.now + CHECK_PERIOD)
     capacity, progressed_at = (
         CapacityCheck(context),
-        last_progress(task for slot in slots for task in slot.tasks),
+        last_progress([task for slot in slots for task in slot.tasks]),
     )
     stops = count_allowed_stops(context, slots)
     waiting: list[Slot] = []
@@ -190,10 +191,11 @@ def _is_shutting_down(context: ServiceContext, slot: Slot) -> bool:
     return any(node and node.status.state == NodeState.DISCONNECTED for node in nodes)
 
 
-def last_progress(tasks: Iterable[Task]) -> float:
-    """Return when a planned replacement last began to run. Restarts do not count, or a crash loop would be progress."""
+def last_progress(tasks: Collection[Task]) -> float:
+    """Return when a planned replacement last began to run, or a configured wait ends. Restarts do not count, or a crash
+    loop would be progress."""
     planned = (task for task in tasks if task.rollout in ("moving", *ROLLED_OUT))
-    return max(map(running_since, planned), default=0.0)
+    return max([waits_end(tasks), *map(running_since, planned)])
 
 
 def _is_overdue(context: ServiceContext, slot: Slot, progressed_at: float) -> bool:

@@ -21,10 +21,14 @@ from manager.orchestrator.tasks import node_lost
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
 from pyswarm.one_off import REMOVE_ON_EXIT_LABEL
-from pyswarm.rules.stopping import LINGER
+from pyswarm.rules.stopping import LINGER, describe_kill
 from pyswarm.rules.tasks import age_order, ended_at, lost, slot_key, wanted
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.workloads import ONE_OFF, workload_of
+
+KILL_LINGER = 1.0
+"""Seconds for which a task that was killed at its stop stays on record. Otherwise one commit would hold both its end
+and its deletion, and the waiting command would never learn of the kill."""
 
 
 class TaskReaper:
@@ -62,7 +66,7 @@ class TaskReaper:
                 _expire(view, id, plan, now)
         for kind, id in keys:
             if kind == "slot":
-                _reap_slot(view, id, plan, gone)
+                _reap_slot(view, id, plan, gone, now)
         return plan
 
 
@@ -70,6 +74,15 @@ def reapable(task: Task) -> bool:
     """Return whether the task certainly has no running container, so that its record can safely be deleted: it has
     exited, or was never assigned to a node."""
     return not alive(task.status.state) or task.status.state < TaskState.ASSIGNED
+
+
+def _lingers(task: Task, key: Key, plan: Plan, now: float) -> bool:
+    """Return whether the task has just been killed, and if so, have `key` reconciled when it may be deleted."""
+    until = task.meta.updated_at + KILL_LINGER
+    if now >= until or describe_kill(task) is None:
+        return False
+    plan.wake_at(key, until)
+    return True
 
 
 def _keys_of_removed(view: View, service: Service) -> list[Key]:
@@ -122,6 +135,9 @@ def _remove_service(view: View, service_id: str, plan: Plan, gone: dict[str, Non
     for task in view.tasks_of_service(service_id):
         if not task.service_id:
             continue  # a network attachment, which belongs to no service
+        if _lingers(task, ("service", service_id), plan, now):
+            left = True
+            continue
         if reapable(task):
             plan.delete(task)
             gone[task.id] = None
@@ -157,12 +173,12 @@ def _expire(view: View, service_id: str, plan: Plan, now: float) -> None:
         plan.put(replace(service, pending_delete=True))
 
 
-def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
+def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None], now: float) -> None:
     tasks = [task for task in view.tasks_in_slot(key) if task.id not in gone]
     newest = max((t for t in tasks if t.desired_state < TaskState.REMOVE), key=age_order, default=None)
     history: list[Task] = []
     for task in tasks:
-        if not task.service_id or not reapable(task):
+        if not task.service_id or not reapable(task) or _lingers(task, ("slot", key), plan, now):
             continue
         if (
             task.desired_state >= TaskState.REMOVE

@@ -28,6 +28,7 @@ from manager.scheduler.usage import Usage
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, Volume
 from pyswarm.rules import startup
+from pyswarm.rules.configured_waits import waits_end
 from pyswarm.rules.tasks import running, updating
 from pyswarm.validation.constraints import takes_new_tasks
 
@@ -164,7 +165,8 @@ class _Balance:
         late = [
             (s, t)
             for s, t in self.moves
-            if t.meta.created_at + MOVE_TIMEOUT <= self.context.now and not startup.blocks_rollback(t)
+            if max(t.meta.created_at, waits_end([t])) + MOVE_TIMEOUT <= self.context.now
+            and not startup.blocks_rollback(t)
         ]
         for slot, task in late:
             self.context.set_desired_state(slot, task, TaskState.SHUTDOWN)

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from manager.orchestrator import drain, rebalance
 from manager.orchestrator.depends import unmet
+from manager.orchestrator.slots import update_settings
 from manager.routing.members import healthy
 from manager.scheduler.filters import reason_against, request_of
 from manager.scheduler.usage import Usage
@@ -14,6 +15,7 @@ from manager.state import View
 from pyswarm.diagnosis.dns import withdrawal
 from pyswarm.objects import DnsAddress, DnsName, Node, NodeReboot, Reason, Service, Task
 from pyswarm.rules.reboots import is_present
+from pyswarm.rules.stopping import has_long_stop, shutdown_time
 from pyswarm.rules.tasks import (
     WENT_WRONG,
     age_order,
@@ -52,6 +54,21 @@ def find_awaited(view: View, node: Node, reboot: NodeReboot, now: float) -> Reas
         return _count_services(Code.REBOOT_AWAITS_SERVICES, starting)
     uneven = (service for service in services if rebalance.has_moves_left(view, service, now))
     return _count_services(Code.REBOOT_AWAITS_MOVES, uneven)
+
+
+def find_limit_start(view: View, node: Node, reboot: NodeReboot) -> float:
+    """Return the time from which the phase's time limit counts: after the waits that its services' settings ask for."""
+    if reboot.phase == "rebooting":  # the machine stops its remaining containers without the managers
+        remaining = [
+            task for task in view.tasks_of_node(node.id) if holds_resources(task) and has_long_stop(task)
+        ]
+        return reboot.since + shutdown_time(remaining)
+    start = reboot.since
+    for service in filter(None, (view.get(Service, service_id) for service_id in reboot.awaited)):
+        tasks = view.tasks_of_service(service.id)
+        if (moved_at := drain.last_progress(tasks)) > reboot.since:
+            start = max(start, moved_at + update_settings(service).delay)
+    return start
 
 
 def can_move(view: View, task: Task) -> bool:

@@ -19,7 +19,7 @@ from pyswarm.status.reasons import reason
 KEY: Key = ("cluster", "reboots")
 CHECK_PERIOD = 1.0
 TIME_LIMIT = 900.0
-"""Seconds that each phase may take."""
+"""Seconds that each phase may take, beyond the waits that users have configured."""
 SETTLE_TIME = 5.0
 """Seconds for which nothing may be left to wait for. Just after a boot, stored states can be from before it."""
 KEEP_OUTCOME = 86_400.0
@@ -68,7 +68,7 @@ class RebootSequencer:
         if reboot.phase == "queued":
             return _begin_turn(view, node, reboot, now)
         if awaited := reboot_waits.find_awaited(view, node, reboot, now):
-            return _wait(reboot, awaited, now)
+            return _wait(reboot, awaited, reboot_waits.find_limit_start(view, node, reboot), now)
         settled_at = reboot.settled_at or now
         if reboot.phase in ("leaving", "returning") and now < settled_at + SETTLE_TIME:
             return replace(reboot, reason=None, settled_at=settled_at)
@@ -86,11 +86,11 @@ def _begin_turn(view: View, node: Node, reboot: NodeReboot, now: float) -> NodeR
     return replace(enter(reboot, "leaving", now), boot_id=node.status.boot_id, awaited=awaited)
 
 
-def _wait(reboot: NodeReboot, awaited: Reason, now: float) -> NodeReboot:
+def _wait(reboot: NodeReboot, awaited: Reason, limit_start: float, now: float) -> NodeReboot:
     if awaited.code == Code.REBOOT_MOVE_FAILED:  # ending the turn lets the replica return to this node
         return enter(reboot, "failed", now, awaited)
     # Resolvers' caches expire by themselves, however long the records' TTL is.
-    if now < reboot.since + TIME_LIMIT or awaited.code == Code.REBOOT_AWAITS_CACHES:
+    if now < limit_start + TIME_LIMIT or awaited.code == Code.REBOOT_AWAITS_CACHES:
         return replace(reboot, reason=awaited, settled_at=0.0)
     # An uneven spread need not stop the series, since the services work.
     if reboot.phase == "spreading" and awaited.code == Code.REBOOT_AWAITS_MOVES:

@@ -22,7 +22,7 @@ from manager.state import Key, Plan, View
 from pyswarm.container_ids import hexadecimal
 from pyswarm.objects import Reason, Service, Task, TaskState, Volume, alive
 from pyswarm.rules import canary, restarts
-from pyswarm.rules.stopping import stop_time
+from pyswarm.rules.stopping import KILL_MARGIN, configured_grace_period, stop_time
 from pyswarm.rules.tasks import (
     SELF_ENDED,
     age_order,
@@ -47,7 +47,6 @@ from pyswarm.workloads import keeps_replica_containers
 
 STOP_TIMEOUT = 60.0
 """Seconds that a replacement task waits for the old task to stop, unless the old task's stop grace period is longer."""
-KILL_MARGIN = 10.0
 DEFAULT_MONITOR = 5.0
 MAX_PROBATION = 2.0
 """The longest time, in seconds, that an update's first task has to run before the last old replica is given up."""
@@ -216,7 +215,23 @@ class ServiceContext:
         ignored."""
         if task.desired_state >= desired:
             return task
+        task = self.with_grace_period(task)
         return self.put(slot, replace(task, desired_state=desired, waiting_for="", waiting_reason=None))
+
+    def with_grace_period(self, task: Task) -> Task:
+        """Return the task with its service's `stop_grace_period`, if that is longer than its own. A shorter one applies
+        only to new tasks, because the old version may need its time."""
+        spec = self.service.spec.task
+        if (
+            spec.container.stop_grace_period == task.spec.container.stop_grace_period
+            and not task.raised_grace_period
+        ):
+            return task
+        period = configured_grace_period(spec)
+        raised = period if period > configured_grace_period(task.spec) else 0.0
+        if not live(task) or raised == task.raised_grace_period:
+            return task
+        return replace(task, raised_grace_period=raised)
 
     def remove(self, slot: Slot) -> None:
         """Mark all of the slot's tasks for removal, including its history."""
@@ -248,7 +263,7 @@ def settle(context: ServiceContext, slot: Slot) -> None:
         context.shut_down(slot)
         return
     _stop_for_pause(context, slot)
-    _update_dependencies(context, slot)
+    _update_live_tasks(context, slot)
     _stop_surplus(context, slot)
     _return_to_volumes(context, slot)
     _follow_shared_volumes(context, slot)
@@ -279,11 +294,13 @@ def _stop_for_pause(context: ServiceContext, slot: Slot) -> None:
                 context.set_desired_state(slot, replace(task, stopped_by_refill=True), TaskState.SHUTDOWN)
 
 
-def _update_dependencies(context: ServiceContext, slot: Slot) -> None:
-    """Keep `Task.dependencies` current, since a change of `depends_on` does not replace a task."""
+def _update_live_tasks(context: ServiceContext, slot: Slot) -> None:
+    """Keep `Task.dependencies` current, since a change of `depends_on` does not replace a task. Tasks that await their
+    turn in an update get a raised grace period now, because a drain or a shutdown may stop them earlier."""
     for task in slot.live:
-        if task.dependencies != context.dependencies:
-            context.put(slot, replace(task, dependencies=context.dependencies))
+        current = context.with_grace_period(task)
+        if current is not task or task.dependencies != context.dependencies:
+            context.put(slot, replace(current, dependencies=context.dependencies))
 
 
 def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
@@ -651,8 +668,7 @@ def _stop_deadline(context: ServiceContext, slot: Slot, task: Task) -> float:
             continue
         if context.exclusive_volume:
             return _NEVER
-        proxied = old.proxied or bool(context.service.spec.domains)
-        timeout = max(STOP_TIMEOUT, stop_time(old.spec, proxied=proxied) + KILL_MARGIN)
+        timeout = max(STOP_TIMEOUT, stop_time(old) + KILL_MARGIN)
         latest = max(latest, max(task.meta.created_at, task.not_before) + timeout)
     return latest
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import math
 
-from manager.orchestrator.slots import KILL_MARGIN
 from manager.orchestrator.tasks import node_lost
 from manager.state import View
 from pyswarm.objects import Service, Task, TaskState
-from pyswarm.rules.stopping import stop_time
+from pyswarm.rules.stopping import stop_deadline
 from pyswarm.rules.tasks import holds_resources
 from pyswarm.workloads import STOPS_AFTER_DEPENDENTS
 
@@ -41,7 +40,7 @@ def _removed_dependents(view: View, service: Service) -> set[str]:
 def _stopped_by(task: Task) -> float:
     if task.desired_state < TaskState.REMOVE:
         return math.inf
-    return task.meta.updated_at + stop_time(task.spec, proxied=task.proxied) + KILL_MARGIN
+    return stop_deadline(task)
 
 
 def removed_dependencies(view: View, service: Service) -> list[Service]:

@@ -55,8 +55,8 @@ from manager.routing.previews import read_routed_specs
 from manager.state import View
 from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus
 from pyswarm.rules import canary, startup
+from pyswarm.rules.configured_waits import waits_end
 from pyswarm.rules.exposure import keep_protection
-from pyswarm.rules.stopping import drain_allowance
 from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
     SELF_ENDED,
@@ -65,7 +65,6 @@ from pyswarm.rules.tasks import (
     ended_at,
     fits_nowhere,
     held_up,
-    holds_resources,
     in_preflight,
     is_global,
     lost_in_reboot,
@@ -73,7 +72,6 @@ from pyswarm.rules.tasks import (
     running_since,
     slot_key,
     updating,
-    wanted,
 )
 from pyswarm.specs import Canary
 from pyswarm.status.codes import Code
@@ -135,7 +133,7 @@ def advance(context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequen
     if not status.total and todo:  # a rollback begins without a count
         started_at = status.started_at or context.now
         status = _write(context, replace(status, total=len(todo), started_at=started_at))
-    status = _extend_deadline_for_data(context, status)
+    status = _extend_deadline(context, status)
     in_flight = _handle_failures(context, slots, all_slots, status)
     if in_flight is None:
         return
@@ -408,7 +406,6 @@ def _stuck(
     last = max(
         _last_progress(context, slots, status),
         *(max(task.meta.created_at, task.not_before) for task in late),
-        _drained_at(context, slots, late),
     )
     if last + seconds > context.now:
         context.wake_at(context.service_key, last + seconds)
@@ -416,9 +413,9 @@ def _stuck(
     return late
 
 
-def _extend_deadline_for_data(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
-    """Record progress while the service, or one that it depends on, waits for a disk, or for a move, copy or restore of
-    a volume."""
+def _extend_deadline(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
+    """Record progress while the service, or one that it depends on, waits for a disk, for a move, copy or restore of
+    a volume, or as its settings ask. The record outlasts a stopped task, which may be deleted immediately."""
     view, services, step = context.view, [context.service], _deadline(context) / 10
     if not step:
         return status
@@ -427,22 +424,14 @@ def _extend_deadline_for_data(context: ServiceContext, status: UpdateStatus) -> 
         services.extend(other for other in needed if other and other not in services)
     tasks = [task for service in services for task in view.tasks_of_service(service.id)]
     awaits_disk = any(map(awaited_disk, tasks))
-    if not awaits_disk and not any(volume.move for volume in view.volumes()):
-        return status
-    context.wake_at(context.service_key, context.now + step)
-    if context.now >= status.progressed_at + step and (awaits_disk or any(map(awaits_data, tasks))):
-        return _write(context, replace(status, progressed_at=context.now))
+    waited_until = min(context.now, waits_end(tasks))
+    if awaits_disk or waited_until == context.now or any(volume.move for volume in view.volumes()):
+        context.wake_at(context.service_key, context.now + step)
+        if awaits_disk or any(map(awaits_data, tasks)):
+            waited_until = context.now
+    if waited_until >= status.progressed_at + step:
+        return _write(context, replace(status, progressed_at=waited_until))
     return status
-
-
-def _drained_at(context: ServiceContext, slots: Sequence[Slot], late: Sequence[Task]) -> float:
-    """Return the time until which the `late` tasks had to wait, or may have to, for old tasks' open requests."""
-    allowance = drain_allowance(context.service.spec, context.service.previous_spec)
-    if not allowance:
-        return 0.0
-    old = (task for slot in slots for task in slot.tasks if not wanted(task) and running_since(task))
-    stopped_at = max((math.inf if holds_resources(task) else ended_at(task) for task in old), default=0.0)
-    return min(stopped_at, max(task.meta.created_at for task in late) + allowance)
 
 
 def _deadline(context: ServiceContext) -> float:
@@ -461,9 +450,10 @@ def _past_deadline(context: ServiceContext, slots: Sequence[Slot], status: Updat
 
 
 def _last_progress(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> float:
-    """Return when a task of the current spec last reached RUNNING, or when the update started or resumed. It
+    """Return when the `delay` after the last new task's start ended, or when the update started or resumed. It
     resumes with each leader."""
-    started = (running_since(t) for slot in slots for t in slot.live if context.clean(t))
+    new = (task for slot in slots for task in slot.live if context.clean(task) and running_since(task))
+    started = (min(context.now, running_since(task) + rollout_config(context.service).delay) for task in new)
     return max(status.started_at, status.progressed_at, context.leading_since, *started)
 
 

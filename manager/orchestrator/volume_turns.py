@@ -15,6 +15,7 @@ from manager.scheduler.usage import volumes_of
 from manager.scheduler.volume_affinity import in_final_sync
 from manager.state import View
 from pyswarm.objects import Service, Task, Volume
+from pyswarm.rules.configured_waits import waits_end
 from pyswarm.rules.tasks import by_slot, fits_nowhere, live, running, running_since
 
 
@@ -59,7 +60,7 @@ class _Turn:
             return True
         if _is_starting(replica):  # it is down for another reason, which must not hold the move up for ever
             began_at = min(volume.move.since for volume in self.volumes if volume.move)
-            return self.now < began_at + patience(service)
+            return self.now < max(began_at, waits_end(replica)) + patience(service)
         # Only its start after a move is followed by the delay, and not a restart long after that.
         started_at = max((running_since(task) for task in replica if live(task)), default=0.0)
         has_just_moved = started_at <= self._arrived_at(replica) + patience(service)
@@ -71,7 +72,8 @@ class _Turn:
             in_final_sync(volume) or volume.spec.name in self.stopping for volume in self._volumes_of(replica)
         ):
             return True
-        return _is_starting(replica) and self.now < self._arrived_at(replica) + patience(service)
+        began_at = max(self._arrived_at(replica), waits_end(replica))
+        return _is_starting(replica) and self.now < began_at + patience(service)
 
     def _arrived_at(self, replica: Sequence[Task]) -> float:
         with_volumes = [volume.moved_at for volume in self._volumes_of(replica)]

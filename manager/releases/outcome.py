@@ -9,11 +9,10 @@ from manager.releases.scope import Health
 from manager.releases.views import RevisionProgress, RevisionScope, views
 from manager.state import View
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
-from pyswarm.diagnosis.convergence.progress import Progress, Verb, assess, monitor
+from pyswarm.diagnosis.convergence.progress import Progress, Verb, assess, batch_time, monitor
 from pyswarm.objects import Reason, Service, StackRevision
 from pyswarm.rules import startup
 from pyswarm.rules.restarts import STABLE
-from pyswarm.rules.stopping import drain_allowance
 from pyswarm.rules.tasks import running, running_since
 from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import update_config
@@ -136,7 +135,7 @@ def _exceeded_limit(
     began, limit = revision.started_at, revision.timeout
     if not limit:
         # `deadline.began` is later if the cluster had no leader for a while, as after a power cut.
-        began = max(revision.applied_at or revision.started_at, deadline.awaited_data_at, deadline.began)
+        began = max(revision.applied_at or revision.started_at, deadline.excused_at, deadline.began)
         planned = sum(map(_planned_time, services)) if revision.applied_at else 0.0
         limit = max(PHASE_LIMIT + planned, revision.min_wait)
     return limit if now >= began + limit else 0.0
@@ -146,8 +145,7 @@ def _planned_time(service: Service) -> float:
     """Return the seconds that the service's own settings allow its update to wait."""
     config, canary = update_config(service.spec.update), service.spec.canary
     slots = max(service.replicas, service.update_status.total if service.update_status else 1)
-    per_slot = config.delay + monitor(service) + (config.progress_deadline or 0.0)
-    per_slot += drain_allowance(service.spec, service.previous_spec)
+    per_slot = batch_time(service) + (config.progress_deadline or 0.0)
     return slots * per_slot + (canary.duration if canary else 0.0)
 
 

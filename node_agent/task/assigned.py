@@ -133,7 +133,11 @@ class AssignedTask:
     def record_shutdown(self, exit_: Exit | None) -> None:
         """End a task that was told to stop. `exit_` is None if its container was not running."""
         fields = self._exit_fields(exit_) if exit_ else {}
-        self.set_status_and_error(TaskState.SHUTDOWN, None, message="shutdown", **fields)
+        killed_after = exit_.killed_after if exit_ else 0.0
+        message = "killed after its stop grace period" if killed_after else "shutdown"
+        self.set_status_and_error(
+            TaskState.SHUTDOWN, None, message=message, killed_after=killed_after, **fields
+        )
 
     def report_end(self) -> None:
         """Report the terminal status, unless it has been reported already."""

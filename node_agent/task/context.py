@@ -25,6 +25,7 @@ from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.records import Records
 from pyswarm.clock import Clock
 from pyswarm.objects import Assignments, Config, Node, Secret, Task, TaskStatus, TaskStatusUpdate, Volume
+from pyswarm.rules.stopping import HOOK_TIMEOUT
 
 
 class RunningTask(Protocol):
@@ -68,7 +69,7 @@ class WorkerOptions:
     """How long the start of a container with `attach_first` waits for a client to attach."""
     resource_retry_delay: float = 1.0
     """Delay before retrying a step that failed for lack of file descriptors, processes or space."""
-    hook_timeout: float = 300.0
+    hook_timeout: float = HOOK_TIMEOUT
     """Time limit for one lifecycle hook."""
 
 

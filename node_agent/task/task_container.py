@@ -322,13 +322,15 @@ class TaskContainer:
             or (self.image.stop_signal if self.image else "")
             or "SIGTERM"
         )
-        grace = grace_period(spec) if overrides.grace is None else overrides.grace
+        grace = grace_period(self._assigned.task) if overrides.grace is None else overrides.grace
         await self._signal(signal)
         done, _ = await asyncio.wait((waiter,), timeout=grace if grace >= 0 else None)
+        if done:
+            return await waiter
         while not done:
             await self._signal("SIGKILL")
             done, _ = await asyncio.wait((waiter,), timeout=5.0)
-        return await waiter
+        return replace(await waiter, killed_after=grace)
 
     async def _signal(self, signal: str) -> None:
         try:

@@ -63,7 +63,7 @@ async def drain(
 
     if tables.behind_proxy(task):
         await within(options.proxy_drain_delay, quiet())
-        await within(max(0.0, grace_period(task.spec) - options.proxy_drain_delay), _wait_while(has_requests))
+        await within(max(0.0, grace_period(task) - options.proxy_drain_delay), _wait_while(has_requests))
     elif tables.reached_from(task, except_node=context.node.id):
         await within(options.drain_delay, quiet())
 

@@ -62,6 +62,7 @@ from pyswarm.rules.generations import has_current_backup, outdated_replicas
 from pyswarm.rules.pending_reasons import end_reason
 from pyswarm.rules.restarts import STABLE
 from pyswarm.rules.revisions import recorded_stack
+from pyswarm.rules.stopping import describe_kill
 from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
     WENT_WRONG,
@@ -247,7 +248,14 @@ def _judge_tasks(found: Service, tasks: Sequence[Task], progress: Progress, clus
         recent = [task for task in failed if cluster.now - task.status.timestamp < RECENT]
         lapse = find_lapse(found, tasks, progress, cluster.now)
         signs = () if lapse else (*map(_sentence, progress.warnings), *_recent_memory_kills(tasks, cluster))
-        details = (*notes, *signs, *map(_sentence, skipped), *_recent_failures(recent, cluster), *failovers)
+        details = (
+            *notes,
+            *signs,
+            *_recent_kill(tasks, cluster),
+            *map(_sentence, skipped),
+            *_recent_failures(recent, cluster),
+            *failovers,
+        )
         answer = Answer(
             about=name,
             well=True,
@@ -317,6 +325,12 @@ def _recent_memory_kills(tasks: Sequence[Task], cluster: Snapshot) -> Iterable[s
     last = max(killed, key=lambda task: task.status.memory_killed_at[-1], default=None)
     if last is not None and cluster.now - (killed_at := last.status.memory_killed_at[-1]) < RECENT:
         yield _sentence(f"{serving.describe_memory_kills(last)}, most recently {cluster.ago(killed_at)}")
+
+
+def _recent_kill(tasks: Sequence[Task], cluster: Snapshot) -> Iterable[str]:
+    last = max(filter(describe_kill, tasks), key=lambda task: task.status.timestamp, default=None)
+    if last is not None and cluster.now - last.status.timestamp < RECENT:
+        yield _sentence(f"an earlier task was {describe_kill(last)}")
 
 
 def _with_lapse(answer: Answer, lapse: Lapse | None) -> Answer:

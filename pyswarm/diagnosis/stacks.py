@@ -527,7 +527,7 @@ def _overdue_start(service: Service, tasks: Sequence[Task], now: float) -> Probl
     """Return a problem for a task that does not get ready, although it reports no error."""
     name = service.spec.name
     for task in tasks:
-        if start_is_overdue(service, task, now) and not task.waiting_for:
+        if start_is_overdue(service, task, tasks, now) and not task.waiting_for:
             return Problem(
                 about=name,
                 level="warning",
@@ -543,6 +543,8 @@ def _service_cause(reasons: Sequence[Reason], tasks: Sequence[Task]) -> str:
     steps = (
         Code.IN_PROGRESS,
         Code.STOPPING,
+        Code.FINISHING,
+        Code.PREVIOUS_TASK_FINISHING,
         Code.WAITING_FOR_PREVIOUS_TASK,
         Code.WAITING_FOR_PRE_START,
         Code.PREFLIGHT,

@@ -168,6 +168,8 @@ class TaskStatus(Message):
     """When the last few of these kills were noticed, oldest first."""
     contents: tuple[MountContent, ...] = ()
     """What the writable mounts hold, as far as the node has looked. Read it with `pyswarm.data.contents`."""
+    killed_after: float | None = None
+    """The grace period that a stopped task outlasted, or 0 if it exited in time. None from an agent before 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -302,6 +304,8 @@ class Task(Message):
     """What interrupted its replica, which had served in this version. See `manager.orchestrator.resumption`."""
     skipped: bool = False
     """Whether the task never ran, and is COMPLETE because a rollback has skipped its step."""
+    raised_grace_period: float = 0.0
+    """The service's `stop_grace_period` if that is longer than the one in `spec`, which it then replaces; else 0."""
 
     @property
     def kept_container(self) -> str:

@@ -27,6 +27,8 @@ from pyswarm.operations.events import (
 from pyswarm.risks.data_loss import drain_notices
 from pyswarm.risks.held_images import name_images
 from pyswarm.risks.held_volumes import held_volumes, move_progress, move_remedy, refusal, tasks_to_drain
+from pyswarm.rules.stopping import describe_kill
+from pyswarm.rules.tasks import ended_at
 from pyswarm.specs import NodeSpec
 
 if TYPE_CHECKING:
@@ -75,8 +77,10 @@ async def wait_until_drained(
 
     Raises Conflict if such a volume stays on the node, if a replacement fails, or if the drain is cancelled."""
     clock = clock or SystemClock()
+    began_at = clock.now()
     replacements, staying_volumes = await _wait_until_replaced(client, node.id, on_event, clock)
     warnings = [_describe(replacement) for replacement in replacements if replacement.state in _PROBLEMS]
+    warnings += await _list_kills(client, node.id, began_at)
     if any(replacement.state is ReplacementState.FAILED for replacement in replacements):
         advice = f"{node.hostname_or_id} stays drained, and `pyswarm why` has the details"
         raise Conflict("\n".join((*warnings, *staying_volumes, advice)))
@@ -123,6 +127,13 @@ async def _wait_until_replaced(
         else:
             return replacements, [str(_explain_held_volumes(node, held))] if held.volumes else []
         await asyncio.sleep(POLL_INTERVAL)
+
+
+async def _list_kills(client: Client, node_id: str, since: float) -> list[str]:
+    """Return one warning for each service that had a task on the node killed at its stop."""
+    ended = (task for task in await client.tasks([("node", node_id)]) if ended_at(task) >= since)
+    kills = {task.service_name: kill for task in ended if (kill := describe_kill(task))}
+    return [f"{service}: a task was {kill}" for service, kill in sorted(kills.items())]
 
 
 async def _wait_for_images(client: Client, node: Node, on_event: OnDrainEvent) -> list[str]:

@@ -17,6 +17,7 @@ from pyswarm.errors import Disconnected, PyswarmError
 from pyswarm.objects import Node, Reason, Service, Task, TaskState, alive
 from pyswarm.printable import plain_lines
 from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
+from pyswarm.rules.stopping import describe_kill
 from pyswarm.rules.up_to_date import Known
 from pyswarm.status.wording import advice, plain_text
 from pyswarm.url_passwords import mask_passwords
@@ -64,6 +65,8 @@ class _Watched:
         self.known = Known()
         self.tasks: dict[str, dict[str, Task]] = {each: {} for each in ids}
         self.removed: list[str] = []
+        self._kills: dict[str, Reason] = {}
+        """By service id: the latest kill of a task that this wait has seen alive."""
         self.synced = False
         self.changed = asyncio.Event()
 
@@ -98,6 +101,8 @@ class _Watched:
         table: dict[str, Any]  # Any: the values have the type of `found`
         if isinstance(found, Task):
             table = self.tasks.get(found.service_id, {})
+            if found.id in table and alive(table[found.id].status.state) and (kill := describe_kill(found)):
+                self._kills[found.service_id] = kill
         else:
             table = self.known.services if isinstance(found, Service) else self.known.nodes
         table[found.id] = found
@@ -110,7 +115,10 @@ class _Watched:
         """Return the progress of each awaited service."""
         awaited = [service for each in self.ids if (service := self.known.services.get(each)) is not None]
         return [
-            assess(service, self.tasks[service.id].values(), now, self.known, rolling_back=rolling_back)
+            replace(
+                assess(service, self.tasks[service.id].values(), now, self.known, rolling_back=rolling_back),
+                kill=self._kills.get(service.id),
+            )
             for service in awaited
         ]
 
@@ -152,7 +160,8 @@ class _Causes:
                 or (lag.troubled and (not alive(task.status.state) or (task.backoff and not task.status.err)))
             ):
                 yield lag.cause
-            yield from obstacles(task, now)
+            if not lag.awaits_stop:
+                yield from obstacles(task, now)
 
     async def _log(self, cause: Cause) -> tuple[str, ...]:
         if cause.task is None or cause.task.status.state == TaskState.REJECTED:
@@ -287,6 +296,7 @@ async def _not_converged(
             text = f"service {each.name}: {each.before_failure}{abridged(each.failure, cause)}{each.after_failure}"
         log = "" if any(cause.log for cause in each.causes) else log
         brief.append("\n".join((text, *lagging_lines([each], brief=True))) + log)
+    remedies = (*remedies, *kill_warnings(failed))
     message = "\n".join((*full, *remedies)) or f"services {headline}: no status was received"
     return NotConverged(message).abridged("\n".join((*brief, *remedies)))
 
@@ -352,6 +362,11 @@ def notes(found: Sequence[Progress]) -> list[str]:
 def warnings(found: Sequence[Progress]) -> list[str]:
     """Return the warnings about services that have converged, as `SERVICE: warning` lines."""
     return [f"{each.name}: {warning}" for each in found for warning in each.warnings]
+
+
+def kill_warnings(found: Sequence[Progress]) -> list[str]:
+    """Return one line for each service that had a task killed at its stop."""
+    return [f"{each.name}: a task was {each.kill}" for each in found if each.kill is not None]
 
 
 def closing_lines(found: Sequence[Progress]) -> list[str]:

@@ -2,29 +2,93 @@
 
 from __future__ import annotations
 
-from pyswarm.objects import Task, TaskState
-from pyswarm.specs import ServiceSpec, TaskSpec
+from collections.abc import Collection
+
+from pyswarm.docker.time_parsing import duration_text
+from pyswarm.objects import Reason, Task, TaskState
+from pyswarm.rules.tasks import holds_resources, wanted
+from pyswarm.specs import TaskSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 
 DEFAULT_GRACE = 10.0
 """Seconds between the stop signal and SIGKILL (Docker's default)."""
+HOOK_TIMEOUT = 300.0
+"""Seconds that each `post_start` or `pre_stop` hook may take."""
+KILL_MARGIN = 10.0
+"""Seconds that a node gets to kill a container and report that."""
 LINGER = 10.0
 """Seconds for which a `--rm` container is kept after it exits, so that waiting clients can read its exit code."""
+_KILLED = 137
+"""The exit code of a process that SIGKILL has ended."""
 
 
-def grace_period(spec: TaskSpec) -> float:
-    """Return the seconds from the stop signal to SIGKILL. Open requests get as long before the signal."""
+def configured_grace_period(spec: TaskSpec) -> float:
     period = spec.container.stop_grace_period
     return DEFAULT_GRACE if period is None else period
 
 
-def stop_time(spec: TaskSpec, *, proxied: bool) -> float:
-    """Return the seconds that a task may take to finish its requests, if it is `proxied`, and then to exit."""
-    return grace_period(spec) * (2 if proxied else 1)
+def grace_period(task: Task) -> float:
+    """Return the seconds from the stop signal to SIGKILL. Open requests get as long before the signal."""
+    return task.raised_grace_period or configured_grace_period(task.spec)
 
 
-def drain_allowance(*specs: ServiceSpec | None) -> float:
-    """Return the seconds that deadlines add for an old task, of any of these specs, that has open requests."""
-    return max((grace_period(spec.task) for spec in specs if spec and spec.domains), default=0.0)
+def stop_time(task: Task) -> float:
+    """Return the seconds that a stop may take: for open requests, for the `pre_stop` hooks, and for the exit."""
+    requests = grace_period(task) if task.proxied or task.routes else 0.0
+    return requests + HOOK_TIMEOUT * len(task.spec.container.pre_stop) + grace_period(task)
+
+
+def has_long_stop(task: Task) -> bool:
+    """Return whether the task's settings allow its stop more time than the default."""
+    return grace_period(task) > DEFAULT_GRACE or bool(task.spec.container.pre_stop)
+
+
+def stop_deadline(task: Task) -> float:
+    """Return when a working node has ended a task that was told to stop. That request is no later than the task's
+    last change."""
+    return task.meta.updated_at + stop_time(task) + KILL_MARGIN
+
+
+def is_stopping(task: Task) -> bool:
+    """Return whether the task was told to stop, and its container still runs on a node that is up."""
+    has_started = task.status.state >= TaskState.STARTING
+    return not wanted(task) and holds_resources(task) and has_started and not task.status.lost_at
+
+
+def describe_finishing(task: Task, now: float) -> Reason | None:
+    """Return how long a stopping task may take, if it has a long stop."""
+    if not has_long_stop(task) or not is_stopping(task) or now >= stop_deadline(task):
+        return None
+    return reason(Code.FINISHING, limit=_format_period(stop_time(task)))
+
+
+def describe_kill(task: Task) -> Reason | None:
+    """Return that a task was killed because it outlasted its grace period, if it was."""
+    status, seconds = task.status, task.status.killed_after
+    if status.state != TaskState.SHUTDOWN:
+        return None
+    if seconds is None:  # an agent before 0.9.0 reports only the exit code, and knows no raised period
+        is_meant = task.spec.container.stop_signal.upper() in ("SIGKILL", "KILL", "9")
+        is_killed = status.exit_code == _KILLED and not status.oom_killed and not is_meant
+        seconds = configured_grace_period(task.spec) if is_killed else 0.0
+    return reason(Code.KILLED_AT_STOP, period=_format_period(seconds)) if seconds else None
+
+
+def _format_period(seconds: float) -> str:
+    """Format a period as in a Compose file: `30m`, `1m30s`."""
+    return duration_text(round(seconds * 1e9)).replace("m0s", "m").replace("h0m", "h")
+
+
+def shutdown_time(tasks: Collection[Task]) -> float:
+    """Return the seconds that a machine may take to stop these tasks, each after its dependents."""
+    return max(
+        (
+            stop_time(task) + sum(stop_time(other) for other in tasks if stops_before(other, task))
+            for task in tasks
+        ),
+        default=0.0,
+    )
 
 
 def stops_before(dependent: Task, task: Task) -> bool:

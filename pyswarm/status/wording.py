@@ -270,6 +270,10 @@ TEXT: dict[str, Template] = {
     Code.RESTART_DELAY: _restart_delay,
     Code.IN_PROGRESS: _with("{step}", "elapsed", " ({elapsed} s)"),
     Code.STOPPING: "being stopped",
+    Code.FINISHING: "finishing, up to {limit}",
+    Code.PREVIOUS_TASK_FINISHING: "the previous task is {cause}",
+    Code.KILLED_AT_STOP: "killed {period} after its stop signal: raise `stop_grace_period`, or set `init: true` if it "
+    "ignores the signal",
     Code.WAITING_FOR_NEW_DATA: "paused while the data of {service} is replaced",
     Code.WAITING_FOR_PRE_START: "waiting for another replica to run the pre_start hooks",
     Code.WAITING_FOR_PREVIOUS_TASK: "waiting for the previous task to stop",

@@ -55,6 +55,7 @@ from pyswarm.specs import (
     Driver,
     EndpointSpec,
     GenericResource,
+    Healthcheck,
     IpamPool,
     Mount,
     NetworkAttachmentSpec,
@@ -607,6 +608,13 @@ def _set(spec: ServiceSpec, key: str, value: str) -> ServiceSpec:
         return replace(spec, **{key: value == "true"})
     if key in ("image", "stop_signal"):
         return replace(spec, task=replace(task, container=replace(task.container, **{key: value})))
+    if key == "stop_grace_period":
+        return replace(
+            spec, task=replace(task, container=replace(task.container, stop_grace_period=seconds(value)))
+        )
+    if key == "start_period":
+        check = Healthcheck(test=("CMD", "true"), start_period=seconds(value))
+        return replace(spec, task=replace(task, container=replace(task.container, healthcheck=check)))
     if key.startswith("restart."):
         return replace(spec, task=replace(task, restart=_restart(task.restart, key[8:], value)))
     if key.startswith(("update.", "rollback.")):

@@ -122,7 +122,9 @@ def _is_starting(verdict: ServiceVerdict, now: float) -> bool:
         return False
     task_ids = {slot.task_id for slot in lagging}
     tasks = (task for task in verdict.tasks if task.id in task_ids)
-    return not any(task.backoff or start_is_overdue(verdict.service, task, now) for task in tasks)
+    return not any(
+        task.backoff or start_is_overdue(verdict.service, task, verdict.tasks, now) for task in tasks
+    )
 
 
 def _last_deploy(view: View, service: Service) -> StackRevision | None:

@@ -10,10 +10,9 @@ import math
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from pyswarm.diagnosis.convergence.progress import Progress, monitor, progress_deadline, refused_for_good
+from pyswarm.diagnosis.convergence.progress import Progress, batch_time, progress_deadline, refused_for_good
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.rules.restarts import CRASHES, REJECTIONS, crash_delay, followed
-from pyswarm.rules.stopping import drain_allowance
 from pyswarm.rules.tasks import updating
 from pyswarm.specs import update_config
 
@@ -46,8 +45,9 @@ class ProgressDeadline:
     """The last time at which a service got closer to convergence than it had been before during this wait."""
     _unblocked_at: float = field(init=False)
     """The last time at which a task or an update could proceed without the user's help."""
-    awaited_data_at: float = field(init=False, default=0.0)
-    """The last time at which a task waited for a move, copy or restore of its volume, or for a disk."""
+    excused_at: float = field(init=False, default=0.0)
+    """The last time at which a task waited for a move, copy or restore of its volume, for a disk, or as its
+    settings ask."""
     _converged: bool = field(init=False, default=False)
     _relapsed: bool = field(init=False, default=False)
     """Whether the services have converged and failed again. The next short run of a crash loop is then no progress."""
@@ -66,8 +66,8 @@ class ProgressDeadline:
             _is_advancing(in_progress[service.spec.name], service, now) for service in awaited
         ):
             self._unblocked_at = now
-        if any(progress.awaits_data or progress.awaits_disk for progress in in_progress.values()):
-            self.awaited_data_at = self._progressed_at = now
+        if any(map(_is_excused, in_progress.values())):
+            self.excused_at = self._progressed_at = now
         if self._made_progress(in_progress.values()):
             self._progressed_at = now
         if now - self._unblocked_at >= BLOCKED_TIMEOUT and (reason := _blocked_advice(in_progress.values())):
@@ -137,19 +137,21 @@ def _blocked_advice(in_progress: Iterable[Progress]) -> str:
     return next((reason for need, reason in reasons.items() if need in needs), "")
 
 
+def _is_excused(progress: Progress) -> bool:
+    return progress.awaits_data or progress.awaits_disk or progress.waits_as_configured
+
+
 def _is_advancing(each: Progress, service: Service, now: float) -> bool:
     """Return whether the service is making progress without the user's help: a task is starting, or an update is
     between two batches."""
-    pause = update_config(service.spec.update).delay + monitor(service) + _canary_time(service)
+    pause = batch_time(service) + _canary_time(service)
     return any(lag.needs == "" for lag in each.lagging) or (updating(service) and now - each.since < pause)
 
 
 def _deadline(service: Service) -> float:
     """Return the seconds without progress after which to stop waiting for a service; 0 means never."""
-    config = update_config(service.spec.update)
     configured = progress_deadline(service)
-    draining = drain_allowance(service.spec, service.previous_spec)
-    return configured and configured + draining + config.delay + monitor(service) + _canary_time(service)
+    return configured and configured + batch_time(service) + _canary_time(service)
 
 
 def _canary_time(service: Service) -> float:

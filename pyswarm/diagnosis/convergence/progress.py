@@ -23,9 +23,11 @@ from pyswarm.diagnosis.convergence.causes import Cause
 from pyswarm.diagnosis.failed_releases import rollback_command
 from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus, alive
 from pyswarm.rules import jobs, startup
+from pyswarm.rules.configured_waits import waits_end
 from pyswarm.rules.pending_reasons import end_reason, pending_reason, restart_delay
 from pyswarm.rules.restarts import STABLE, fails_each_time, followed, is_step
 from pyswarm.rules.steps import find_completion, find_steps
+from pyswarm.rules.stopping import describe_finishing
 from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
     SELF_ENDED,
@@ -44,6 +46,7 @@ from pyswarm.rules.tasks import (
     ran_for,
     running,
     running_since,
+    slot_key,
     updating,
     wanted,
 )
@@ -103,6 +106,10 @@ class Lagging:
         return self.port_wait or self.cause
 
     @property
+    def awaits_stop(self) -> bool:
+        return self.cause is not None and self.cause.find(Code.FINISHING) is not None
+
+    @property
     def keeps_completing(self) -> bool:
         return self.cause is not None and self.cause.code == Code.KEEPS_COMPLETING
 
@@ -150,6 +157,10 @@ class Progress:
     """What speaks against new tasks that count as running, such as a port that they did not open in time."""
     awaits_disk: bool = False
     """Whether a task waits for a disk that is missing on its node."""
+    waits_as_configured: bool = False
+    """Whether a task is stopping, or is in its restart delay or start period. See `rules.configured_waits`."""
+    kill: Reason | None = None
+    """Set if a wait has seen a task killed at its stop. `assess` leaves this empty."""
 
     @property
     def works(self) -> bool:
@@ -167,18 +178,28 @@ def monitor(service: Service) -> float:
     return 5.0 if configured is None else configured
 
 
+def batch_time(service: Service) -> float:
+    """Return the `delay` plus the `monitor` period of the service's update, or of its rollback if one has begun."""
+    status = service.update_status
+    rolling_back = status is not None and status.state.startswith("rollback")
+    config = update_config(service.spec.rollback if rolling_back else service.spec.update)
+    return config.delay + max(monitor(service), config.monitor or 0.0)
+
+
 def progress_deadline(service: Service) -> float:
     """Return the seconds for which the service may make no progress; 0 means no limit."""
     configured = update_config(service.spec.update).progress_deadline
     return DEADLINE if configured is None else configured
 
 
-def start_is_overdue(service: Service, task: Task, now: float) -> bool:
-    """Return whether a task that is meant to run has been at one step of its start for the progress deadline."""
+def start_is_overdue(service: Service, task: Task, tasks: Iterable[Task], now: float) -> bool:
+    """Return whether a task that is meant to run has been at one step of its start for the progress deadline. `tasks`
+    are those of its service."""
     if not live(task) or running(task) or awaits_data(task):
         return False
     since = task.status.started_at or task.status.timestamp
-    return since > 0 and 0 < progress_deadline(service) < now - since
+    slot = (other for other in tasks if slot_key(other) == slot_key(task))
+    return since > 0 and 0 < progress_deadline(service) < now - max(since, waits_end(slot))
 
 
 def assess(
@@ -358,9 +379,18 @@ def _progress(snapshot: _Snapshot, every_replica: bool) -> Progress:
         excused=len(excused),
         awaits_data=any(map(awaits_data, snapshot.tasks)),
         awaits_disk=any(map(awaited_disk, snapshot.tasks)),
+        waits_as_configured=waits_end(snapshot.tasks) > snapshot.now
+        or any(map(_awaits_renamed_task, lagging)),
         outdated=sum(map(snapshot.runs_outdated, rest)),
         phase=_phase(snapshot.service),
         restart_loop=reason(Code.KEEPS_COMPLETING) if loops else None,
+    )
+
+
+def _awaits_renamed_task(lag: Lagging) -> bool:
+    """Return whether the slot waits for the stop of a task that its service had under an earlier name."""
+    return (
+        lag.needs == "service" and lag.cause is not None and lag.cause.code == Code.WAITING_FOR_PREVIOUS_TASK
     )
 
 
@@ -450,10 +480,15 @@ def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
         cause = restart_delay(task, snapshot.now, _previous_error(slot, task))
     if not needs and snapshot.keeps_completing(slot, monitor(snapshot.service)):
         needs, cause = "repair", reason(Code.KEEPS_COMPLETING)
+    finishing = _find_finishing_predecessor(slot, task, snapshot.now) if needs in ("", "place") else None
+    if finishing:
+        needs, cause = "", finishing  # the task may be waiting for the predecessor's ports or memory
     reporter = next((old for old in slot if old.preflight_for == task.id and in_preflight(task)), task)
     if amount := reporter.status.image_transfer:
         cause = reason(Code.IN_PROGRESS, step=f"receiving the image: {amount}")
-    troubled = _has_error(task, snapshot.now) or _is_retrying(task, previous, snapshot.now)
+    troubled = not finishing and (
+        _has_error(task, snapshot.now) or _is_retrying(task, previous, snapshot.now)
+    )
     held_down = needs == "service" and _is_overdue(snapshot, slot, task)
     return Lagging(
         serving.replica_name(task),
@@ -468,6 +503,15 @@ def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
         receives_image=bool(amount),
         port_wait=startup.port_wait(task, snapshot.now),
     )
+
+
+def _find_finishing_predecessor(slot: Sequence[Task], task: Task, now: float) -> Reason | None:
+    """Return how long the slot's previous task may take to stop, if that is what `task` waits for."""
+    is_prepared = task.desired_state == task.status.state == TaskState.READY
+    if not (is_prepared or fits_nowhere(task)):
+        return None
+    finishing = next(filter(None, (describe_finishing(old, now) for old in slot)), None)
+    return finishing and reason(Code.PREVIOUS_TASK_FINISHING, finishing)
 
 
 def _is_overdue(snapshot: _Snapshot, slot: Sequence[Task], task: Task) -> bool:
@@ -515,7 +559,7 @@ def _inferred_reason(snapshot: _Snapshot, slot: Sequence[Task], task: Task, need
     """Work out why a task has not converged, when the task itself records no reason. The answer comes from the
     service's update status and from the other tasks in the same slot (replica)."""
     if not wanted(task):
-        return reason(Code.STOPPING)
+        return describe_finishing(task, snapshot.now) or reason(Code.STOPPING)
     if running(task):
         return _no_capacity_reason(snapshot.service) if needs == "place" else None
     if task.desired_state == TaskState.READY and any(holds_resources(t) for t in slot if not wanted(t)):

@@ -9,8 +9,10 @@ from enum import Enum, auto
 from pyswarm.diagnosis.convergence.progress import monitor, progress_deadline
 from pyswarm.grouping import group_by
 from pyswarm.objects import Service, Task, TaskState
+from pyswarm.rules.configured_waits import waits_end
 from pyswarm.rules.pending_reasons import pending_reason
 from pyswarm.rules.restarts import STABLE
+from pyswarm.rules.stopping import describe_finishing
 from pyswarm.rules.tasks import (
     SELF_ENDED,
     age_order,
@@ -25,6 +27,8 @@ from pyswarm.rules.tasks import (
     running_since,
     slot_key,
 )
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.workloads import FOLLOWS_AVAILABILITY
 
 
@@ -58,7 +62,7 @@ class ReplacementWatch:
         """Each slot's last task on the node. Kept here, because a crash loop pushes it out of the history."""
         self._deadline_starts: dict[str, float] = {}
         """When each slot's first replacement was created."""
-        self._awaited_data_at = 0.0
+        self._excused_at = 0.0
 
     def assess(self, services: Iterable[Service], tasks: Iterable[Task], now: float) -> list[Replacement]:
         """Return the state of each replica that has a replacement. `tasks` are those of all nodes."""
@@ -80,10 +84,11 @@ class ReplacementWatch:
         replica, newest = f"{service.spec.name}.{old.slot}", successors[-1]
         if any(_has_taken_over(task, service, now) for task in successors):
             return Replacement(replica, ReplacementState.SERVING)
-        if awaits_data(newest):  # a copy has no time limit, and the other replicas may depend on this one
-            self._awaited_data_at = now
+        # A copy has no time limit, and a configured wait has its own. The other replicas may depend on this one.
+        if awaits_data(newest) or waits_end((old, *successors)) > now:
+            self._excused_at = now
         created_at = self._deadline_starts.setdefault(slot_key(old), successors[0].meta.created_at)
-        overdue = 0 < progress_deadline(service) < now - max(created_at, self._awaited_data_at)
+        overdue = 0 < progress_deadline(service) < now - max(created_at, self._excused_at)
         if not _worked(old, service):
             state = ReplacementState.WAS_BROKEN
         elif fits_nowhere(newest) and not in_preflight(newest):
@@ -92,7 +97,7 @@ class ReplacementWatch:
             state = ReplacementState.FAILED
         else:
             state = ReplacementState.STARTING
-        return Replacement(replica, state, _find_cause(successors, now), bool(newest.waiting_for))
+        return Replacement(replica, state, _find_cause(old, successors, now), bool(newest.waiting_for))
 
 
 def _moves_with_drain(service: Service) -> bool:
@@ -125,9 +130,11 @@ def _worked(old: Task, service: Service) -> bool:
     return old.status.state not in SELF_ENDED and not between_crashes
 
 
-def _find_cause(successors: Sequence[Task], now: float) -> str:
+def _find_cause(old: Task, successors: Sequence[Task], now: float) -> str:
     if _serves(successors[-1]):
         return ""
+    if successors[-1].desired_state == TaskState.READY and (finishing := describe_finishing(old, now)):
+        return reason(Code.PREVIOUS_TASK_FINISHING, finishing).text
     errors = [task.status.err for task in successors if task.status.err]
     return errors[-1] if errors else str(pending_reason(successors[-1], now) or "")
 

@@ -411,7 +411,9 @@ MUTANTS = DATA_MUTANTS | {
     "unhealthy tasks keep running": Mutant(startup, "outlives_failed_checks", _always(True), "is unhealthy"),
     "a failed step is repeated": Mutant(restarts, "is_given_up", _always(False), "runs again"),
     "a stack stops all at once": Mutant(stop_order, "waits_until", _always(0.0), "is stopped before"),
-    "a removal waits for a stuck dependent": Mutant(stop_order, "KILL_MARGIN", 3600.0, "too late"),
+    "a removal waits for a stuck dependent": Mutant(
+        stop_order, "stop_deadline", lambda task: task.meta.updated_at + 3600.0, "too late"
+    ),
 }
 
 

@@ -279,9 +279,20 @@ async def test_sigkill_comes_after_the_grace_period(bench: Bench) -> None:
         await worker.apply(full(task(image="deaf", stop_grace_period=0.05)))
         await bench.reaches("t1", S.RUNNING)
         await worker.apply(delta(task(stop_grace_period=0.05, desired=S.SHUTDOWN)))
-        assert (await bench.reaches("t1", S.SHUTDOWN)).exit_code == 137
+        status = await bench.reaches("t1", S.SHUTDOWN)
+        assert (status.exit_code, status.killed_after) == (137, 0.05)
         journal = bench.machine.journal
         assert journal.index("kill t1 SIGTERM") < journal.index("kill t1 SIGKILL")
+
+
+@pytest.mark.parametrize(("image", "killed_after"), [("deaf", 0.1), ("obedient", 0.0)])
+async def test_a_stop_uses_the_raised_grace_period(bench: Bench, image: str, killed_after: float) -> None:
+    async with bench.agent() as worker:
+        await worker.apply(full(task(image=image, stop_grace_period=0.05)))
+        await bench.reaches("t1", S.RUNNING)
+        stopped = task(image=image, stop_grace_period=0.05, desired=S.SHUTDOWN)
+        await worker.apply(delta(replace(stopped, raised_grace_period=0.1)))
+        assert (await bench.reaches("t1", S.SHUTDOWN)).killed_after == killed_after
 
 
 def app_and_database(*needed_by_database: str) -> tuple[Task, Task]:
