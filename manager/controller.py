@@ -164,6 +164,10 @@ class Controller:
         return self._store
 
     @property
+    def clock(self) -> Clock:
+        return self._clock
+
+    @property
     def fence(self) -> Fence | None:
         return self._fence
 

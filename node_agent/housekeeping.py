@@ -12,9 +12,10 @@ from node_agent.docker_socket import engine_socket
 from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.collection.collector import Collector
 from node_agent.images.collection.disk_budget import DOWNLOAD, DiskBudget
-from node_agent.interfaces import Paths
+from node_agent.interfaces import Paths, Spawn
 from node_agent.logs.forwarding import Forwarder
-from node_agent.logs.log_files import Logs, limits
+from node_agent.logs.log_files import Logs
+from node_agent.logs.rotation import limits
 from node_agent.task_storage.storage import Storage
 from node_agent.threads import in_thread
 from node_agent.worker import Worker
@@ -61,6 +62,23 @@ class Housekeeping:
                     await asyncio.to_thread(self.storage.trash.sweep)
                 except OSError as error:
                     log.warning("cannot clean up the volume trash: %s", error)
+
+    async def sweep_kept_logs(self) -> None:
+        """Apply the limits of the kept logs periodically, and give up their space before the disk is full."""
+        while True:
+            try:
+                await asyncio.to_thread(self.storage.kept_logs.sweep)
+                for _ in range(int(COLLECT_PERIOD / TRASH_PERIOD)):
+                    await asyncio.sleep(in_step(TRASH_PERIOD))
+                    await self.disk_budget.reclaim_logs(DOWNLOAD.floor)
+            except OSError as error:
+                log.warning("cannot clean up the kept logs: %s", error)
+                await asyncio.sleep(TRASH_PERIOD)
+
+    async def record_log_owner(self, task: Task, spawn: Spawn) -> None:
+        """Have the log of a task kept that an agent before 0.9.0 has started."""
+        del spawn
+        await in_thread(self.storage.kept_logs.record_owner, task)
 
     async def collect_bundles(self) -> None:
         while True:

@@ -613,21 +613,6 @@ class LogSelection:
         return frozenset(name for name in ("stdout", "stderr") if getattr(self, name))
 
 
-class LogPort(Protocol):
-    """Reads and follows container logs: conmon's files, including rotated ones."""
-
-    def read(self, task_id: str, wanted: LogSelection) -> AsyncIterator[LogLine]:
-        """Yield the selected lines in order, starting with the rotated files."""
-        ...
-
-    def batches(self, task_id: str, wanted: LogSelection) -> AsyncIterator[Sequence[bytes]]:
-        """Yield the selected lines of a task's log in batches, raw as stored and without newlines.
-
-        See `pyswarm.logs.batches`.
-        """
-        ...
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogLine:
     task_id: str

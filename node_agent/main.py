@@ -38,6 +38,7 @@ from node_agent.images.collection.collector import ImageUsers
 from node_agent.images.transfer.direct import DirectImages
 from node_agent.interfaces import Paths
 from node_agent.local.control import LocalControl
+from node_agent.logs.answers import LogAnswers
 from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs
 from node_agent.manager_connection import ManagerConnection
@@ -159,6 +160,7 @@ class Agent:
             access=_registry_access(config),
             clock=self._clock,
             users=ImageUsers(self._images_in_use, lambda: self._worker.release_images()),
+            free_logs=lambda size: self._storage.kept_logs.free(size),
             fetch=partial(self._direct_images.fetch, self._connection.fetch_image),
             build_node=BuildNode(
                 memory_limit=memory.build_limit(self._runtime.layout, self._runtime.oom_scale.memory),
@@ -214,6 +216,7 @@ class Agent:
             forwarder,
             self._images.builds.cache,
         )
+        self._worker.before_removal.append(self._housekeeping.record_log_owner)
         self._reserve = Reserve(self._paths, self._worker, lambda: self._config.role)
         self._oom_ranking = OomRanking(self._runtime, self._worker.tasks)
         self._fence = Fence(
@@ -343,7 +346,8 @@ class Agent:
             stalls=self._stalls,
             clock=self._clock,
         )
-        streams = StreamHandlers(self._runtime, self._logs, commands, self._worker.controls.added_groups)
+        logs = LogAnswers(self._paths, self._logs, self._storage.kept_logs, self._worker.tasks)
+        streams = StreamHandlers(self._runtime, logs.answer, commands, self._worker.controls.added_groups)
         local_control = LocalControl(
             config=self._config,
             node=self._node,
@@ -400,6 +404,7 @@ class Agent:
             restart_after_thread_exhaustion,
             heap.keep_trimming,
             self._housekeeping.rotate_logs,
+            self._housekeeping.sweep_kept_logs,
             self._cluster_settings.follow_port,
             self._cluster_settings.follow_managers,
             lambda: address_change.follow_address(self._settings),
@@ -426,6 +431,8 @@ class Agent:
         await self._images.start()
         async with self._worker:
             await self._worker.remove_all()
+            kept_logs = self._storage.kept_logs
+            await asyncio.to_thread(lambda: kept_logs.forget(kept_logs.services()))
         self._fence.disarm()
         await in_thread(self._storage.uses.mark_left, self._config.node_id)
         await self._images.stop(remove=purge)

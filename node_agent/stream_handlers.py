@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from dataclasses import dataclass
 
 from node_agent.commands.run import Commands
-from node_agent.interfaces import ExecInput, ExecRequest, LogPort, LogSelection, RuntimePort
+from node_agent.interfaces import ExecInput, ExecRequest, RuntimePort
 from pyswarm.api import (
     AnswerInput,
     AnswerMessage,
@@ -21,16 +20,11 @@ from pyswarm.api import (
     NodeCommand,
     NodeReply,
 )
-from pyswarm.concurrency import run_concurrently, within
+from pyswarm.concurrency import within
 from pyswarm.errors import NotFound, PyswarmError
-from pyswarm.logs.batches import batch, merged
 
 log = logging.getLogger(__name__)
 
-QUEUE = 500
-"""Number of lines buffered for a slow reader."""
-BATCHES = 8
-"""Number of line batches buffered for a slow reader."""
 HANG_UP_GRACE = 3.0
 """Seconds from SIGHUP to SIGKILL for a container that has lost its terminal."""
 
@@ -40,7 +34,7 @@ class StreamHandlers:
     """Serves the managers' requests for task logs, exec and node commands on this node."""
 
     _runtime: RuntimePort
-    _logs: LogPort
+    log: Callable[[LogsRequest], AsyncGenerator[LogMessage]]
     _commands: Commands
     _added_groups: Callable[[str], tuple[str, ...]] = lambda task_id: ()
     """Returns the supplementary groups in a task's spec."""
@@ -50,8 +44,9 @@ class StreamHandlers:
     ) -> AsyncIterator[AnswerMessage]:
         try:
             if demand.logs is not None:
-                async for message in self.log(demand.logs):
-                    yield AnswerMessage(log=message)
+                async with contextlib.aclosing(self.log(demand.logs)) as messages:
+                    async for message in messages:
+                        yield AnswerMessage(log=message)
             elif demand.exec is not None:
                 serve = self._attach if demand.exec.attach else self._exec
                 async for event in serve(demand.exec, inputs):
@@ -64,34 +59,6 @@ class StreamHandlers:
         except Exception as error:  # an unexpected error fails only this request, not the agent
             log.exception("a manager's request for logs, exec or a node command failed unexpectedly")
             yield failure(PyswarmError(f"{type(error).__name__}: {error}"))
-
-    # ------------------------------------------------------------------------------ logs
-
-    async def _read(self, task_id: str, request: LogsRequest) -> AsyncGenerator[LogMessage]:
-        wanted = LogSelection(
-            follow=request.follow,
-            tail=request.tail,
-            since=request.since,
-            until=request.until,
-            stdout=request.stdout,
-            stderr=request.stderr,
-            tail_until=request.tail_until,
-            exact=request.exact,
-        )
-        if request.batches:
-            async for lines in self._logs.batches(task_id, wanted):
-                yield batch(task_id, lines)
-            return
-        async for line in self._logs.read(task_id, wanted):
-            yield LogMessage(task_id=line.task_id, nanos=line.nanos, stream=line.stream, data=line.data)
-
-    def log(self, request: LogsRequest) -> AsyncIterator[LogMessage]:
-        sources = [self._read(task_id, request) for task_id in request.tasks]
-        return (
-            _interleaved(sources, BATCHES if request.batches else QUEUE)
-            if request.follow
-            else merged(sources)
-        )
 
     # ------------------------------------------------------------------------------ exec
 
@@ -151,30 +118,3 @@ async def _commands(inputs: AsyncIterator[AnswerInput]) -> AsyncIterator[NodeCom
     async for item in inputs:
         if item.command is not None:
             yield item.command
-
-
-async def _interleaved(
-    sources: Sequence[AsyncGenerator[LogMessage]], depth: int
-) -> AsyncIterator[LogMessage]:
-    """Yield the lines of several tasks as they arrive, buffering up to `depth` messages for a slow reader."""
-    lines: asyncio.Queue[LogMessage | PyswarmError | None] = asyncio.Queue(depth)
-
-    async def pump(source: AsyncGenerator[LogMessage]) -> None:
-        try:
-            async with contextlib.aclosing(source):
-                async for line in source:
-                    await lines.put(line)
-        except PyswarmError as error:
-            await lines.put(error)
-
-    async def pump_all() -> None:
-        async with asyncio.TaskGroup() as group:
-            for source in sources:
-                group.create_task(pump(source))
-        await lines.put(None)
-
-    async with run_concurrently(pump_all()):
-        while (line := await lines.get()) is not None:
-            if isinstance(line, PyswarmError):
-                raise line
-            yield line

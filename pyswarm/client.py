@@ -1056,7 +1056,7 @@ async def whole_lines(messages: AsyncIterator[api.LogMessage]) -> AsyncIterator[
     line gets the timestamp of its first fragment."""
     fragments: dict[tuple[str, str], api.LogMessage] = {}
     async for message in messages:
-        if message.warning:
+        if message.warning or message.mark:
             yield message
             continue
         key = (message.task_id, message.stream)

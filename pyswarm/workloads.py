@@ -134,6 +134,8 @@ ANSWERS_TO_EARLIER_IDS = _rule("Its old container id still works after a restart
 
 STOPS_AFTER_DEPENDENTS = _rule("`stack rm` stops it after the services that depend on it", STACK)
 
+KEEPS_ENDED_LOGS = _rule("Its logs outlast the task history", SWARM, STACK)
+
 HAS_REVISIONS = _rule("Its stack's history records its changes", SWARM, STACK)
 
 

@@ -19,8 +19,9 @@ from aiohttp import web
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.concurrency import run_concurrently, together
 from pyswarm.errors import Invalid
+from pyswarm.logs.tails import Replica, replica_of
 from pyswarm.objects import Task
-from pyswarm.remote.log_lines import Prefix, chosen, lines
+from pyswarm.remote.log_lines import Prefix, lines, log_sources
 from pyswarm.remote.wait import last_lines
 from web.request import Call, Route, Socket, json_response
 
@@ -75,12 +76,7 @@ async def _logs_request(call: Call) -> LogsRequest:
     """Build the logs request for the services, tasks and stacks named in the query parameter `of`. Without that
     parameter, the request covers all logs.
     """
-    services, tasks = await chosen(call.client, call.texts("of"))
-    if call.texts("of") and not services and not tasks:
-        raise Invalid("cannot show logs: found no service, task or stack with that name")
-    return LogsRequest(
-        services=tuple(service.id for service in services), tasks=tuple(task.id for task in tasks)
-    )
+    return (await log_sources(call.client, call.texts("of"))).request()
 
 
 def _number(call: Call, name: str) -> float:
@@ -107,7 +103,7 @@ async def history(call: Call) -> web.StreamResponse:
     find = call.text("find").casefold()
     rows, warnings = Rows(), list[str]()
     found: list[Row] = []
-    read, tail = 0, await _lines_per_task(call.client, wanted)
+    read, tail = 0, await _lines_per_replica(call.client, wanted)
     while True:
         piece = await _read_batch(call.client, wanted, before, tail)
         read += piece.read
@@ -126,9 +122,10 @@ async def task_tail(call: Call) -> web.StreamResponse:
     return json_response({"lines": [line[:MAX_TAIL_LINE] for line in found]})
 
 
-async def _lines_per_task(client: Client, wanted: LogsRequest) -> int:
+async def _lines_per_replica(client: Client, wanted: LogsRequest) -> int:
     if wanted.services:
-        count = len(await client.tasks([("service", each) for each in wanted.services])) + len(wanted.tasks)
+        tasks = await client.tasks([("service", each) for each in wanted.services])
+        count = len({(task.service_id, task.slot or task.node_id) for task in tasks}) + len(wanted.tasks)
     else:
         count = len(wanted.tasks) or (await client.info()).tasks
     return max(5, PAGE_SIZE // max(count, 1))
@@ -144,25 +141,26 @@ class _Batch:
 
 
 async def _read_batch(client: Client, wanted: LogsRequest, before: float, tail: int) -> _Batch:
-    """Read each task's last `tail` log lines up to the time `before`.
+    """Read each replica's last `tail` log lines up to the time `before`.
 
-    For a busy task these lines may cover one minute, and for a quiet task one day. The result then keeps only that
-    minute, because the busy task's lines would be missing from the rest of the day. Older lines are left for the next
+    For a busy replica these lines may cover one minute, and for a quiet one a day. The result then keeps only that
+    minute, because the busy one's lines would be missing from the rest of the day. Older lines are left for the next
     page of history.
     """
     request = replace(wanted, until=before, tail=tail, tail_until=bool(before))
     found: list[LogMessage] = []
     warnings: list[str] = []
-    counts: dict[str, int] = {}
-    first: dict[str, int] = {}
+    counts: dict[Replica, int] = {}
+    first: dict[Replica, int] = {}
     async for message in client.logs(request):
         if message.warning:
             warnings.append(message.warning)
             continue
         found.append(message)
-        counts[message.task_id] = counts.get(message.task_id, 0) + 1
-        first.setdefault(message.task_id, message.nanos)
-    busy = [first[task] for task, count in counts.items() if count >= tail]
+        replica = replica_of(message)
+        counts[replica] = counts.get(replica, 0) + 1
+        first.setdefault(replica, message.nanos)
+    busy = [first[replica] for replica, count in counts.items() if count >= tail]
     if not busy:
         return _Batch(found, None, len(found), warnings)
     border = _to_seconds(max(busy))
@@ -185,7 +183,7 @@ def _to_seconds(nanos: int) -> float:
 async def follow(call: Call) -> web.StreamResponse:
     """Stream log lines to the browser over a WebSocket.
 
-    The stream starts with each task's last `tail` lines after the time `since` (both are query parameters), and
+    The stream starts with each replica's last `tail` lines after the time `since` (both are query parameters), and
     continues with new lines. Each message from the browser, whatever its content, acknowledges one batch of lines."""
     wanted = replace(await _logs_request(call), follow=True, since=_number(call, "since"))
     wanted = replace(wanted, tail=int(_number(call, "tail")) if call.text("tail") else -1)
@@ -212,7 +210,8 @@ async def _count_acknowledgements(socket: Socket, window: asyncio.Semaphore) -> 
 async def _read(client: Client, wanted: LogsRequest, rows: Rows) -> AsyncGenerator[Row | str]:
     """Read the requested logs. Yields a `Row` for each log line, and a string for each warning."""
     async for message in client.logs(wanted):
-        yield message.warning or rows.of(message)
+        if not message.mark:
+            yield message.warning or rows.of(message)
 
 
 # ------------------------------------------------------------------------------------------- download

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -13,10 +14,10 @@ from cli.completers import complete
 from cli.lazy import GoCommand
 from cli.output.log_levels import LEVELS, Threshold
 from cli.project import SERVICE, TASK, current_project, given_project, name_argument, short_names
-from pyswarm.api import LogMessage, LogsRequest
+from pyswarm.api import LogMessage
 from pyswarm.errors import Invalid, NoSuchObject
 from pyswarm.logs.time_options import with_times
-from pyswarm.remote.log_lines import Prefix, ShortPrefix, chosen, lines
+from pyswarm.remote.log_lines import Prefix, ShortPrefix, lines, log_sources
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -52,9 +53,7 @@ def parse_tail(text: str) -> int:
 @click.option(
     "--since", default="", help="Show logs since timestamp (2026-01-02T15:04:05Z) or relative (42m)."
 )
-@click.option(
-    "-n", "--tail", default="all", help="Number of lines to show from the end of the logs of each task."
-)
+@click.option("-n", "--tail", default="all", help="Number of past lines to show for each replica.")
 @click.option("-t", "--timestamps", is_flag=True, help="Show timestamps.")
 @click.option("--until", default="", help="Show logs before a timestamp or a relative time (42m).")
 @works_locally
@@ -62,7 +61,7 @@ def parse_tail(text: str) -> int:
 async def logs(client: Client, names: tuple[str, ...], everything: bool, **options: Any) -> None:
     """Fetch the logs of services, tasks or whole stacks, merged by time.
 
-    Without a name, show those of the project's stack."""
+    A service's logs include those of its replaced tasks. Without a name, show those of the project's stack."""
     if not names and (given_project() or not everything) and (project := current_project()):
         if not await short_names(client, project, SERVICE):
             raise NoSuchObject("stack", project)
@@ -95,14 +94,12 @@ async def show_logs(
     del details  # pyswarm's log driver records no details, like Docker's json-file driver without labels.
     wanted = pattern(grep)
     async with current_app().learning_managers(client):
-        services, tasks = await chosen(client, names)
+        sources = await log_sources(client, names)
+    services, tasks = sources.services, sources.tasks
     runs = [id for task in tasks for id in await run_ids(client, task)]
     now = current_app().now()
-    request = LogsRequest(
-        services=tuple(service.id for service in services),
-        tasks=tuple(runs),
-        follow=follow,
-        tail=parse_tail(tail),
+    request = replace(
+        sources.request(), tasks=tuple(runs), follow=follow, tail=parse_tail(tail), tail_until=bool(until)
     )
     request = with_times(request, since, until, timestamps=timestamps, now=now)
     prefix = None

@@ -89,6 +89,10 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
             f"Removed volumes in the trash use another {human.decimal_size(trashed)}: see `pyswarm volume "
             "trash`."
         )
+    if logs := sum(response["logs"]["size"] for response in responses if "logs" in response):
+        warn(
+            f"The logs of replaced tasks use another {human.decimal_size(logs)}, which nodes free when they need it."
+        )
 
 
 async def _details(

@@ -76,7 +76,7 @@ def check_request(view: View, request: object, visible: Callable[[Object], bool]
         case api.EventsRequest(filters=filters):
             _check_length("filters", filters, MAX_SEARCHES)
         case api.LogsRequest():
-            _check_length("ids", request.services + request.tasks + request.nodes, MAX_NAMES)
+            _check_length("ids", request.services + request.tasks + request.nodes + request.stacks, MAX_NAMES)
         case api.StatsRequest(tasks=names) | api.FiguresRequest(services=names):
             _check_length("ids", names, MAX_NAMES)
         case api.RebootNodesRequest():

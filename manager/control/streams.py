@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, aclosing, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -21,8 +21,8 @@ from manager.control.permissions import Permissions
 from manager.controller import Controller
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.images import ImageRelay
-from manager.dispatcher.logs import stream_logs
 from manager.git import builds as git_builds
+from manager.logs.query import LogQuery
 from manager.releases import reading
 from manager.state import View
 from manager.volumes.locks import Waiting
@@ -80,8 +80,10 @@ class AgentStreams:
             return self.permissions.access(view, peer).sees
 
         stored = await self.history.stored_logs(request, peer)
-        async for message in stream_logs(self.controller, self.broker, request, visible, stored):
-            yield message
+        query = LogQuery(self.controller, self.broker, request, visible, stored)
+        async with aclosing(query.messages()) as messages:
+            async for message in messages:
+                yield message
 
     async def exec(
         self, messages: AsyncIterator[ExecInputMessage], peer: Peer

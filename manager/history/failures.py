@@ -11,10 +11,11 @@ from typing import NamedTuple
 
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
-from manager.dispatcher.logs import Source
 from manager.history.archive import Archive
 from manager.history.index import Record
 from manager.history.owners import owner_of
+from manager.logs.node_log import read_node
+from manager.logs.selection import NodePart
 from manager.state import Changed
 from pyswarm.abridged import abridged_task
 from pyswarm.api import FailuresRequest, LogMessage, LogsRequest, StoredFailure
@@ -128,12 +129,12 @@ class FailureHistory:
     async def _fetch_log(self, task: Task) -> tuple[LogMessage, ...]:
         if not keeps_logs(task.spec):
             return ()
-        source = Source(self._controller, self._broker, LogsRequest(tail=LOG_LINES, batches=True))
+        part, request = NodePart(task.node_id, [task]), LogsRequest(tail=LOG_LINES, batches=True)
         lines, size = deque[LogMessage](), 0
         try:
             async with (
                 asyncio.timeout(LOG_TIMEOUT),
-                aclosing(source.of_node(task.node_id, [task])) as batches,
+                aclosing(read_node(self._broker, self._controller.clock, part, request)) as batches,
             ):
                 async for line in unpacked(batches):
                     data = line.data[-LOG_BYTES:]

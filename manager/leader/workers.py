@@ -17,6 +17,7 @@ from manager.dispatcher.machines import MachineProber
 from manager.dns_records.probes import AddressProber
 from manager.dns_records.worker import DnsWorker
 from manager.leader.parts import LeaderParts
+from manager.logs.remover import LogRemover
 from manager.notifications.delivery import Delivery
 from manager.notifications.watcher import Watcher
 from manager.raft.liveness import responding_hosts
@@ -73,6 +74,7 @@ def workers(
         "volume moves": VolumeMover(controller, broker, clock, parts.ids, locks, factory.unseal, waiting).run,
         "volume removals": VolumeRemover(controller, broker, clock).run,
         "scratch volumes": ScratchRemover(controller, broker).run,
+        "logs of removed services": LogRemover(controller, broker).run,
         "disk check": DiskCheck(controller, broker, clock, parts.ids, locks, factory.unseal).run,
         "volume replicas": after_reconnects(
             VolumeReplicator(controller, broker, clock, parts.ids, locks, factory.unseal).run

@@ -19,6 +19,7 @@ from manager.orchestrator.cron import CronOrchestrator
 from manager.orchestrator.dns_names import DnsReconciler
 from manager.orchestrator.handover import HandoverReconciler
 from manager.orchestrator.left_data import LeftData
+from manager.orchestrator.log_nodes import LogRecorder
 from manager.orchestrator.preview_volumes import PreviewVolumes
 from manager.orchestrator.reaper import TaskReaper
 from manager.orchestrator.rebalance import Rebalancer
@@ -80,6 +81,7 @@ def reconcilers(
         Rebalancer(),
         RebootSequencer(),
         TaskReaper(),
+        LogRecorder(),
         VersionCollector(),
         RootRotation(),
         CertificateReconciler(),

@@ -1,4 +1,4 @@
-"""Node commands for the machine as a whole: disk usage and health checks."""
+"""Node commands for the machine as a whole: disk usage, kept logs and health checks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,15 @@ class MachineCommands:
     """Checks the machine's health (see `node_agent.health`)."""
 
     def handlers(self) -> Handlers:
-        return {**on(ask.DiskUse, self._disk_use), **on(ask.Examine, self._examine)}
+        return {
+            **on(ask.DiskUse, self._disk_use),
+            **on(ask.Examine, self._examine),
+            **on(ask.ForgetLogs, self._forget_logs),
+        }
+
+    async def _forget_logs(self, request: ask.ForgetLogs, exchange: Exchange) -> list[str]:
+        await asyncio.to_thread(self._storage.kept_logs.forget, request.services)
+        return await asyncio.to_thread(self._storage.kept_logs.services)
 
     async def _examine(self, request: ask.Examine, exchange: Exchange) -> list[ask.Struct]:
         return [dict(each) for each in await asyncio.to_thread(self._run_checks, request)]
@@ -40,6 +48,7 @@ class MachineCommands:
         trash = await asyncio.to_thread(self._storage.trash.entries)
         return {
             "trash": {"total": len(trash), "size": sum(entry.size or 0 for entry in trash)},
+            "logs": {"size": await asyncio.to_thread(self._storage.kept_logs.size)},
             "images": {
                 "total": len(images),
                 "active": sum(1 for image in images if image.containers),

@@ -24,7 +24,7 @@ from node_agent.images.collection.cache_directories import CacheDirectories
 from node_agent.images.collection.cached_layers import CachedLayers
 from node_agent.images.collection.clean import Cleaner
 from node_agent.images.collection.collector import Collector, ImageUsers
-from node_agent.images.collection.disk_budget import DiskBudget
+from node_agent.images.collection.disk_budget import DiskBudget, FreeLogs
 from node_agent.images.collection.repair import repair
 from node_agent.images.store.library import Library
 from node_agent.images.store.listing import Listing
@@ -63,7 +63,9 @@ class Builds:
 
 
 class GarbageCollection:
-    def __init__(self, paths: Paths, store: Store, builds: Builds, users: ImageUsers) -> None:
+    def __init__(
+        self, paths: Paths, store: Store, builds: Builds, users: ImageUsers, free_logs: FreeLogs
+    ) -> None:
         self.users = users
         self.directories = CacheDirectories(
             store.library, builds.mirrors, builds.cache.cache_mounts.directory, paths.state / "sandboxes"
@@ -73,7 +75,7 @@ class GarbageCollection:
         self.collector = Collector(
             store.library, store.holders, self.cleaner, self.directories, self.layers, users
         )
-        self.budget = DiskBudget(store.library, self.collector)
+        self.budget = DiskBudget(store.library, self.collector, free_logs)
 
 
 class Transfer:
@@ -117,10 +119,11 @@ class Images:
         users: ImageUsers,
         fetch: Fetch,
         build_node: BuildNode,
+        free_logs: FreeLogs = lambda size: None,
     ) -> None:
         self.store = Store(paths, access, clock)
         self.builds = Builds(paths, self.store.library, build_node)
-        self.collection = GarbageCollection(paths, self.store, self.builds, users)
+        self.collection = GarbageCollection(paths, self.store, self.builds, users, free_logs)
         self.transfer = Transfer(self.store.library, self.collection.budget, fetch)
         self.for_tasks = TaskImages(self.transfer.pulls, self.store.holders)
 

@@ -160,8 +160,7 @@ class LocalControl:
             for task in await self._tasks()
             if everything or task.id in request.tasks or task.service_id in request.services
         }
-        messages = self.streams.log(replace(request, tasks=tuple(tasks)))
-        async with aclosing(cast("AsyncGenerator[api.LogMessage]", messages)):
+        async with aclosing(self.streams.log(replace(request, tasks=tuple(tasks), kept=False))) as messages:
             async for message in messages:
                 task = tasks[message.task_id]
                 yield replace(

@@ -1,194 +1,50 @@
-"""Reads and follows the container log files that conmon writes, and does their log rotation.
+"""Reads and follows the container log files that conmon writes.
 
-Even with the `json-file` logging driver, the format is Kubernetes' CRI format, `time stream tag text`, with tag `P` for
-a partial line and `F` for the final piece. conmon appends to `log`; rotated files are `log.1` (the newest), `log.2` and
-so on. Lines do not pass through the agent, so none are lost while it is down.
-
-Rotation renames the file and then tells conmon, through the FIFO `ctl` in its bundle, to open a new one. Until it does,
-conmon keeps writing to the renamed file. A reader knows that a file is complete when the name `log` refers to a
-different inode.
-
-In a flood, or while the agent is down, conmon enforces a hard limit by replacing `log` with an empty file. conmon 2.1.6
-counts towards that limit across rotations, so it also does this to slow logs now and then. The agent therefore keeps a
-hard link to the current file, and turns a replaced file into `log.1`."""
+conmon appends to `log`; rotated files are `log.1` (the newest), `log.2` and so on. Lines do not pass through the agent,
+so none are lost while it is down. A reader knows that a file is complete when the name `log` refers to a different
+inode."""
 
 from __future__ import annotations
 
 import asyncio
 import itertools
 import os
-from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from pathlib import Path
-from typing import Literal, cast
 
 from node_agent.interfaces import LogLine, LogSelection, Paths
-from node_agent.logs import inotify
+from node_agent.logs import cuts, inotify, log_format, rotation
 from node_agent.logs.exact_times import LineTimes, with_time
+from node_agent.logs.log_format import Parser, end_at, last_time, lines_backward, tail_start, time_at
+from node_agent.logs.rotation import Limits, held, numbered
 from node_agent.threads import in_thread
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.concurrency import within
-from pyswarm.docker.units import parse_size
-from pyswarm.errors import Invalid, Unavailable
-from pyswarm.logs.batches import Moments, texts
-from pyswarm.specs import Driver
+from pyswarm.errors import Unavailable
 
-DEFAULT_MAX_SIZE = 20 << 20
-DEFAULT_MAX_FILES = 5
-"""The defaults of Docker's `local` log driver. Without limits, logs fill disks."""
-_MIN_HARD_LIMIT = 1 << 20
-_HELD = "held-log"
-"""The hard link to the current file."""
-_CHUNK = 1 << 18
-_BLOCK_SIZE = 1 << 12
-_HEAD = 64
-"""Number of bytes at the start of a log line that hold its time and stream."""
 _FLOAT_ERROR = 1000
 """Nanoseconds by which a Unix time in a float can be off."""
-_MTIME_ERROR = 1.0
-"""Seconds by which a file's modification time can precede its last line."""
+_MARGIN = 1.0
+"""Seconds before `since` at which reading begins. A file's modification time can precede its last line, and a line's
+first piece decides whether the others are selected."""
 _TICK = 2.0
 """Seconds after which a follower checks the file anyway, in case an event was lost."""
 
-Stream = Literal["stdout", "stderr"]
+
+class Point(Enum):
+    """A point in a followed log, between two batches of lines."""
+
+    LIVE = auto()
+    """The lines that existed at first have all been read."""
+    GAP = auto()
+    """Lines were deleted before the reader got to them."""
 
 
-@dataclass(frozen=True, slots=True)
-class Limits:
-    """A task's log limits: bytes per file (0 for unlimited), and the number of files."""
-
-    max_size: int = DEFAULT_MAX_SIZE
-    max_files: int = DEFAULT_MAX_FILES
-
-    @property
-    def hard_limit(self) -> int:
-        """The bytes that neither one file nor all rotated files together can exceed; 0 for unlimited."""
-        return self.max_size and max(self.max_size * max(self.max_files, 2), _MIN_HARD_LIMIT)
-
-
-def limits(driver: Driver | None) -> Limits:
-    """Parse a log driver's `max-size` and `max-file` options, as `docker run --log-opt` accepts them."""
-    options = driver.options if driver is not None else {}
-    size, files = options.get("max-size", ""), options.get("max-file", "")
-    if files and (not files.isdecimal() or int(files) < 1):
-        raise Invalid(f"logging.options.max-file: {files!r} must be a number of at least 1")
-    return Limits(
-        _size(size) if size else DEFAULT_MAX_SIZE,
-        int(files) if files else DEFAULT_MAX_FILES,
-    )
-
-
-def _size(text: str) -> int:
-    if text.strip() == "-1":
-        return 0
-    found = parse_size(text)
-    if found is None:
-        raise Invalid(f"logging.options.max-size: {text!r} is not a size: write it as 500k, 10m or 1g")
-    return found
-
-
-# ---------------------------------------------------------------------------------------------- lines
-
-
-@dataclass(slots=True)
-class Parser:
-    """Turns conmon's lines into LogLines."""
-
-    task_id: str
-    _timestamp_parser: Moments = field(default_factory=Moments)
-
-    def parse(self, line: bytes) -> LogLine | None:
-        """Parse a line without its newline. Returns None if it is truncated or not in conmon's format."""
-        for timestamp, stream, data in texts(line):
-            nanos = self._timestamp_parser.nanos(timestamp)
-            if nanos is not None:
-                return LogLine(task_id=self.task_id, nanos=nanos, stream=cast("Stream", stream), data=data)
-        return None
-
-
-def lines_backward(descriptor: int, size: int) -> Iterator[tuple[int, bytes]]:
-    """Yield (offset, line without newline) for the complete lines in a file's first `size` bytes, last first."""
-    position, head, complete = size, b"", False
-    while position > 0:
-        step = min(_CHUNK, position)
-        position -= step
-        block = os.pread(descriptor, step, position) + head
-        head, *lines = block.split(b"\n")
-        offset = position + len(block)
-        for line in reversed(lines):
-            offset -= len(line)
-            if complete:
-                yield offset, line
-            complete = True  # the text after the last newline is not a complete line yet
-            offset -= 1
-    if complete:
-        yield 0, head
-
-
-def end_at(descriptor: int, nanos: int) -> int:
-    """Return the offset of a file's first line that is newer than `nanos`, or the file's size if there is none. Uses a
-    binary search, so it reads only a few lines."""
-    parser = Parser("")
-    low, high = 0, os.fstat(descriptor).st_size
-    end = high
-    while low < high:
-        middle = (low + high) // 2
-        start = middle if middle == low else _after_newline(descriptor, middle - 1, high)
-        if start >= high:
-            high = middle
-            continue
-        line = parser.parse(_line(descriptor, start, end))
-        if line is not None and line.nanos > nanos:
-            high, end = middle, start
-        else:
-            low = _after_newline(descriptor, start, end)
-    return end
-
-
-def _after_newline(descriptor: int, offset: int, end: int) -> int:
-    """Return the offset of the next line, or `end` if none begins before that."""
-    while offset < end:
-        block = os.pread(descriptor, min(_BLOCK_SIZE, end - offset), offset)
-        found = block.find(b"\n")
-        if found >= 0 or not block:
-            return min(offset + found + 1, end) if block else end
-        offset += len(block)
-    return end
-
-
-def _line(descriptor: int, start: int, end: int) -> bytes:
-    """Return the beginning of a line, which is enough to parse its time."""
-    return os.pread(descriptor, min(_HEAD, end - start), start).partition(b"\n")[0]
-
-
-def tail_start(
-    files: Sequence[int], count: int, streams: frozenset[bytes], until: int = 0
-) -> tuple[int, int]:
-    """Find where the last `count` lines of these streams start, and return that position as (index into `files`,
-    offset).
-
-    Lines newer than `until` (in nanoseconds; 0 for no limit) are ignored. A long line that is stored in several
-    pieces counts as one line, and so does a stream's unfinished last line.
-    """
-    last = len(files) - 1
-    seen: set[bytes] = set()
-    for index in range(last, -1, -1):
-        size = end_at(files[index], until) if until else os.fstat(files[index]).st_size
-        for offset, line in lines_backward(files[index], size):
-            fields = line.split(b" ", 3)
-            if len(fields) != 4 or fields[1] not in streams:
-                continue
-            if fields[2].startswith(b"P") and fields[1] in seen:
-                continue
-            if count == 0:
-                return index, offset + len(line) + 1
-            seen.add(fields[1])
-            count -= 1
-    return 0, 0
-
-
-# ---------------------------------------------------------------------------------------------- reading
+Locate = Callable[[], Path]
+"""Returns the path of a log's newest file, which changes when the log's task is deleted."""
 
 
 @dataclass(slots=True)
@@ -199,6 +55,17 @@ class _Files:
     descriptors: list[int] = field(default_factory=list[int])
     offset: int = 0
     carry: bytes = b""
+    has_gap: bool = False
+    """Whether `advance` has passed over deleted lines."""
+
+    def open_at(self, locate: Locate) -> None:
+        """Open a log that may be moved meanwhile."""
+        self.path = locate()
+        self.open()
+        if (moved := locate()) != self.path:
+            self.close()
+            self.path = moved
+            self.open()
 
     def open(self) -> None:
         """Open the current log file and all its rotated files.
@@ -207,8 +74,8 @@ class _Files:
         make one file turn up under two names; the duplicate is dropped.
         """
         found: dict[tuple[int, int], int] = {}
-        current = (self.path, self.path.with_name(_HELD))
-        for path in itertools.chain(current, (_numbered(self.path, number) for number in itertools.count(1))):
+        current = (self.path, held(self.path))
+        for path in itertools.chain(current, (numbered(self.path, number) for number in itertools.count(1))):
             descriptor = _open(path)
             if descriptor is None and path not in current:
                 break
@@ -236,7 +103,7 @@ class _Files:
         """Return the next complete lines of the current file, or None at its end."""
         if not self.descriptors:
             return None
-        block = os.pread(self.descriptors[0], _CHUNK, self.offset)
+        block = os.pread(self.descriptors[0], log_format.CHUNK, self.offset)
         if not block:
             return None
         self.offset += len(block)
@@ -273,6 +140,8 @@ class _Files:
             newer.open()
             newer.start(self._position_in(newer) + 1, 0)
             is_first = not self.descriptors
+            if not is_first and (cut := cuts.complete_from(self.path.parent)):
+                self.has_gap = cut > last_time(self.descriptors[0]) + 1
             self.descriptors += newer.descriptors
             if is_first or len(self.descriptors) < 2:
                 return
@@ -293,7 +162,7 @@ class _Files:
 
 
 class Logs:
-    """Reads, follows and rotates the container logs in one agent's state directory. Implements `LogPort`."""
+    """Reads, follows and rotates the container logs in one agent's state directory."""
 
     def __init__(self, paths: Paths, *, clock: Clock | None = None) -> None:
         self._paths = paths
@@ -314,24 +183,34 @@ class Logs:
 
         Following stops when the container has exited and its last line was read.
         """
+        async with aclosing(self.stream(task_id, wanted, lambda: self._paths.log(task_id))) as parts:
+            async for part in parts:
+                if not isinstance(part, Point):
+                    yield part
+
+    async def stream(
+        self, task_id: str, wanted: LogSelection, locate: Locate
+    ) -> AsyncGenerator[Sequence[bytes] | Point]:
+        """Like `batches`, for a log that may have left its task's directory, and with the points between batches."""
         files = _Files(self._paths.log(task_id))
         try:
-            await in_thread(files.open)
-            await in_thread(_position, files, wanted)
+            chosen = await in_thread(_begin, files, wanted, locate)
             source = self._followed(task_id, files, wanted.until) if wanted.follow else _existing_lines(files)
-            chosen = _LineFilter(wanted, await in_thread(files.written))
-            if wanted.exact:  # a line's time must not depend on where the tail starts
-                chosen.of(await in_thread(files.previous_group))
-            async for lines in source:
-                found = chosen.of(lines)
-                if found:
-                    yield found
-                if chosen.done:
-                    return
+            async with aclosing(source):
+                async for part in source:
+                    if found := part if isinstance(part, Point) else chosen.of(part):
+                        yield found
+                    if chosen.done:
+                        return
         finally:
             await in_thread(files.close)
 
-    async def _followed(self, task_id: str, files: _Files, until: float) -> AsyncIterator[list[bytes]]:
+    async def _followed(
+        self, task_id: str, files: _Files, until: float
+    ) -> AsyncGenerator[list[bytes] | Point]:
+        async for lines in _existing_lines(files):
+            yield lines
+        yield Point.LIVE
         changed = asyncio.Event()
 
         def wake(name: str) -> None:
@@ -346,6 +225,9 @@ class Logs:
                 changed.clear()
                 ended = await in_thread(self._is_complete, task_id)
                 while (lines := await in_thread(_next, files)) is not None:
+                    if files.has_gap:
+                        files.has_gap = False
+                        yield Point.GAP
                     yield lines
                 if ended or (until and self._clock.now() > until):
                     return
@@ -397,27 +279,10 @@ class Logs:
             return not _is_monitor(pid, task_id)
         return False
 
-    # ------------------------------------------------------------------------------------ rotation
-
     def rotate(self, task_id: str, limit: Limits) -> bool:
-        """Rotate a running container's log if it exceeds the size limit, and return whether it was rotated.
-
-        For a log below the limit, the call costs only one stat(2). If an earlier rotation was interrupted, this
-        call completes it.
-        """
-        path = self._paths.log(task_id)
+        """Rotate a running container's log if it exceeds the size limit, and return whether it was rotated."""
         control = self._paths.task_run(task_id) / "bundle" / "ctl"
-        try:
-            if not limit.max_size or _hold(path, limit) < limit.max_size:
-                return False
-        except FileNotFoundError:
-            if _numbered(path, 1).exists():
-                _reopen(control)
-            return False
-        if not self._is_complete(task_id):
-            _shift(path, path, limit)
-            return _reopen(control)
-        return False
+        return rotation.rotate(self._paths.log(task_id), control, limit, lambda: self._is_complete(task_id))
 
 
 class _LineFilter:
@@ -462,29 +327,41 @@ class _LineFilter:
         return found
 
 
-def _position(files: _Files, wanted: LogSelection) -> None:
-    """Seek to the first line that can match the request."""
-    if not files.descriptors:
-        return
-    if wanted.tail >= 0:
+def tail_time(locate: Locate, wanted: LogSelection) -> int:
+    """Return the time, in nanoseconds, of the first line of a selection's tail; 0 for an empty log. Blocks."""
+    files = _Files(Path())
+    try:
+        _begin(files, wanted, locate)
+        starts = (time_at(each, 0 if index else files.offset) for index, each in enumerate(files.descriptors))
+        return next(filter(None, starts), 0)
+    finally:
+        files.close()
+
+
+def _begin(files: _Files, wanted: LogSelection, locate: Locate) -> _LineFilter:
+    """Open the files, seek to the first line that can match, and return the filter for the lines from there."""
+    files.open_at(locate)
+    if files.descriptors and wanted.tail >= 0:
         names = frozenset(name.encode() for name in wanted.streams)
         end = round(wanted.until * 1e9) if wanted.tail_until else 0
-        index, offset = tail_start(files.descriptors, wanted.tail, names, end)
-        files.start(index, offset)
-    elif wanted.since:
-        last = len(files.descriptors) - 1
-        index = next(
-            (
-                i
-                for i, descriptor in enumerate(files.descriptors)
-                if os.fstat(descriptor).st_mtime >= wanted.since - _MTIME_ERROR
-            ),
-            last,
-        )
-        files.start(index, 0)
+        files.start(*tail_start(files.descriptors, wanted.tail, names, end))
+    elif files.descriptors and wanted.since:
+        files.start(*_time_start(files.descriptors, wanted.since - _MARGIN))
+    chosen = _LineFilter(wanted, files.written())
+    if wanted.exact:  # a line's time must not depend on where the tail starts
+        chosen.of(files.previous_group())
+    return chosen
 
 
-async def _existing_lines(files: _Files) -> AsyncIterator[list[bytes]]:
+def _time_start(files: Sequence[int], since: float) -> tuple[int, int]:
+    """Return the position of the first line after `since`, as (index into `files`, offset)."""
+    index = next((i for i, each in enumerate(files) if os.fstat(each).st_mtime >= since), len(files) - 1)
+    offset = end_at(files[index], round(since * 1e9))
+    last_line = next(lines_backward(files[index], offset), None)  # conmon may be in the middle of a line
+    return index, last_line[0] + len(last_line[1]) + 1 if last_line else 0
+
+
+async def _existing_lines(files: _Files) -> AsyncGenerator[list[bytes]]:
     """Yield the lines that exist now, up to the end of the newest file."""
     while files.descriptors:
         lines = await in_thread(files.read)
@@ -509,55 +386,11 @@ def _next(files: _Files) -> list[bytes] | None:
         files.advance()
 
 
-def _numbered(path: Path, number: int) -> Path:
-    return path.with_name(f"{path.name}.{number}")
-
-
 def _open(path: Path) -> int | None:
     try:
         return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except FileNotFoundError:
         return None
-
-
-def _hold(path: Path, limit: Limits) -> int:
-    """Keep a hard link to the log's current file, and return its size. A file that conmon replaced is rotated."""
-    status, held = path.stat(), path.with_name(_HELD)
-    if status.st_nlink == 1 and status.st_size:
-        with suppress(OSError):  # a full disk must not prevent rotation
-            if held.exists():
-                _shift(path, held, limit)
-            held.hardlink_to(path)
-    return status.st_size
-
-
-def _shift(path: Path, newest: Path, limit: Limits) -> None:
-    """Rename `newest` to `log.1` and so on, and delete the oldest files beyond the limits."""
-    files = [newest]
-    while _numbered(path, len(files)).exists():
-        files.append(_numbered(path, len(files)))
-    totals = list(itertools.accumulate(file.stat().st_size for file in files))
-    for index in reversed(range(len(files))):
-        if index and (index + 1 >= limit.max_files or totals[index] > limit.hard_limit):
-            files[index].unlink()
-        else:
-            files[index].rename(_numbered(path, index + 1))
-    path.with_name(_HELD).unlink(missing_ok=True)
-
-
-def _reopen(control: Path) -> bool:
-    """Tell conmon to reopen its log. Returns False if it is not listening."""
-    try:
-        descriptor = os.open(control, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-    except OSError:
-        return False
-    try:
-        os.write(descriptor, b"2 0 0\n")
-    except OSError:
-        return False
-    finally:
-        os.close(descriptor)
-    return True
 
 
 def _is_monitor(pid: str, task_id: str) -> bool:

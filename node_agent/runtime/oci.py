@@ -22,7 +22,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from node_agent.interfaces import ExecEvent, ExecInput, ExecRequest, Exit, Launch, Paths
-from node_agent.logs import log_files
+from node_agent.logs import rotation
 from node_agent.runtime import (
     attach,
     cdi,
@@ -649,9 +649,9 @@ async def _eventually(condition: Callable[[], bool]) -> bool:
 
 def _log_limit(launch: Launch) -> int:
     try:
-        return log_files.limits(launch.task.spec.log_driver).hard_limit
+        return rotation.limits(launch.task.spec.log_driver).hard_limit
     except Invalid:  # such a task runs, but its log is not rotated
-        return log_files.Limits().hard_limit
+        return rotation.Limits().hard_limit
 
 
 def _stdin_once(spec: ContainerSpec) -> bool:

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from node_agent.bundles.cache import UnpackedBundle
 from node_agent.interfaces import BindMount, Finding, ImageConfig, Launch, Paths
+from node_agent.logs.kept_logs import KeptLogs
 from node_agent.runtime import users
 from node_agent.storage import mounts
 from node_agent.task_storage import first_write, inspection
@@ -55,6 +56,7 @@ class Storage:
         self._project = ProjectMounts(paths, self._volumes)
         self._files = TaskFiles(paths, node)
         self._layers = Layers(paths)
+        self.kept_logs = KeptLogs(paths, self._clock)
         self._verified = False
 
     async def prepare(
@@ -69,11 +71,17 @@ class Storage:
         """Set up a task's writable layer, volumes, secrets and configs, and return its root and its mounts in order."""
         self._check_run()
         binds = await self._mounts.make(task, image, lower, volumes)
-        root = await in_thread(self._layers.mount, task, image.id, lower)
+        root = await in_thread(self._make_directory, task, image.id, lower)
         binds += self._files.write(task, secrets, configs)
         refuse_duplicates(binds)
         await self._mounts.note_mount_points(task, binds)
         return root, sorted(binds, key=lambda mount: mount.target.count("/"))
+
+    def _make_directory(self, task: Task, image_id: str, lower: Path) -> Path:
+        """Create the task's directory, and return the root file system in it."""
+        root = self._layers.mount(task, image_id, lower)
+        self.kept_logs.record_owner(task)
+        return root
 
     def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
         """Raise the error that `prepare` would raise for one of the task's bind mounts, without mounting anything."""
@@ -162,7 +170,7 @@ class Storage:
         await asyncio.to_thread(self._layers.remove, task_id)
 
     async def forget(self, task_id: str) -> None:
-        """Delete all files of a task or standalone container, including its log."""
+        """Delete all files of a task or standalone container. A service keeps its task's log."""
         await asyncio.to_thread(self._forget, task_id)
 
     async def known(self) -> Sequence[str]:
@@ -258,6 +266,7 @@ class Storage:
         for volume in self._volumes.list():
             if volume.anonymous and volume.task_id == task_id:
                 self._discard(volume.name, task_id)
+        self.kept_logs.keep(task_id)
         for base in (self._paths.task_run(task_id), self._paths.task_state(task_id)):
             shutil.rmtree(base, ignore_errors=True)
 

@@ -25,7 +25,7 @@ class LogsRequest(Message):
     follow: bool = False
     """Keep streaming, including tasks that start later."""
     tail: int = -1
-    """The number of most recent lines to send per task; -1 sends all."""
+    """The number of past lines to send for each task, or with `kept` for each replica; -1 sends all."""
     since: float = 0.0
     until: float = 0.0
     stdout: bool = True
@@ -37,6 +37,14 @@ class LogsRequest(Message):
     exact: ExactTimes | None = None
     """If set, each line gets a timestamp of its own, and these bounds refine `since` and `until`. Releases before 0.6.0
     ignore it."""
+    stacks: tuple[str, ...] = ()
+    """The names of stacks whose services' logs to send, also those of services that are added later. Releases before
+    0.9.0 ignore it, so list the stacks' present services in `services` too."""
+    kept: bool = False
+    """Also send the logs that nodes have kept of the services' deleted tasks, and warn if the answer is incomplete.
+
+    With `follow`, the past comes in order of time, and the stream fails with Unavailable when it loses a node, so that
+    the caller can resume it. Releases before 0.9.0 ignore it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,6 +64,13 @@ class LogMessage(Message):
     lines: bytes = b""
     """A batch of one task's log lines, in the format of `pyswarm.logs.batches`. If it is set, the fields `stream` and
     `data` are unused, and the field `nanos` is the time of the batch's first line."""
+    mark: Literal["", "task", "cut", "live"] = ""
+    """Set in a message without output, in answer to `LogsRequest.kept`. `live` follows the last line of the past.
+
+    Only nodes send the others. Before any line, `task` announces a log. `cut` says that a task's lines, or else a
+    service's, are complete only from the time `nanos`."""
+    line_count: int = 0
+    """In the mark `task`, for a request with a `tail`: the number of past lines that will follow."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -90,7 +90,8 @@ class _Run:
         self.at = end
         if start == 0 and end == len(self.lines):
             return self.message
-        return replace(self.message, lines=b"\n".join(self.lines[start:end]))
+        nanos = _nanos(self.lines[start], parser)  # the next merge orders the piece by it
+        return replace(self.message, nanos=nanos, lines=b"\n".join(self.lines[start:end]))
 
     def first(self, parser: Moments) -> int:
         """Return the timestamp, in nanoseconds, of the first line that has not been taken from this batch yet."""

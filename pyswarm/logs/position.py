@@ -49,6 +49,8 @@ class Position:
         """
         self._starts: dict[str, int] = {}
         """The time at which each task's `--tail` began. A resumed request has no tail, and may send older lines."""
+        self._past_end: int | None = None
+        """The time of the newest line before the mark `live`. All that was asked for up to then has been delivered."""
 
     def rest(self) -> LogsRequest:
         """Return the request that resumes the log. Filter its response with `is_new`."""
@@ -63,13 +65,17 @@ class Position:
                 self._starts[task] = min(self._starts.get(task, first.nanos), first.nanos)
             if self._lines[task] == self._request.tail and first.nanos == nanos:
                 self._tails[task, stream] = first
-        since = Mark(min(last.values())).since
+        since = Mark(max(min(last.values()), self._past_end or 0)).since
         return replace(self._request, since=max(self._request.since, since), tail=-1)
 
     def is_new(self, message: LogMessage) -> bool:
         """Return whether the message has not been delivered yet, and record it as delivered."""
         if message.warning:
             return True
+        if message.mark:
+            if self._past_end is None:
+                self._past_end = max((mark.nanos for mark in self._delivered.values()), default=0)
+            return False
         key = (message.task_id, message.stream)
         if message.nanos < self._starts.get(message.task_id, 0) or self._before_the_tail(key, message):
             return False

@@ -164,6 +164,10 @@ class Service(Message):
     dumped_at: float = 0.0
     """When a dump of its database was last completed, on request or for a backup; 0 if never."""
     last_upgrade: DatabaseUpgrade | None = None
+    log_nodes: tuple[str, ...] = ()
+    """The ids of the nodes that have kept logs of its deleted tasks."""
+    logs_lost_at: float = 0.0
+    """The last time at which some of those logs were lost with their node, or were not kept by an older one."""
 
     @property
     def schedule_paused(self) -> bool:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pyswarm.api import LogMessage
+from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.clock import rfc3339_nanos
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
@@ -72,15 +73,41 @@ def lines(message: LogMessage, prefix: str, timestamps: bool, details: str = "")
     return [head + line + b"\n" for line in message.data.removesuffix(b"\n").split(b"\n")]
 
 
+@dataclass(frozen=True, slots=True)
+class LogSources:
+    """The services, tasks and stacks whose logs to show. `services` includes the stacks' present ones."""
+
+    services: list[Service]
+    tasks: list[Task]
+    stacks: list[str]
+
+    def request(self) -> LogsRequest:
+        """Return the request for all their logs, including the kept ones."""
+        return LogsRequest(
+            services=tuple(service.id for service in self.services),
+            tasks=tuple(task.id for task in self.tasks),
+            stacks=tuple(self.stacks),
+            kept=True,
+        )
+
+
 async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], list[Task]]:
-    """Resolve names to the services and tasks whose logs to show; a stack's name stands for all its services. Raises
-    Conflict if a named service or task has the log driver `none`."""
+    """Return the services and tasks of `log_sources`."""
+    sources = await log_sources(client, names)
+    return sources.services, sources.tasks
+
+
+async def log_sources(client: Client, names: Sequence[str]) -> LogSources:
+    """Resolve names of stacks, services and tasks. Raises Conflict if a named service or task has the log driver
+    `none`."""
     services: list[Service] = []
     tasks: list[Task] = []
+    stacks: list[str] = []
     for name in names:
         stack = await client.services([stack_filter(name)])
         if stack:
             services += [each for each in stack if keeps_logs(each.spec.task)]
+            stacks.append(name)
             continue
         try:
             service, task = await find(client, name)
@@ -96,7 +123,7 @@ async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], l
             )
         services += [service] if service else []
         tasks += [task] if task else []
-    return services, tasks
+    return LogSources(services, tasks, stacks)
 
 
 async def find(client: Client, name: str) -> tuple[Service | None, Task | None]:

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from node_agent.interfaces import LogLine, LogSelection, Paths
-from node_agent.logs.log_files import Limits, Logs
+from node_agent.logs.log_files import Logs
+from node_agent.logs.rotation import Limits
 from node_agent.runtime.oci import Conmon
 from pyswarm.specs import Driver, TaskSpec
 from tests.integration import containers

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from node_agent.logs import log_files
-from node_agent.logs.log_files import Parser, lines_backward, tail_start
+from node_agent.logs import log_format
+from node_agent.logs.log_format import Parser, lines_backward, tail_start
 
 STREAMS = st.sampled_from([b"stdout", b"stderr"])
 TEXT = st.binary(max_size=12).map(lambda data: data.replace(b"\n", b" "))
@@ -40,11 +40,11 @@ def forward(files: Sequence[int], index: int, offset: int) -> list[bytes]:
 def test_backward_is_forward_reversed(lines: list[bytes], torn: bytes, chunk: int) -> None:
     content = b"".join(text + b"\n" for text in lines)
     descriptor = opened(content + torn)
-    previous, log_files._CHUNK = log_files._CHUNK, chunk  # type: ignore[reportPrivateUsage]
+    previous, log_format.CHUNK = log_format.CHUNK, chunk
     try:
         found = list(lines_backward(descriptor, len(content + torn)))
     finally:
-        log_files._CHUNK = previous  # type: ignore[reportPrivateUsage]
+        log_format.CHUNK = previous
         os.close(descriptor)
     assert [text for _, text in reversed(found)] == lines
     assert all((content + torn)[offset:].startswith(text + b"\n") for offset, text in found)

@@ -21,7 +21,7 @@ EXCEPTIONS = {
     "node_agent/images/builds/layers/staging.py": "entries of the build cache",
     "node_agent/images/builds/export/packing.py": "a build's scratch files",
     "node_agent/sandbox/build_process.py": "a build's scratch files",
-    "node_agent/logs/log_files.py": "log rotation",
+    "node_agent/logs/rotation.py": "log rotation",
     "manager/raft/etcd_process.py": "log rotation",
     "pyswarm/host/supervisor.py": "log rotation",
     "node_agent/task_storage/project/delivery.py": "synced together at the end",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import asynccontextmanager
@@ -37,8 +38,13 @@ DOWNLOAD = Activity("image", headroom=(0.15, GIB), floor=(0.03, 512 * MIB))
 """A task may be waiting for a download, so builds are stopped first."""
 
 
+FreeLogs = Callable[[int], None]
+"""Deletes kept logs of this many bytes. It blocks."""
+
+
 class DiskBudget:
-    def __init__(self, library: Library, collector: Collector) -> None:
+    def __init__(self, library: Library, collector: Collector, free_logs: FreeLogs) -> None:
+        self._free_logs = free_logs
         self._directory = library.buildah.root
         self._ownership = library.ownership
         self._collector = collector
@@ -50,7 +56,14 @@ class DiskBudget:
         if not disk.free.covers(headroom):
             await self._collector.free(headroom, Loss.OLD_RELEASE)
             await self._collector.free(floor, Loss.RECENT_CACHE)
+            await self.reclaim_logs(DOWNLOAD.headroom)
         return floor
+
+    async def reclaim_logs(self, wanted: tuple[float, int]) -> None:
+        """Delete kept logs until this part of the disk is free. They go last, because nothing can bring them back."""
+        disk = await measure(self._directory)
+        if (missing := disk.total.share(*wanted).size - disk.free.size) > 0:
+            await asyncio.to_thread(self._free_logs, missing)
 
     @asynccontextmanager
     async def receiving(self, activity: Activity) -> AsyncGenerator[None]:
@@ -101,4 +114,7 @@ class DiskBudget:
         await self._collector.free(times(2), Loss.OLD_RELEASE)
         if not (await measure(self._directory)).free.covers(times(1.1)):
             await self._collector.free(times(2), Loss.RECENT_CACHE)
+        free = (await measure(self._directory)).free
+        if not lacks_inodes and not free.covers(times(1.1)):
+            await asyncio.to_thread(self._free_logs, times(2).size - free.size)
         return (await measure(self._directory)).free.covers(times(1.1))

@@ -127,3 +127,11 @@ class ReadAccessLog(NodeRequest[int]):
     follow_from: int = -1
     """If not -1, follow the log from this offset, sending new lines as they are written, instead of sending past
     lines."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ForgetLogs(NodeRequest[Sequence[str]]):
+    """Delete the kept logs of removed services. Returns the ids of the services of which the node still has some."""
+
+    verb = "logs.forget"
+    services: tuple[str, ...] = ()

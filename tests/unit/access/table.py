@@ -212,6 +212,7 @@ ADMIN_VERBS = """
     docker.volume-import docker.volume-swap
     image.backup image.identify image.prefetch image.restore
     image.build_in_sandbox image.collect image.ensure image.import image.load image.locate image.send image.tag
+    logs.forget
     node.doctor node.judge node.probe node.program node.reboot node.repair node.settings node.take node.upgrade
     path.copy path.digest path.probe path.waive-disk preview.forget task.commit task.gone
     volume.trash-removed

@@ -1,19 +1,14 @@
 """Commands that follow logs or events continue after their stream is interrupted."""
 
-import asyncio
 from contextlib import aclosing
 
 import pytest
 
-from manager.dispatcher import logs as leader_logs
-from manager.dispatcher.broker import LogBroker
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.client import Client
-from pyswarm.clock import RandomIds
-from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Unavailable
 from pyswarm.logs.position import Position
-from pyswarm.objects import Cluster, Service, Task
+from pyswarm.objects import Cluster, Service
 from pyswarm.remote import resuming
 from pyswarm.specs import NetworkSpec, ServiceSpec
 from tests.unit.cli_manager import CliManager, ScriptedStreams
@@ -105,13 +100,3 @@ async def test_without_a_leader_the_error_names_the_latest_cause():
 
     with pytest.raises(Unavailable, match=r"interrupted.* 0.05 seconds: the managers have no leader"):
         await resuming.RetryWindow(0.05).wait_for_leader(NoLeader(), Unavailable("Stream removed"))
-
-
-@pytest.mark.virtual_time
-async def test_the_leader_asks_a_node_for_followed_logs_once_it_connects():
-    broker, lines = LogBroker(RandomIds()), asyncio.Queue()
-    source = leader_logs.Source(None, broker, LogsRequest(follow=True))
-    async with run_concurrently(source._pump("n", [Task(id="t")], lines)):
-        assert "not connected" in (await lines.get()).warning
-        async with aclosing(broker.listen("n")) as demands, asyncio.timeout(5):
-            assert (await anext(demands)).logs.tasks == ("t",)

@@ -8,8 +8,10 @@ from pathlib import Path
 import pytest
 
 from node_agent.interfaces import LogLine, LogSelection, Paths
-from node_agent.logs import log_files
-from node_agent.logs.log_files import Limits, Logs, Parser
+from node_agent.logs import cuts, log_format
+from node_agent.logs.log_files import Logs, Point
+from node_agent.logs.log_format import Parser
+from node_agent.logs.rotation import Limits, limits, rotate
 from pyswarm.api.streams import ExactTimes
 from pyswarm.errors import Invalid
 from pyswarm.specs import Driver
@@ -152,7 +154,7 @@ async def test_tail_over_many_blocks(paths: Paths, monkeypatch: pytest.MonkeyPat
     write(paths, "log.1", *numbered(0, 50))
     write(paths, "log", *numbered(50, 100))
     for size in (7, 64, 300):
-        monkeypatch.setattr(log_files, "_CHUNK", size)
+        monkeypatch.setattr(log_format, "CHUNK", size)
         for count in (1, 49, 50, 51, 100):
             assert await read(paths, tail=count) == [f"{n}\n" for n in range(100 - count, 100)]
 
@@ -177,14 +179,14 @@ async def test_following_a_finished_task_returns(paths: Paths) -> None:
     ],
 )
 def test_limits(options: dict[str, str], expected: Limits) -> None:
-    assert log_files.limits(Driver(name="json-file", options=options)) == expected
-    assert log_files.limits(None) == Limits()
+    assert limits(Driver(name="json-file", options=options)) == expected
+    assert limits(None) == Limits()
 
 
 @pytest.mark.parametrize("options", [{"max-size": "ten"}, {"max-file": "0"}, {"max-file": "x"}])
 def test_bad_limits(options: dict[str, str]) -> None:
     with pytest.raises(Invalid, match=r"logging\.options"):
-        log_files.limits(Driver(options=options))
+        limits(Driver(options=options))
 
 
 def test_no_rotation_without_a_monitor(paths: Paths) -> None:
@@ -234,3 +236,52 @@ async def test_exact_times_split_a_burst_after_any_line(paths: Paths) -> None:
         assert await lines(since=burst[start].nanos) == await lines(tail=tail) == burst[start:]
         assert await lines(since=burst[start].nanos + 1) == burst[end:]
         assert await lines(until=burst[start].nanos) == burst[:end]
+
+
+async def test_since_reads_only_the_end_of_a_large_file(
+    paths: Paths, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write(paths, "log", *numbered(0, 100_000), "2026-01-02T04:04:05.000000000+00:00 stdout F new")
+    monkeypatch.setattr(log_format, "CHUNK", 4096)
+    sizes, pread = [], os.pread
+    monkeypatch.setattr(os, "pread", lambda fd, size, offset: sizes.append(size) or pread(fd, size, offset))
+    assert await read(paths, since=SECOND + 3000) == ["new\n"]
+    assert sum(sizes) < paths.log("t").stat().st_size / 20
+
+
+def rotated(paths: Paths, limit: Limits) -> None:
+    rotate(paths.log("t"), paths.run / "ctl", limit, has_ended=lambda: False)
+
+
+def test_rotation_records_the_time_from_which_the_log_is_complete(paths: Paths) -> None:
+    for start in (0, 10):
+        write(paths, "log", *numbered(start, start + 10))
+        rotated(paths, Limits(100, 3))
+    assert cuts.complete_from(paths.task_state("t")) == 0
+    write(paths, "log", *numbered(20, 30))
+    rotated(paths, Limits(100, 3))
+    assert cuts.complete_from(paths.task_state("t")) == SECOND * 10**9 + 10
+
+
+@pytest.mark.parametrize(("lines", "complete_from"), [(5, 0), (500, SECOND * 10**9 + 9000)])
+def test_a_file_that_conmon_replaced_counts_as_a_cut_only_in_a_flood(
+    paths: Paths, lines, complete_from
+) -> None:
+    write(paths, "log", *numbered(0, 1))
+    rotated(paths, Limits(1000, 5))
+    write(paths, "log", *numbered(0, lines))
+    paths.log("t").unlink()
+    write(paths, "log", *numbered(9000, 9001))
+    rotated(paths, Limits(1000, 5))
+    assert cuts.complete_from(paths.task_state("t")) == complete_from
+
+
+async def test_a_follower_that_rotation_has_overtaken_learns_of_the_gap(paths: Paths) -> None:
+    write(paths, "log", *numbered(0, 10))
+    parts = Logs(paths).stream("t", LogSelection(follow=True), lambda: paths.log("t"))
+    assert await anext(parts) == [line.encode() for line in numbered(0, 10)]
+    for start in (10, 20, 30):
+        rotated(paths, Limits(100, 2))
+        write(paths, "log", *numbered(start, start + 10))
+    rest = [part if isinstance(part, Point) else int(part[0].split()[-1]) async for part in parts]
+    assert rest == [Point.LIVE, Point.GAP, 20, 30]

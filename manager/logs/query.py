@@ -1,0 +1,204 @@
+"""Answers a logs request from all nodes that have a part of it.
+
+The past is merged by time, and ends with warnings about what is missing from it. When following, new lines then come as
+they arrive, also from tasks and services that start later, and from nodes that connect later."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import AsyncGenerator, Callable, Collection, Sequence
+from contextlib import AsyncExitStack, aclosing
+from dataclasses import dataclass, field, replace
+
+from manager.controller import Controller
+from manager.dispatcher.broker import LogBroker
+from manager.logs import gaps
+from manager.logs.node_log import labelled, read_node
+from manager.logs.selection import NodePart, Sees, Selection, check, select, selected_tasks
+from manager.state import Changed, View
+from pyswarm.api import LogMessage, LogsRequest, StoredFailure
+from pyswarm.compatibility import Feature, supports
+from pyswarm.concurrency import within
+from pyswarm.grouping import group_by
+from pyswarm.logs.batches import merged, unpacked
+from pyswarm.logs.following import LIVE, Log, interleaved, until_live
+from pyswarm.logs.retention import MAX_AGE
+from pyswarm.logs.tails import Tails, replica_of
+from pyswarm.objects import Task
+
+
+@dataclass(eq=False)
+class LogQuery:
+    """One request for logs."""
+
+    _controller: Controller
+    _broker: LogBroker
+    _request: LogsRequest
+    _sees: Callable[[View], Sees]
+    """Is asked again for each task that starts, because permissions can change."""
+    _stored: Sequence[StoredFailure] = ()
+    """The managers' copies of the logs of requested tasks that are no longer on record."""
+    _read: set[str] = field(default_factory=set[str])
+    """The ids of the tasks whose logs have been opened."""
+
+    async def messages(self) -> Log:
+        """Yield the lines and warnings. Raises NotFound if a service or task does not exist."""
+        selection = await self._controller.read(self._select)
+        needs_unpacking = (
+            self._request.kept and not self._request.batches
+        )  # only batches can be cut to a tail
+        request = replace(self._request, batches=True) if needs_unpacking else self._request
+        async with aclosing(self._answer(request, selection)) as answer:
+            async for message in unpacked(answer) if needs_unpacking else answer:
+                yield message
+
+    def _select(self, view: View) -> Selection:
+        deleted = {failure.task.id for failure in self._stored}
+        on_record = tuple(id for id in self._request.tasks if id not in deleted)
+        check(view, replace(self._request, tasks=on_record), self._sees(view))
+        return select(view, self._request, self._sees(view))
+
+    async def _answer(self, request: LogsRequest, selection: Selection) -> Log:
+        tails = self._new_tails()
+        self._read.update(task.id for part in selection.parts for task in part.tasks)
+        async with AsyncExitStack() as stack:
+            nodes = [
+                await stack.enter_async_context(
+                    aclosing(self._of_node(part, request, selection.recorded, tails))
+                )
+                for part in selection.parts
+            ]
+            stored = [_stored_lines(failure, request) for failure in self._stored]
+            past = await stack.enter_async_context(aclosing(merged([*stored, *map(until_live, nodes)])))
+            async for message in self._trimmed(past, tails):
+                yield message
+            for service in selection.services:
+                if self._misses(service.logs_lost_at * 1e9, tails.reach(service.id)):
+                    yield gaps.lost(service.spec.name, service.logs_lost_at)
+            if not request.follow:
+                return
+            if request.kept:
+                yield LIVE
+            async for message in await stack.enter_async_context(aclosing(interleaved(nodes, self._later()))):
+                if message.mark == "cut" and self._misses(message.nanos):
+                    yield self._warning(message)
+                elif not message.mark:
+                    yield message
+
+    # ------------------------------------------------------------------------------------ the past
+
+    def _new_tails(self) -> Tails:
+        return Tails(self._request.tail if self._request.kept else -1)
+
+    async def _trimmed(self, past: AsyncGenerator[LogMessage], tails: Tails) -> Log:
+        """Yield what the tails leave of the lines, and then one warning for each service that lacks some."""
+        cuts: list[LogMessage] = []
+        async for message in past:
+            if message.mark == "cut":
+                cuts.append(message)
+            elif rest := tails.cut(message):
+                yield rest
+        latest = {
+            cut.service_id: cut
+            for cut in sorted(cuts, key=lambda cut: cut.nanos)
+            if self._misses(cut.nanos, tails.reach(cut.service_id, replica_of(cut) if cut.task_id else None))
+        }
+        for cut in latest.values():
+            yield self._warning(cut)
+
+    def _misses(self, complete_from: float, reach: float = 0.0) -> bool:
+        """Return whether the answer goes back beyond a cut. Both times are in nanoseconds."""
+        return complete_from > max(self._request.since * 1e9, reach)
+
+    def _warning(self, cut: LogMessage) -> LogMessage:
+        return gaps.deleted(cut.service_name, self._broker.name_of(cut.node_id), cut.nanos / 1e9)
+
+    # ------------------------------------------------------------------------------------ one node
+
+    async def _of_node(
+        self, part: NodePart, request: LogsRequest, recorded: Collection[str], tails: Tails
+    ) -> Log:
+        """Yield a node's past and, when following, LIVE and its new lines."""
+        if not self._broker.connected(part.node_id) and self._has_nothing(part):
+            return
+        # After an election, a client may resume its stream before the agents have found the new leader.
+        if request.follow and not await self._broker.connects_soon(part.node_id):
+            log = self._of_late_node(part, request, recorded)
+        else:
+            log = self._of_connected_node(part, request, recorded, tails)
+        async with aclosing(log):
+            async for message in log:
+                yield message
+
+    def _has_nothing(self, part: NodePart) -> bool:
+        now = self._controller.clock.now()
+        return gaps.ends_before(part, max(self._request.since, 0.0 if part.tasks else now - MAX_AGE), now)
+
+    async def _of_connected_node(
+        self, part: NodePart, request: LogsRequest, recorded: Collection[str], tails: Tails
+    ) -> Log:
+        if request.follow and not (request.kept and supports(part.node, Feature.KEPT_LOGS)):
+            yield LIVE  # the node will not say where its past ends
+        async with aclosing(read_node(self._broker, self._controller.clock, part, request, recorded)) as log:
+            async for message in log:
+                if message.mark == "task":
+                    tails.announce(message)
+                    self._read.add(message.task_id)
+                else:
+                    yield message
+
+    async def _of_late_node(self, part: NodePart, request: LogsRequest, recorded: Collection[str]) -> Log:
+        """Wait for a node that is not connected. Its past is too late to be merged, and gets tails of its own."""
+        yield gaps.unreachable(part, self._broker.not_connected(part.node_id), self._controller.clock.now())
+        yield LIVE
+        if not await within(self._time_left(), self._broker.wait_connected(part.node_id)):
+            return
+        tails = self._new_tails()
+        async with aclosing(self._of_connected_node(part, request, recorded, tails)) as log:
+            async for message in self._trimmed(until_live(log), tails):
+                yield message
+            async for message in log:
+                yield message
+
+    # ------------------------------------------------------------------------------------ following
+
+    async def _later(self) -> AsyncGenerator[Log]:
+        """Yield the whole logs of the tasks that start, until `until`. Raises Unavailable when the term ends."""
+        changed = asyncio.Event()
+
+        def observe(revision: int, changes: Sequence[Changed]) -> None:
+            del revision
+            if any(isinstance(change.after, Task) for change in changes):
+                changed.set()
+
+        self._controller.observe(observe)
+        try:
+            request, is_last = replace(self._request, tail=-1), False
+            while True:
+                changed.clear()
+                for part in await self._controller.read(self._new_parts):
+                    yield self._of_node(part, request, (), Tails(-1))
+                if is_last:
+                    return
+                is_last = not await within(self._time_left(), changed.wait()) or self._time_left() == 0
+        finally:
+            self._controller.unobserve(observe)
+
+    def _new_parts(self, view: View) -> list[NodePart]:
+        tasks = selected_tasks(view, self._request, self._sees(view))
+        new = group_by([task for task in tasks if task.id not in self._read], lambda task: task.node_id)
+        self._read = {task.id for task in tasks} | {id for id in self._read if view.get(Task, id)}
+        return [NodePart(node_id, own, node=view.node(node_id)) for node_id, own in new.items()]
+
+    def _time_left(self) -> float | None:
+        return max(0.0, self._request.until - self._controller.clock.now()) if self._request.until else None
+
+
+async def _stored_lines(failure: StoredFailure, request: LogsRequest) -> Log:
+    until = request.until * 1e9 or math.inf
+    lines = [line for line in failure.lines if line.nanos <= until or not request.tail_until]
+    for line in lines[max(0, len(lines) - request.tail) if request.tail >= 0 else 0 :]:
+        wanted = request.stderr if line.stream == "stderr" else request.stdout
+        if line.warning or (wanted and request.since * 1e9 <= line.nanos <= until):
+            yield labelled(line, failure.task)

@@ -1,0 +1,97 @@
+"""Cuts the merged logs of several tasks down to the last lines of each replica, as they pass. Does no I/O."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+
+from pyswarm.api import LogMessage
+from pyswarm.logs.batches import batch
+
+Replica = tuple[str, int | str]
+"""A service's id, and a slot or, for a global service, a node's id."""
+
+
+def replica_of(message: LogMessage) -> Replica:
+    return message.service_id, message.slot or message.node_id
+
+
+class LineStarts:
+    """Tells where lines begin among the consecutive pieces of logs, in the format of `pyswarm.logs.batches`."""
+
+    def __init__(self) -> None:
+        self._unfinished: set[tuple[str, bytes]] = set()
+
+    def begins_line(self, task_id: str, piece: bytes) -> bool:
+        fields = piece.split(b" ", 3)
+        if len(fields) < 4:
+            return False
+        source = task_id, fields[1]
+        begins = source not in self._unfinished
+        if fields[2].startswith(b"P"):
+            self._unfinished.add(source)
+        else:
+            self._unfinished.discard(source)
+        return begins
+
+
+class Tails:
+    """Drops each replica's oldest lines. The nodes announce how many they will send, so nothing is buffered."""
+
+    def __init__(self, length: int) -> None:
+        """`length` is the number of lines to leave; -1 leaves all."""
+        self._length = length
+        self._announced = Counter[Replica]()
+        self._dropped = Counter[Replica]()
+        self._starts = LineStarts()
+        self._dropping: set[tuple[str, bytes]] = set()
+        """The tasks and streams that are in the middle of a dropped line."""
+        self._first_times: dict[Replica, int] = {}
+
+    def announce(self, message: LogMessage) -> None:
+        """Count the lines of a log. All logs must be announced before the first line passes."""
+        self._announced[replica_of(message)] += message.line_count
+
+    def cut(self, message: LogMessage) -> LogMessage | None:
+        """Return what is left of a batch, if anything."""
+        if self._length < 0 or not message.lines:
+            return message
+        replica = replica_of(message)
+        if self._has_surplus(replica) or self._dropping:
+            pieces = [
+                each for each in message.lines.split(b"\n") if self._stays(replica, message.task_id, each)
+            ]
+            if not pieces:
+                return None
+            rest = batch(message.task_id, pieces)
+            message = replace(message, nanos=rest.nanos, lines=rest.lines)
+        self._first_times.setdefault(replica, message.nanos)
+        return message
+
+    def reach(self, service_id: str, replica: Replica | None = None) -> float:
+        """Return how far back the tail of a replica went, or those of all replicas of a service, in nanoseconds. A
+        tail that is short of lines would have gone back for ever, which is 0."""
+        if self._length <= 0:
+            return float("inf") if self._length == 0 else 0
+        replicas = [replica] if replica else [each for each in self._announced if each[0] == service_id]
+        times = (
+            self._first_times.get(each, 0) if self._announced[each] >= self._length else 0
+            for each in replicas
+        )
+        return min(times, default=0)
+
+    def _has_surplus(self, replica: Replica) -> bool:
+        return self._announced[replica] - self._dropped[replica] > self._length
+
+    def _stays(self, replica: Replica, task_id: str, piece: bytes) -> bool:
+        fields = piece.split(b" ", 3)
+        if len(fields) < 4:
+            return False
+        source = task_id, fields[1]
+        if self._starts.begins_line(task_id, piece) and self._has_surplus(replica):
+            self._dropped[replica] += 1
+            self._dropping.add(source)
+        stays = source not in self._dropping
+        if not fields[2].startswith(b"P"):
+            self._dropping.discard(source)
+        return stays
