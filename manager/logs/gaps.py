@@ -12,7 +12,8 @@ from pyswarm.objects import NodeState, alive
 from pyswarm.rules.tasks import ended_at
 
 
-def deleted(service_name: str, node_name: str, complete_from: float) -> LogMessage:
+def deleted(service_name: str, node_name: str, nanos: int) -> LogMessage:
+    complete_from = (nanos + 999_999_999) // 1_000_000_000  # a float would lose the last digits
     return _incomplete(
         service_name,
         complete_from,

@@ -112,7 +112,7 @@ class LogQuery:
         return complete_from > max(self._request.since * 1e9, reach)
 
     def _warning(self, cut: LogMessage) -> LogMessage:
-        return gaps.deleted(cut.service_name, self._broker.name_of(cut.node_id), cut.nanos / 1e9)
+        return gaps.deleted(cut.service_name, self._broker.name_of(cut.node_id), cut.nanos)
 
     # ------------------------------------------------------------------------------------ one node
 

@@ -1,4 +1,4 @@
-"""A real leader, and nodes that answer its logs requests from real files. The tests write the lines in conmon's place."""
+"""A real leader, and nodes that answer its logs requests from real files. Tests write them in conmon's place."""
 
 import asyncio
 import shutil
