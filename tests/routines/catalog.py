@@ -24,6 +24,7 @@ ROUTINES = (
     Routine("new-version", in_projects(releases.deploy_new_version)),
     Routine("bad-release", releases.roll_back_bad_release),
     Routine("past-migration", releases.roll_back_past_migration),
+    Routine("old-error", in_projects(daily_work.find_error_after_ten_deploys, ["chat"])),
     Routine("scale", in_projects(releases.restart_and_scale, ["shop", "chat"])),
     Routine("image-update", in_projects(releases.follow_image, ["blog", "chat"])),
     Routine("git-connect", in_projects(releases.connect_repository)),

@@ -63,6 +63,17 @@ def look_inside(project: Project) -> None:
             assert name in project.run(f"pyswarm cp {name}:/tmp/name - | tar -xO")
 
 
+def find_error_after_ten_deploys(project: Project) -> None:
+    error, greeting = "ERROR: order 4711 was charged twice", project.about()["greeting"]
+    project.run(f"pyswarm exec web sh -c 'echo {error} > /proc/1/fd/2'")
+    project.may_restart("web", times=10)
+    for number in range(9):
+        project.run(f"GREETING=Release-{number} {project.deploy_command}")
+    project.run(f"GREETING={greeting} {project.deploy_command}")
+    (found,) = project.follow("Find yesterday's error")
+    assert [line.rpartition("| ")[2] for line in found.splitlines()] == [error]
+
+
 def run_one_off(project: Project) -> None:
     command, expected = project.app.one_off
     run, sql = project.commands("Run a migration", {"./migrate": command})

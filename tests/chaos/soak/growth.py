@@ -22,7 +22,7 @@ class Sample:
     operations: int
     """The releases, scheduled runs and container crashes so far."""
     mib: Mapping[str, float]
-    """Disk use without volumes under `DISK`, and each daemon's anonymous memory under its name."""
+    """Disk use without volumes and kept logs under `DISK`, and each daemon's anonymous memory under its name."""
 
 
 @dataclass(frozen=True)

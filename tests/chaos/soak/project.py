@@ -1,4 +1,4 @@
-"""The soak's project: PostgreSQL, a scheduled job, and a site whose every release has a new, large layer."""
+"""The soak's project: PostgreSQL, a quiet and a noisy scheduled job, and a site with a new, large layer in each release."""
 
 from __future__ import annotations
 
@@ -42,6 +42,12 @@ def create(directory: Path) -> None:
             "restart": "no",
             "volumes": ["runs:/runs"],
             "x-pyswarm": {"schedule": "@every 1s"},
+        },
+        "noisy": {
+            "image": "storm",
+            "command": ["sh", "-c", "yes $$(printf %01000d 0) | head -n 8000"],
+            "restart": "no",
+            "x-pyswarm": {"schedule": "@every 3s"},
         },
     }
     volumes = dict.fromkeys(("pgdata", "pgwal", "runs"))

@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from pyswarm.host import supervisor
+from pyswarm.logs.retention import DISK_SHARE
 from tests.chaos.soak import growth, project
 from tests.chaos.storm import oracle, stack
 from tests.e2e.cluster import until
@@ -45,6 +46,8 @@ class Server:
         self._revisions = revisions
         self._directory = swarm.directory / "project"
         self._volumes = self.machine.state / "agent/volumes"
+        self._kept_logs = self.machine.state / "agent/logs"
+        self._most_kept_logs = 0
         self._allowed_checksums: set[str] = set()
         """Those of the last release that was reported as done, and of the interrupted releases since."""
         self._release_seconds = 0.0
@@ -147,6 +150,8 @@ class Server:
         assert not missing, f"acknowledged rows are lost: {sorted(missing)[:10]}"
         until(lambda: self._job_runs() > runs, "the scheduled job runs")
         until(lambda: self.swarm.running("soak_site"), "the manager answers")
+        self._most_kept_logs = max(self._most_kept_logs, _used_bytes(self._kept_logs))
+        assert self._most_kept_logs <= self._log_share(), f"the kept logs use {self._most_kept_logs} bytes"
 
     def check_growth(self, samples: Sequence[growth.Sample], *, warm: bool = True) -> None:
         """Print the run's report, and check that disk use and memory have leveled off."""
@@ -155,6 +160,10 @@ class Server:
         print(
             f"released layers: {self.counts['releases'] * project.LAYER_MIB * MIB / DISK_BYTES:.1f} times the disk"
         )
+        print(f"kept logs: at most {self._most_kept_logs / MIB:.0f} of {self._log_share() / MIB:.0f} MiB")
+        quiet = self.swarm.run_cli("logs", "soak_job")
+        print(f"lines of the quiet job: {len(quiet.stdout.splitlines())} {quiet.stderr}")
+        assert not quiet.stderr, "the noisy job has pushed out the quiet one's logs"
         trends = growth.trends(samples)
         print(growth.table(trends))
         growing = [trend.name for trend in trends if not trend.is_level(warm=warm)]
@@ -164,6 +173,9 @@ class Server:
 
     def _served_checksum(self) -> str:
         return fetch(f"{self.machine.address}:{project.SITE_PORT}", 10.0, "/cgi-bin/checksum")
+
+    def _log_share(self) -> float:
+        return shutil.disk_usage(self.machine.state).total * DISK_SHARE
 
     def _job_runs(self) -> int:
         log = self._volumes / "soak_runs/_data/log"
@@ -181,14 +193,19 @@ class Server:
         return {name: pid for name, pid in pids.items() if pid}
 
     def _sample(self) -> growth.Sample:
-        # du fails if the database deletes a file meanwhile, but still prints the total.
-        du = subprocess.run(["du", "-sB1", self._volumes], capture_output=True, check=False)
-        disk = (shutil.disk_usage(self.machine.state).used - int(du.stdout.split()[0])) / MIB
+        used = shutil.disk_usage(self.machine.state).used
+        disk = (used - _used_bytes(self._volumes) - _used_bytes(self._kept_logs)) / MIB
         mib = {growth.DISK: disk} | {name: _anonymous_mib(pid) for name, pid in self._daemons().items()}
         _log("  MiB: " + ", ".join(f"{name} {size:.1f}" for name, size in mib.items()))
         return growth.Sample(
             self.counts["releases"] + self.counts["container crashes"] + self._job_runs(), mib
         )
+
+
+def _used_bytes(directory: Path) -> int:
+    # du fails if a file is deleted meanwhile, but still prints the total.
+    du = subprocess.run(["du", "-sB1", directory], capture_output=True, check=False)
+    return int(du.stdout.split()[0]) if du.stdout else 0
 
 
 def _anonymous_mib(pid: int) -> float:

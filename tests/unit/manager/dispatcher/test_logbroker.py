@@ -318,4 +318,5 @@ async def test_following_includes_tasks_that_start_later_and_ends_with_leadershi
             leader.task.cancel()
             with suppress(asyncio.CancelledError):
                 await leader.task
-            await asyncio.sleep(0)
+            with pytest.raises(Unavailable):
+                await anext(stream)

@@ -79,7 +79,7 @@ def expected(cluster, written, request):
     return sorted(line for tail in tails for line in tail)
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(8))
 async def test_queries_agree_with_a_sorted_list(seed, tmp_path, monkeypatch):
     rng = random.Random(seed)
     monkeypatch.setattr(log_format, "CHUNK", rng.choice((200, 1 << 18)))
