@@ -177,3 +177,4 @@ nav:
           - adr/0290-evidence-of-service.md
           - adr/0300-mount-contents.md
           - adr/0320-database-upgrades.md
+          - adr/0330-kept-logs.md

@@ -1,4 +1,4 @@
-"""The soak's project: PostgreSQL, a quiet and a noisy scheduled job, and a site with a new, large layer in each release."""
+"""The soak's project: PostgreSQL, two scheduled jobs, and a site whose every release has a new, large layer."""
 
 from __future__ import annotations
 
