@@ -181,7 +181,8 @@ class LogQuery:
                     yield self._of_node(part, request, (), Tails(-1))
                 if is_last:
                     return
-                is_last = not await within(self._time_left(), changed.wait()) or self._time_left() == 0
+                await within(self._time_left(), self._controller.until(lambda view: changed.is_set()))
+                is_last = self._time_left() == 0
         finally:
             self._controller.unobserve(observe)
 

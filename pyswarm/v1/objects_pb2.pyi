@@ -1536,7 +1536,7 @@ class DatabaseUpgrade(_message.Message):
     def __init__(self, previous: _Optional[_Union[ServiceSpec, _Mapping]] = ..., volumes: _Optional[_Iterable[str]] = ..., kept_moment: _Optional[float] = ..., at: _Optional[float] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring", "path_nodes", "preview_of", "canary_requests", "canary_errors", "split_addresses", "contents", "dumped_at", "last_upgrade")
+    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary", "replaces", "outgoing_routes", "retiring", "path_nodes", "preview_of", "canary_requests", "canary_errors", "split_addresses", "contents", "dumped_at", "last_upgrade", "log_nodes", "logs_lost_at")
     class PathNodesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1568,6 +1568,8 @@ class Service(_message.Message):
     CONTENTS_FIELD_NUMBER: _ClassVar[int]
     DUMPED_AT_FIELD_NUMBER: _ClassVar[int]
     LAST_UPGRADE_FIELD_NUMBER: _ClassVar[int]
+    LOG_NODES_FIELD_NUMBER: _ClassVar[int]
+    LOGS_LOST_AT_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ServiceSpec
@@ -1592,7 +1594,9 @@ class Service(_message.Message):
     contents: _containers.RepeatedCompositeFieldContainer[MountContent]
     dumped_at: float
     last_upgrade: DatabaseUpgrade
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ..., replaces: _Optional[_Iterable[str]] = ..., outgoing_routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., retiring: _Optional[bool] = ..., path_nodes: _Optional[_Mapping[str, str]] = ..., preview_of: _Optional[str] = ..., canary_requests: _Optional[int] = ..., canary_errors: _Optional[int] = ..., split_addresses: _Optional[_Iterable[str]] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., dumped_at: _Optional[float] = ..., last_upgrade: _Optional[_Union[DatabaseUpgrade, _Mapping]] = ...) -> None: ...
+    log_nodes: _containers.RepeatedScalarFieldContainer[str]
+    logs_lost_at: float
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ..., replaces: _Optional[_Iterable[str]] = ..., outgoing_routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., retiring: _Optional[bool] = ..., path_nodes: _Optional[_Mapping[str, str]] = ..., preview_of: _Optional[str] = ..., canary_requests: _Optional[int] = ..., canary_errors: _Optional[int] = ..., split_addresses: _Optional[_Iterable[str]] = ..., contents: _Optional[_Iterable[_Union[MountContent, _Mapping]]] = ..., dumped_at: _Optional[float] = ..., last_upgrade: _Optional[_Union[DatabaseUpgrade, _Mapping]] = ..., log_nodes: _Optional[_Iterable[str]] = ..., logs_lost_at: _Optional[float] = ...) -> None: ...
 
 class NetworkAttachment(_message.Message):
     __slots__ = ("network_id", "addresses", "aliases", "mac_address")
