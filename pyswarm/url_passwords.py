@@ -13,7 +13,7 @@ _PATTERNS = tuple(
         (rf'://[^\s"/:\[]*:(?!{_PORT})', _LOGIN),  # postgres://app:PASSWORD@db
         (rf"[?&]{_NAME}", r"""[^\s"&]*[^\s"&']"""),  # jdbc:mysql://db/app?password=PASSWORD
         (rf";{_NAME}", r"""\{[^{}]*\}|[^\s";]*[^\s";']"""),  # jdbc:sqlserver://db;password=PASSWORD
-        (r"jdbc:oracle:\w+:\w+/", _LOGIN),  # jdbc:oracle:thin:app/PASSWORD@db
+        (r"jdbc:oracle:\w+:\w+/", r'[^\s"]{1,256}(?=@)'),  # jdbc:oracle:thin:app/PASSWORD@db
         (r"\w:(?!//)", r'[^\s"]{1,256}(?=@(?:tcp|unix)\()'),  # Go's app:PASSWORD@tcp(db)
     )
 )

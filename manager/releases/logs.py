@@ -44,7 +44,7 @@ def pack_build(factory: ObjectFactory, text: str) -> bytes:
 
 def with_section(factory: ObjectFactory, revision: StackRevision, section: LogSection) -> StackRevision:
     """Add a task's output to the revision's log. Its last lines become the revision's `output`."""
-    masked = mask_passwords(section.text)
+    masked = mask_passwords(section.text[-2 * EXCERPT_LENGTH :])  # first, since a cut URL is not recognized
     excerpt = "".join(masked[-EXCERPT_LENGTH:].splitlines(keepends=True)[-EXCERPT_LINES:])
     log = pack(factory, (*unpack(factory, revision.log), section)) if section.text else revision.log
     return replace(revision, log=log, output=excerpt)
