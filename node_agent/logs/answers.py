@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack, aclosing
 from dataclasses import dataclass, replace
 
 from node_agent.interfaces import LogSelection, Paths
-from node_agent.logs import cuts
+from node_agent.logs import rotation
 from node_agent.logs.kept_logs import KeptLogs
 from node_agent.logs.log_files import Locate, Logs, Point, tail_time
 from node_agent.threads import in_thread
@@ -166,9 +166,7 @@ class LogAnswers:
                         yield batch(log.task_id, part)
 
     def _cut_of(self, task_id: str) -> LogMessage:
-        return LogMessage(
-            mark="cut", task_id=task_id, nanos=cuts.complete_from(self.paths.task_state(task_id))
-        )
+        return LogMessage(mark="cut", task_id=task_id, nanos=rotation.complete_from(self.paths.log(task_id)))
 
     def _cuts(self, logs: Sequence[_Log], service_ids: Sequence[str]) -> list[LogMessage]:
         """Say which logs have lost lines. This is read last, because lines can be deleted during the answer."""

@@ -10,7 +10,7 @@ from pathlib import Path
 
 log = logging.getLogger(__name__)
 
-_NAME = "log-cut"
+_NAME = "complete-from"
 
 
 def complete_from(directory: Path) -> int:

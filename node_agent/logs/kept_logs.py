@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from node_agent.interfaces import Paths
-from node_agent.logs import cuts
+from node_agent.logs import cuts, rotation
 from node_agent.logs.log_format import time_range
 from node_agent.logs.rotation import held, numbered
 from pyswarm.clock import Clock
@@ -128,7 +128,7 @@ class KeptLogs:
         times = [time for file in files for time in time_range(file) if time]
         path = self.path(KeptLog(max(times), min(times), service_id, slot, task_id))
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        cuts.record(path.parent, cuts.complete_from(self._paths.task_state(task_id)))
+        cuts.record(path.parent, rotation.complete_from(self._paths.log(task_id)))
         for number, file in reversed(
             list(enumerate(files))
         ):  # the name without a number makes the log visible

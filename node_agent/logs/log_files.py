@@ -16,7 +16,7 @@ from enum import Enum, auto
 from pathlib import Path
 
 from node_agent.interfaces import LogLine, LogSelection, Paths
-from node_agent.logs import cuts, inotify, log_format, rotation
+from node_agent.logs import inotify, log_format, rotation
 from node_agent.logs.exact_times import LineTimes, with_time
 from node_agent.logs.log_format import Parser, end_at, last_time, lines_backward, tail_start, time_at
 from node_agent.logs.rotation import Limits, held, numbered
@@ -140,7 +140,7 @@ class _Files:
             newer.open()
             newer.start(self._position_in(newer) + 1, 0)
             is_first = not self.descriptors
-            if not is_first and (cut := cuts.complete_from(self.path.parent)):
+            if not is_first and (cut := rotation.complete_from(self.path)):
                 self.has_gap = cut > last_time(self.descriptors[0]) + 1
             self.descriptors += newer.descriptors
             if is_first or len(self.descriptors) < 2:

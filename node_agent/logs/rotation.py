@@ -11,13 +11,14 @@ from __future__ import annotations
 
 import itertools
 import os
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from node_agent.logs import cuts
-from node_agent.logs.log_format import time_range
+from node_agent.logs.log_format import end_at, last_time, time_at, time_range
 from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid
 from pyswarm.specs import Driver
@@ -26,6 +27,9 @@ DEFAULT_MAX_SIZE = 20 << 20
 DEFAULT_MAX_FILES = 5
 """The defaults of Docker's `local` log driver. Without limits, logs fill disks."""
 _MIN_HARD_LIMIT = 1 << 20
+_FLOOD_BYTES = _MIN_HARD_LIMIT // 8
+_REOPEN_TIMEOUT = 0.1
+"""Seconds for which a rotation waits for conmon's new file."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +89,43 @@ def rotate(path: Path, control: Path, limit: Limits, has_ended: Callable[[], boo
     if has_ended():
         return False
     _shift(path, path, limit)
-    return _reopen(control)
+    if not _reopen(control):
+        return False
+    deadline = time.monotonic() + _REOPEN_TIMEOUT
+    while not hold_new(path) and time.monotonic() < deadline:
+        time.sleep(0.001)
+    return True
+
+
+def hold_new(path: Path) -> bool:
+    """Link a file that conmon has just created, before a flood can replace it. Returns whether it exists."""
+    try:
+        held(path).hardlink_to(path)
+    except OSError as error:
+        return not isinstance(error, FileNotFoundError)
+    return True
+
+
+def complete_from(path: Path) -> int:
+    """Return the Unix nanoseconds from which a task's log lacks no line; 0 if it never lost one."""
+    return max(cuts.complete_from(path.parent), _end_of_flood(path))
+
+
+def _end_of_flood(path: Path) -> int:
+    """Return the time of the current file's first line, if whole files came and went between the held one and it.
+
+    conmon leaves no trace of them. They are assumed if much was written at the end of the held file, in as much time
+    as lies between the two files. Without a loss, that time is only the pause between two lines."""
+    try:
+        with held(path).open("rb") as old, path.open("rb") as new:
+            size, start = os.fstat(old.fileno()).st_size, time_at(new.fileno(), 0)
+            if not size or os.path.sameopenfile(old.fileno(), new.fileno()):
+                return 0
+            end = last_time(old.fileno())
+            recent_bytes = size - end_at(old.fileno(), end - (start - end))
+    except FileNotFoundError:
+        return 0
+    return start if recent_bytes > _FLOOD_BYTES else 0
 
 
 def _hold(path: Path, limit: Limits) -> int:
@@ -94,10 +134,7 @@ def _hold(path: Path, limit: Limits) -> int:
     if status.st_nlink == 1 and status.st_size:
         with suppress(OSError):  # a full disk must not prevent rotation
             if link.exists():
-                if (
-                    link.stat().st_size > 2 * limit.max_size
-                ):  # a flood, in which whole files can come and go unseen
-                    cuts.record(path.parent, time_range(path)[0])
+                cuts.record(path.parent, _end_of_flood(path))
                 _shift(path, link, limit)
             link.hardlink_to(path)
     return status.st_size

@@ -219,6 +219,8 @@ class Conmon:
         # conmon is init's parent and reaps it only when it writes the exit file, so the pid has not been reused.
         write(directory / "init", f"{pid} {start_time(pid)}")
         self._adopt(task_id)
+        if request.log and request.log_limit:
+            await in_thread(rotation.hold_new, logfile)
         if modes := tmpfs_modes.wanted(launch.mounts):
             await in_thread(tmpfs_modes.apply, pid, modes)
         return pid

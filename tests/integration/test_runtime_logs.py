@@ -11,7 +11,8 @@ import pytest
 
 from node_agent.interfaces import LogLine, LogSelection, Paths
 from node_agent.logs.log_files import Logs
-from node_agent.logs.rotation import Limits
+from node_agent.logs.log_format import time_range
+from node_agent.logs.rotation import Limits, complete_from
 from node_agent.runtime.oci import Conmon
 from pyswarm.specs import Driver, TaskSpec
 from tests.integration import containers
@@ -173,5 +174,6 @@ async def test_a_flood_is_bounded_without_the_agent_and_spares_earlier_lines(
     assert make.paths.log(task_id).stat().st_size <= 2 << 20
     text = await printed(make.paths, task_id)
     assert text.startswith("first\n") and text.endswith("\nlast\n")
+    assert complete_from(make.paths.log(task_id)) == time_range(make.paths.log(task_id))[0]
     logs.rotate(task_id, limits)
     assert await printed(make.paths, task_id) == text

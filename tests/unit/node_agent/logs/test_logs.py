@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from node_agent.interfaces import LogLine, LogSelection, Paths
-from node_agent.logs import cuts, log_format
+from node_agent.logs import log_format
 from node_agent.logs.log_files import Logs, Point
 from node_agent.logs.log_format import Parser
-from node_agent.logs.rotation import Limits, limits, rotate
+from node_agent.logs.rotation import Limits, complete_from, hold_new, limits, rotate
 from pyswarm.api.streams import ExactTimes
 from pyswarm.errors import Invalid
 from pyswarm.specs import Driver
@@ -257,23 +257,28 @@ def test_rotation_records_the_time_from_which_the_log_is_complete(paths: Paths) 
     for start in (0, 10):
         write(paths, "log", *numbered(start, start + 10))
         rotated(paths, Limits(100, 3))
-    assert cuts.complete_from(paths.task_state("t")) == 0
+    assert complete_from(paths.log("t")) == 0
     write(paths, "log", *numbered(20, 30))
     rotated(paths, Limits(100, 3))
-    assert cuts.complete_from(paths.task_state("t")) == SECOND * 10**9 + 10
+    assert complete_from(paths.log("t")) == SECOND * 10**9 + 10
 
 
-@pytest.mark.parametrize(("lines", "complete_from"), [(5, 0), (500, SECOND * 10**9 + 9000)])
+@pytest.mark.parametrize(
+    ("step", "pause", "is_cut"), [(100, 100, False), (100_000, 3_000_000, False), (100, 3_000_000, True)]
+)
 def test_a_file_that_conmon_replaced_counts_as_a_cut_only_in_a_flood(
-    paths: Paths, lines, complete_from
+    paths: Paths, step, pause, is_cut
 ) -> None:
-    write(paths, "log", *numbered(0, 1))
-    rotated(paths, Limits(1000, 5))
-    write(paths, "log", *numbered(0, lines))
-    paths.log("t").unlink()
-    write(paths, "log", *numbered(9000, 9001))
-    rotated(paths, Limits(1000, 5))
-    assert cuts.complete_from(paths.task_state("t")) == complete_from
+    log, start = paths.log("t"), 9000 * step + pause
+    log.touch()
+    hold_new(log)
+    write(paths, "log", *(f"{stamp(n * step)} stdout F {n}" for n in range(9000)))
+    log.unlink()
+    write(paths, "log", *numbered(start, start + 1))
+    expected = SECOND * 10**9 + start if is_cut else 0
+    assert complete_from(log) == expected
+    rotated(paths, Limits())
+    assert complete_from(log) == expected
 
 
 async def test_a_follower_that_rotation_has_overtaken_learns_of_the_gap(paths: Paths) -> None:
