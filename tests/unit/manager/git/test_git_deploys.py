@@ -19,6 +19,7 @@ from deployer.binds.declared import binds_of
 from deployer.checkout import Checkout
 from manager.git import follower, remote
 from manager.releases import retries
+from manager.releases.auto_update import ImageUpdater
 from pyswarm.api import (
     ChangeGitRequest,
     ConnectGitRequest,
@@ -194,6 +195,26 @@ def test_a_commit_that_adds_a_variable_tries_the_failed_digest_once_more(
     assert [revision.message for revision in history(swarm) if revision.state == "failed"] == ["One", "wrong"]
     failing.clear()
     set_mode("right")
+    assert image(swarm) == pinned(2)
+
+
+def test_a_commit_that_adds_a_variable_tries_a_failed_image_update(swarm, repository, monkeypatch):
+    follows_tag = {"image": "app", "x-pyswarm": {"auto_update": {"every": "1h"}}}
+    repository.push("First", compose(1, **follows_tag))
+    connect(swarm, repository, "--poll", "0s")
+    swarm.played.answers["image.resolve"] = {"pinned": pinned(2), "created": 1.0}
+    failing = fail_pulls(monkeypatch, pinned(2), outage=False)
+    parts = swarm.parts
+    call(swarm, ImageUpdater(parts.controller, parts.factory, parts.clock, parts.images)._round())
+    eventually(
+        lambda: [revision.state for revision in history(swarm)] == ["succeeded", "failed", "succeeded"]
+    )
+    failing.clear()
+    edit_readme(swarm, repository, "Unrelated")
+    assert image(swarm) == pinned(1)
+    commit = repository.push("Fix", compose(1, environment={"MODE": "right"}, **follows_tag))
+    announce(swarm)
+    wait_for_commit(swarm, commit)
     assert image(swarm) == pinned(2)
 
 
