@@ -196,7 +196,8 @@ class Placer:
     def _spread_rank(self, node_id: str) -> Rank:
         leaving, total = self._replaced.get(node_id, 0), self._usage.load(node_id).total
         replicas = self._usage.service_counts(self._request.service_id).get(node_id, 0)
-        return (self._failing(node_id), replicas - leaving, node_id in self._to_reboot, total - leaving)
+        failing = self._failing(node_id) if node_id in self._failures else 0
+        return (failing, replicas - leaving, node_id in self._to_reboot, total - leaving)
 
     def _binpack_rank(self, node_id: str) -> Rank:
         load = self._usage.load(node_id)
