@@ -10,6 +10,7 @@ from manager.logs import gaps
 from manager.logs.selection import NodePart
 from pyswarm.api import Demand, LogMessage, LogsRequest
 from pyswarm.clock import Clock
+from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Outage, PyswarmError
 from pyswarm.logs.following import MAX_QUEUED_BATCHES, Log
 from pyswarm.objects import Task
@@ -27,19 +28,23 @@ async def read_node(
     names = _Names(part, recorded)
     request = replace(request, services=tuple(names.services), tasks=tuple(names.tasks), nodes=(), stacks=())
     depth = MAX_QUEUED_BATCHES if request.batches else MAX_QUEUED_LINES
+    awaits_end = request.kept and supports(part.node, Feature.KEPT_LOGS)
     try:
         async with broker.ask(part.node_id, Demand(id="", logs=request), depth) as conversation:
             async for answer in conversation.answers():
-                if answer.log is not None:
+                if answer.log is not None and answer.log.mark == "end":
+                    awaits_end = False
+                elif answer.log is not None:
                     message = names.add_to(answer.log)
                     if message.service_id or message.mark == "live" or not request.kept:
                         yield message
                 elif answer.reply is not None and answer.reply.kind == "error":
+                    awaits_end = False
                     yield LogMessage(node_id=part.node_id, warning=answer.reply.text)
     except PyswarmError as error:
         yield gaps.unreachable(part, error, clock.now())
         return
-    if conversation.lost:
+    if conversation.lost or awaits_end:
         lost = Outage(f"the connection to node {conversation.node_name} was lost")
         if request.kept and request.follow:
             raise lost

@@ -57,6 +57,8 @@ class LogAnswers:
             async for message in batches if request.batches else unpacked(batches):
                 if request.kept or not message.mark:
                     yield message
+        if request.kept:
+            yield LogMessage(mark="end")
 
     async def _batches(self, request: LogsRequest) -> AsyncGenerator[LogMessage]:
         logs = await in_thread(self._select, request, self.tasks())

@@ -64,11 +64,12 @@ class LogMessage(Message):
     lines: bytes = b""
     """A batch of one task's log lines, in the format of `pyswarm.logs.batches`. If it is set, the fields `stream` and
     `data` are unused, and the field `nanos` is the time of the batch's first line."""
-    mark: Literal["", "task", "cut", "live"] = ""
+    mark: Literal["", "task", "cut", "live", "end"] = ""
     """Set in a message without output, in answer to `LogsRequest.kept`. `live` follows the last line of the past.
 
     Only nodes send the others. Before any line, `task` announces a log. `cut` says that a task's lines, or else a
-    service's, are complete only from the time `nanos`."""
+    service's, are complete only from the time `nanos`. `end` comes last, because gRPC ends the stream of a killed agent
+    like any other."""
     line_count: int = 0
     """In the mark `task`, for a request with a `tail`: the number of past lines that will follow."""
 

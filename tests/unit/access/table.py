@@ -152,6 +152,7 @@ RPCS = (
     Rpc("+ + 0 + + - -", "Control.Events",
         api.EventsRequest(snapshot=True, filters=(api.Filter(key="type", value="service"),))),
     Rpc("+ + 0 + + - -", "Control.Logs", api.LogsRequest()),
+    Rpc("+ + 0 + + - -", "Control.Logs", api.LogsRequest(stacks=("shop",), kept=True)),
     Rpc("+ + ? + + - -", "Control.Logs", api.LogsRequest(tasks=("$task",))),
     Rpc("- + ? + + - -", "Control.Exec", api.ExecInputMessage(start=api.ExecStart(task="$task", argv=("sh",)))),
     Rpc("- - ? - + - -", "Control.Exec", api.ExecInputMessage(start=api.ExecStart(task="$task", privileged=True))),

@@ -8,12 +8,15 @@ from datetime import UTC, datetime
 import pytest
 
 from node_agent.logs import log_format
+from node_agent.logs.answers import LogAnswers
+from node_agent.logs.exact_times import with_time
 from node_agent.logs.rotation import Limits, rotate
-from pyswarm.api import LogsRequest
+from pyswarm.api import LogsRequest, SaveUserRequest
 from pyswarm.errors import NotFound, Unavailable
+from pyswarm.logs.batches import batch
 from pyswarm.logs.position import Position
 from pyswarm.logs.time_options import with_times
-from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, Service
+from pyswarm.objects import Grant, Node, NodeDescription, NodeState, NodeStatus, Service
 from pyswarm.transport.rpc import Peer
 from tests.unit.manager.logs.log_cluster import SECOND, START, Line, log_cluster, service
 
@@ -166,6 +169,31 @@ async def test_following_resumes_after_an_agent_restart_without_repeats_or_older
         cluster.write("t1", START + 3 * SECOND, "two")
         await follow_until("two")
         assert seen == ["slot 2", "one", "two"]
+
+
+async def test_a_stream_that_a_killed_agent_has_cut_short_does_not_pass_for_whole(tmp_path, monkeypatch):
+    async def killed(self, request):
+        yield batch("t1", [with_time(b"- stdout F first", START)])
+
+    async with log_cluster(tmp_path, WEB) as cluster:
+        await cluster.start("t1", WEB, "n1")
+        monkeypatch.setattr(LogAnswers, "answer", killed)
+        lines, (warning,) = await cluster.texts()
+        assert lines == ["first"]
+        assert "the connection to node n1 was lost" in warning
+
+
+async def test_a_viewer_reads_the_kept_logs_of_her_own_stack_only(tmp_path):
+    async with log_cluster(tmp_path, WEB, BLOG) as cluster:
+        await cluster.ran("t1", WEB, "n1", {0: "shop"})
+        await cluster.ran("t2", BLOG, "n1", {1: "blog"})
+        request = SaveUserRequest(name="ann", create=True, grants=(Grant(role="viewer", stack="blog"),))
+        ann = Peer("user", (await cluster.leader.control.save_user(request, Peer("admin"))).id)
+        assert await cluster.texts(peer=ann) == (["blog"], [])
+        assert await cluster.texts(peer=ann, stacks=("shop",), services=(WEB.id,)) == ([], [])
+        for hidden in ({"services": (WEB.id,)}, {"tasks": ("t1",)}):
+            with pytest.raises(NotFound):
+                await cluster.texts(peer=ann, **hidden)
 
 
 async def test_a_later_stack_of_the_same_name_inherits_nothing(tmp_path):
