@@ -44,6 +44,10 @@ from pyswarm.images.access import RegistryAccess
 log = logging.getLogger(__name__)
 
 
+def _free_nothing(size: int) -> None:
+    """A sandbox's store has no logs beside it."""
+
+
 class Store:
     def __init__(self, paths: Paths, access: RegistryAccess, clock: Clock) -> None:
         self.library = Library(paths, access, clock)
@@ -64,7 +68,12 @@ class Builds:
 
 class GarbageCollection:
     def __init__(
-        self, paths: Paths, store: Store, builds: Builds, users: ImageUsers, free_logs: FreeLogs
+        self,
+        paths: Paths,
+        store: Store,
+        builds: Builds,
+        users: ImageUsers,
+        free_logs: FreeLogs = _free_nothing,
     ) -> None:
         self.users = users
         self.directories = CacheDirectories(
@@ -119,7 +128,7 @@ class Images:
         users: ImageUsers,
         fetch: Fetch,
         build_node: BuildNode,
-        free_logs: FreeLogs = lambda size: None,
+        free_logs: FreeLogs = _free_nothing,
     ) -> None:
         self.store = Store(paths, access, clock)
         self.builds = Builds(paths, self.store.library, build_node)
