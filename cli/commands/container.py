@@ -100,7 +100,7 @@ async def kill(client: Client, names: tuple[str, ...], signal: str) -> None:
     restart policy."""
 
     async def kill_one(ref: str) -> None:
-        task = await running_task(client, ref)
+        task = await running_task(client, ref, or_finishing=True)
         await node_client.ask(client, Kill(task=task.id, signal=signal), node=task.node_id)
 
     await inspection.remove_each(names, kill_one)

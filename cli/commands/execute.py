@@ -87,7 +87,7 @@ def exec_command(
 
     async def work(client: Client) -> int:
         async with app.learning_managers(client), client.sharing_reads() as reader:
-            task = await running_task(reader, await full_name(reader, name, TASK))
+            task = await running_task(reader, await full_name(reader, name, TASK), or_finishing=True)
         start = ExecStart(
             task=task.id,
             argv=argv,

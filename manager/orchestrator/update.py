@@ -517,6 +517,8 @@ def _failure_cause(
         )
         ended = (t for t in updated_tasks if t.status.state in SELF_ENDED and not lost_in_reboot(t))
         first_failed = next(ended, failures[0])
+        if first_failed.status.state == TaskState.COMPLETE:
+            return reason(Code.TASK_FAILED, task=first_failed.id, exit_code=0)
         return reason(Code.TASK_FAILED, task_error(first_failed.status), task=first_failed.id)
     task = stuck[0]
     cause = task_waiting(task) if in_preflight(task) else task_error(task.status) or task_waiting(task)

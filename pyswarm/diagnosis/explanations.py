@@ -76,7 +76,7 @@ from pyswarm.rules.tasks import (
 from pyswarm.rules.up_to_date import Known
 from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import is_among, task_error, task_waiting, update_state
+from pyswarm.status.reasons import is_among, reason, task_error, task_waiting, update_state
 from pyswarm.status.wording import advice, plain_text
 from pyswarm.volume_owners import display_name
 
@@ -296,6 +296,26 @@ def _judge_tasks(found: Service, tasks: Sequence[Task], progress: Progress, clus
             health=state,
             explained=(*explained, outage, *notices),
         )
+    if health.has_recovered(found, tasks, progress, cluster.now):
+        since = _duration(cluster.now - progress.since)
+        again = (
+            "deploy the stack again"
+            if recorded_stack(found.spec)
+            else f"run `pyswarm service update --force {name}`"
+        )
+        return Answer(
+            about=name,
+            well=False,
+            said=(
+                f"It has run the new version for {since}, but its update is still paused.",
+                *attempts,
+                *notes,
+            ),
+            todo=(f"To complete the update, {again}.",),
+            of_data=of_data,
+            health=replace(state, reasons=(reason(Code.UPDATE_STILL_PAUSED),)),
+            explained=(*explained, *notices),
+        )
     remedies = tuple(filter(None, _suggest_remedies(found, tasks, last, progress, state, cluster)))
     return Answer(
         about=name,
@@ -396,6 +416,7 @@ def _suggest_remedies(
     if state.level == "converging" and not any(_is_held_back(task, cluster.now) for task in tasks):
         yield advice(volume_wait, *state.reasons, _canary(service), name=name)
         yield from restores
+        yield _point_to_dependency(health.update_wait(service))
         return  # nothing has gone wrong, so neither an earlier task's failure nor a rollback is relevant
     reasons = (volume_wait, *state.reasons, _canary(service), task_error(failed.status) if failed else None)
     if service.spec.cron is not None and progress.running:  # do not advise a run beside the active one
@@ -404,8 +425,7 @@ def _suggest_remedies(
     held_back = (obstacle for task in tasks for obstacle in obstacles(task, cluster.now))
     image_lost = failed is not None and _lacks_built_image(failed, service)
     yield _REBUILD if image_lost else advice(*reasons, name=name) or advice(*held_back, name=name)
-    if unmet := state.find(Code.DEPENDENCY_UNMET):
-        yield f"Check {unmet.argument('service')} first: `pyswarm why {unmet.argument('service')}`."
+    yield _point_to_dependency(state.find(Code.DEPENDENCY_UNMET))
     if state.find(Code.WAITING_FOR_DISK):
         return  # the data is intact, so neither a restore nor a rollback is called for
     if state.find(Code.WAITING_FOR_CLUSTER_RESTORE):
@@ -417,6 +437,11 @@ def _suggest_remedies(
     # A rollback brings back neither a volume's node nor an image.
     if can_roll_back(service) and not image_lost and not state.find(Code.WAITING_FOR_VOLUME_NODE):
         yield f"To return to the previous version, run `{rollback_command(service)}`."
+
+
+def _point_to_dependency(wait: Reason | None) -> str | None:
+    unmet = wait and wait.find(Code.DEPENDENCY_UNMET)
+    return unmet and f"Check {unmet.argument('service')} first: `pyswarm why {unmet.argument('service')}`."
 
 
 def _wait_with_group(state: Health, cluster: Snapshot) -> Reason | None:
@@ -532,6 +557,8 @@ def _update(found: Service, progress: Progress, explained: Sequence[Reason]) -> 
     status = found.update_status
     if status is not None and found.in_canary:
         yield _sentence(status.message)
+    if (wait := health.update_wait(found)) and not is_among(wait, explained):
+        yield _sentence(f"its update is {plain_text(wait)}")
     reported = bool(progress.why) and not any(each.reason for each in progress.lagging)
     if status is not None and status.state in (*PAUSED_UPDATE, "rollback_started") and not reported:
         state = update_state(status)

@@ -16,8 +16,10 @@ from pyswarm.diagnosis import serving
 from pyswarm.diagnosis.convergence.progress import Progress, assess
 from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState, Volume, terminal
 from pyswarm.rules import jobs
+from pyswarm.rules.restarts import STABLE
 from pyswarm.rules.startup import runs_unhealthy
 from pyswarm.rules.tasks import (
+    PAUSED_UPDATE,
     WENT_WRONG,
     awaited_disk,
     by_slot,
@@ -27,10 +29,11 @@ from pyswarm.rules.tasks import (
     live,
     lost,
     running,
+    updating,
 )
 from pyswarm.rules.up_to_date import Known
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import node_status, reason, task_error, task_waiting
+from pyswarm.status.reasons import node_status, reason, task_error, task_waiting, update_state
 
 Level = Literal["healthy", "converging", "warning", "unhealthy"]
 """How healthy an object is. `converging` means that a service is starting or updating, and nothing has failed.
@@ -95,9 +98,27 @@ def of_service(service: Service, tasks: Sequence[Task], progress: Progress, know
         each.needs in ("place", "deploy") or each.state in _FAILED_STATES or each.troubled or each.held_down
         for each in progress.lagging
     )
-    reasons = (outage, progress.failure, *(each.shown_cause for each in progress.lagging))
+    reasons = (
+        outage,
+        progress.failure,
+        *(each.shown_cause for each in progress.lagging),
+        update_wait(service),
+    )
     level = "unhealthy" if blocked or outage else "converging"
     return Health(level, tuple(filter(None, reasons)), _down_since(tasks, known), notice)
+
+
+def update_wait(service: Service) -> Reason | None:
+    """Return the dependencies for which the service's update keeps the earlier version running, if any."""
+    state = update_state(service.update_status) if service.update_status and updating(service) else None
+    return state.find(Code.WAITING_FOR_DEPENDENCIES) if state else None
+
+
+def has_recovered(service: Service, tasks: Sequence[Task], progress: Progress, now: float) -> bool:
+    """Return whether a failure has paused the service's update, but all replicas have run the new version since."""
+    is_paused = service.update_status is not None and service.update_status.state in PAUSED_UPDATE
+    all_run = progress.running >= progress.desired > 0 and not progress.lagging and any(map(running, tasks))
+    return is_paused and all_run and now - progress.since >= STABLE
 
 
 def _automatic_rollback(service: Service) -> Reason | None:

@@ -77,11 +77,11 @@ class Session:
         await self._inputs.put(ExecInputMessage(kind="eof"))
 
 
-async def running_task(client: Client, name: str) -> Task:
+async def running_task(client: Client, name: str, *, or_finishing: bool = False) -> Task:
     """Return the task with this id or name or, if `name` is a service, its first running task.
 
     The task's container must be running or paused, but need not be healthy. Raises NotFound for an unknown name, and
-    Conflict if there is no such container.
+    Conflict if there is no such container. With `or_finishing`, a task that was told to stop serves if no other runs.
     """
     try:
         task = await client.get(Task, name)
@@ -90,14 +90,18 @@ async def running_task(client: Client, name: str) -> Task:
             service = await client.get(Service, name)
         except NotFound:
             raise NoSuchObject("task or service", name, await near(client, name)) from None
-        tasks = await client.tasks([("service", service.id), ("desired-state", "running")])
-        running = [each for each in tasks if state(each) in ("running", "paused")]
+        up = await _running_tasks(client, [("service", service.id), ("desired-state", "running")])
+        running = up or (await _running_tasks(client, [("service", service.id)]) if or_finishing else [])
         if not running:
             raise Conflict(f"service {name} has no running task") from None
         return min(running, key=lambda each: (each.status.state != TaskState.RUNNING, each.slot, each.id))
     if state(task) not in ("running", "paused"):
         raise Conflict(f"task {name} is not running: it is {task.status.state.name.lower()}")
     return task
+
+
+async def _running_tasks(client: Client, filters: list[tuple[str, str]]) -> list[Task]:
+    return [task for task in await client.tasks(filters) if state(task) in ("running", "paused")]
 
 
 # Aliases for the names that earlier releases used.

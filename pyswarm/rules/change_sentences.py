@@ -17,6 +17,8 @@ STOP = "stop it"
 _IMAGE = "task.container.image"
 _VERSION = re.compile(r"-[0-9a-z]{10}$")
 """The suffix that a changed secret or config gets."""
+_PASSWORD_NAME = re.compile(r"(PASSWORD|PASSWD|_PASS|_PWD|SECRET|SECRET_KEY|TOKEN)$", re.IGNORECASE)
+"""The end of the name of a variable whose value is not printed. It is often the password of a masked URL."""
 _COMPOSE_NAMES = {
     "args": "command",
     "command": "entrypoint",
@@ -135,7 +137,8 @@ def _sentence(change: FieldChange, values: bool) -> str:
     if is_absent[1] and not is_absent[0]:
         return f"remove {name}"
     old, new = (_text(change.parts, value) for value in (change.old, _given(change) or change.new))
-    if old == new or not (values or first == "image"):
+    is_password = first == "env" and _PASSWORD_NAME.search(name)
+    if old == new or is_password or not (values or first == "image"):
         return f"{'set' if is_absent[0] else 'change'} {name}"
     return f"set {name} to {new}" if is_absent[0] else f"change {name} from {old} to {new}"
 

@@ -60,7 +60,7 @@ def describe_finishing(task: Task, now: float) -> Reason | None:
     """Return how long a stopping task may take, if it has a long stop."""
     if not has_long_stop(task) or not is_stopping(task) or now >= stop_deadline(task):
         return None
-    return reason(Code.FINISHING, limit=_format_period(stop_time(task)))
+    return reason(Code.FINISHING, limit=_format_period(stop_time(task)), task=task.id[:12])
 
 
 def describe_kill(task: Task) -> Reason | None:

@@ -181,6 +181,7 @@ class Code(StrEnum):
     ROLLBACK_COMPLETED = auto()
     ROLLBACK_PAUSED = auto()
     TASK_FAILED = auto()
+    UPDATE_STILL_PAUSED = auto()
     TASK_STUCK = auto()
     NO_PROGRESS = auto()
     NO_CAPACITY = auto()

@@ -49,6 +49,18 @@ def _with(text: str, name: str, suffix: str) -> Template:
     return lambda fields: (text + suffix if fields[name] else text).format_map(fields)
 
 
+def _ended_early(fields: Fields) -> str:
+    with_code = f", with exit code {fields['exit_code']}" if fields["exit_code"] else ""
+    return fields["cause"] or f"a task ended early{with_code}"
+
+
+def _ended_early_advice(fields: Fields) -> str:
+    logs = f"`pyswarm service logs {fields['name']}`"
+    return (
+        f"A service's program has to keep running. See why it ended: {logs}." if fields["exit_code"] else ""
+    )
+
+
 def _requests_fail(fields: Fields) -> str:
     text = "{percent}% of the requests for {address} fail"
     if fields["replicas"]:
@@ -406,6 +418,7 @@ TEXT: dict[str, Template] = {
     ),
     Code.ROLLBACK_COMPLETED: "rollback completed",  # Docker
     Code.ROLLBACK_PAUSED: "rollback paused due to {cause}",  # Docker
+    Code.UPDATE_STILL_PAUSED: "it runs now, but an earlier failure has paused its update",
     Code.TASK_FAILED: _with("failure or early termination of task {task}", "cause", ": {cause}"),  # Docker
     Code.CANARY: "canary: the new version gets {share} of the requests for {seconds} s",
     Code.CANARY_FAILED: "the canary failing {errors} of {requests} requests, above max_error_rate ({limit})",
@@ -554,7 +567,7 @@ _PLAIN_TEXT: Mapping[str, Template] = {
     Code.UPDATE_ROLLED_BACK: _with("its update was rolled back", "cause", ": {cause}"),
     Code.ROLLBACK_PAUSED: _with("its rollback is paused", "cause", ": {cause}"),
     Code.CANARY_FAILED: "the canary failed {errors} of {requests} requests, above max_error_rate ({limit})",
-    Code.TASK_FAILED: lambda fields: fields["cause"] or "a task ended early",
+    Code.TASK_FAILED: _ended_early,
     Code.TASK_STUCK: _with("a task is {state}", "cause", " ({cause})"),
 }
 """The templates that `plain_text` uses in place of Docker's texts, and of those with a task id."""
@@ -903,6 +916,8 @@ ADVICE: Mapping[str, Template] = {
     Code.EXITED_BEFORE_SERVING: "Run the server in the foreground. See `pyswarm service logs {name}`.",
     Code.DISK_FULL: "Free disk space on the node. See `pyswarm system df` and `pyswarm system prune`.",
     Code.EXITED: _exit_advice,
+    Code.FINISHING: "If it will not finish, end it with `pyswarm kill {task}`.",
+    Code.TASK_FAILED: _ended_early_advice,
 }
 """Maps a reason code to the template of the advice that tells users how to fix the problem. The field `{name}` in a
 template is the service's name. If several reasons apply, the advice that comes first in this table is shown."""

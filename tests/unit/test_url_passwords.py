@@ -5,6 +5,9 @@ import pytest
 from engine_api.containers.execs import _event_command
 from manager.notifications import outbox
 from pyswarm.objects import Channel, Notice
+from pyswarm.rules.change_sentences import sentences
+from pyswarm.rules.spec_diff import diff
+from pyswarm.specs import ContainerSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.url_passwords import mask_passwords
@@ -96,3 +99,11 @@ def test_notifications_failures_and_events_show_none(swarm):
     failure = reason(Code.IMAGE_UNAVAILABLE, image="app", detail=f"proxy {url} refused")
     for shown in (notice.title, notice.body, repr(failure), _event_command(["psql", url])):
         assert "app:***@db" in shown and "hunter" not in shown
+
+
+def test_a_variable_that_holds_the_urls_password_is_not_printed_beside_it():
+    old, new = (ContainerSpec(env=(f"POSTGRES_PASSWORD={word}", f"COLOR={word}")) for word in ("dev", "prod"))
+    assert sentences(diff(old, new)) == [
+        'change variable COLOR from "dev" to "prod"',
+        "change variable POSTGRES_PASSWORD",
+    ]
