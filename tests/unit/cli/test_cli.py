@@ -559,6 +559,10 @@ def test_exec(swarm: CliManager) -> None:
         "me",
     )
     assert "not a TTY" in swarm("exec", "-it", "web", "sh", code=1).stderr
+    swarm("service", "scale", "-d", "web=0")
+    swarm.wait_for(lambda view: view.get(Task, task.id).desired_state == TaskState.REMOVE)
+    swarm("exec", "web", "true", code=7)
+    assert swarm.played.execs[-1].task == task.id, "a task that is finishing its job can still be reached"
 
 
 def test_an_image_that_cannot_be_pinned_causes_a_warning(swarm: CliManager) -> None:

@@ -15,7 +15,7 @@ from pyswarm.rules.stopping import HOOK_TIMEOUT, describe_kill, grace_period, is
 from pyswarm.rules.tasks import live, running, wanted
 from pyswarm.specs import ContainerSpec, Hook, TaskSpec
 from tests.unit.manager.notifications.watched_stage import Watched
-from tests.unit.manager.orchestrator.test_reboots import phases, power_off, request
+from tests.unit.manager.orchestrator.staged_reboots import phases, power_off, request
 from tests.unit.pyswarm.diagnosis.staged_diagnosis import snapshot
 
 WORKER = "create web image=old stop_grace_period=2h"

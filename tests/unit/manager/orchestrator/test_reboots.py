@@ -7,37 +7,18 @@ from dataclasses import replace
 import pytest
 
 from manager.auth.redaction import redacted
-from manager.changes.reboots import stage_reboots
-from manager.changes.risks import table
-from manager.changes.risks.staged import Staged
 from manager.notifications import problems
 from manager.orchestrator import dns_addresses, volume_replication
 from manager.orchestrator.reboots import TIME_LIMIT
 from manager.routing.members import healthy
-from pyswarm.api import RebootNodesRequest
 from pyswarm.errors import Conflict
 from pyswarm.objects import DnsAddress, ManagerStatus, NodeState
 from pyswarm.status.codes import Code
 from pyswarm.status.wording import advice
+from tests.unit.manager.orchestrator.staged_reboots import phases, power_off, request
 from tests.unit.manager.orchestrator.staged_volumes import DATABASE, home, staged
 
 FAILS_OVER = ("volume data copies=2 failover=1m", *DATABASE, "copied data n2")
-
-
-def request(stage, *names, cancel=False):
-    """Ask for the reboots, and return the risks' texts."""
-    risks = []
-
-    def write(tx):
-        stage_reboots(tx, RebootNodesRequest(node_ids=names, cancel=cancel))
-        risks.extend(risk.text for risk in table.find(Staged(tx, None)))
-
-    stage._change(write)
-    return risks
-
-
-def phases(stage):
-    return {node.id: node.reboot.phase for node in stage.view.nodes() if node.reboot}
 
 
 def serving(stage, service):
@@ -58,15 +39,6 @@ def make_managers(stage, *names):
     for name in names:
         status = ManagerStatus(leader=name == names[0], reachability="reachable")
         stage._put(replace(stage.view.node(name), role="manager", manager_status=status))
-
-
-def power_off(stage):
-    """Let the node whose turn it is go down, and return its name."""
-    stage.tick(60)
-    (name,) = (name for name, phase in phases(stage).items() if phase == "rebooting")
-    stage.do(f"shutdown {name}")
-    stage.do(f"down {name}")
-    return name
 
 
 def boot(stage, name):
