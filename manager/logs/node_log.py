@@ -11,7 +11,7 @@ from manager.logs.selection import NodePart
 from pyswarm.api import Demand, LogMessage, LogsRequest
 from pyswarm.clock import Clock
 from pyswarm.compatibility import Feature, supports
-from pyswarm.errors import Outage, PyswarmError
+from pyswarm.errors import Outage, Unavailable
 from pyswarm.logs.following import MAX_QUEUED_BATCHES, Log
 from pyswarm.objects import Task
 
@@ -24,7 +24,8 @@ async def read_node(
 ) -> Log:
     """Yield a node's messages with their tasks' names. If the node does not answer, a warning says what is missing.
 
-    `recorded` is as in `Selection`. With `request.kept`, raises Outage if a followed node is lost."""
+    `recorded` is as in `Selection`. With `request.kept`, losing a followed node raises Outage instead,
+    so that the client resumes the request."""
     names = _Names(part, recorded)
     request = replace(request, services=tuple(names.services), tasks=tuple(names.tasks), nodes=(), stacks=())
     depth = MAX_QUEUED_BATCHES if request.batches else MAX_QUEUED_LINES
@@ -41,14 +42,12 @@ async def read_node(
                 elif answer.reply is not None and answer.reply.kind == "error":
                     awaits_end = False
                     yield LogMessage(node_id=part.node_id, warning=answer.reply.text)
-    except PyswarmError as error:
+        if conversation.lost or awaits_end:
+            raise Outage(f"the connection to node {conversation.node_name} was lost")
+    except Unavailable as error:
+        if request.kept and request.follow and isinstance(error, Outage):
+            raise
         yield gaps.unreachable(part, error, clock.now())
-        return
-    if conversation.lost or awaits_end:
-        lost = Outage(f"the connection to node {conversation.node_name} was lost")
-        if request.kept and request.follow:
-            raise lost
-        yield gaps.unreachable(part, lost, clock.now())
 
 
 class _Names:
