@@ -10,6 +10,7 @@ from manager.releases.views import RevisionProgress, RevisionScope, views
 from manager.state import View
 from pyswarm.diagnosis.convergence.deadline import ProgressDeadline
 from pyswarm.diagnosis.convergence.progress import Progress, Verb, assess, batch_time, monitor
+from pyswarm.diagnosis.health import update_wait
 from pyswarm.objects import Reason, Service, StackRevision
 from pyswarm.rules import startup
 from pyswarm.rules.restarts import STABLE
@@ -43,7 +44,7 @@ def decide(view: View, revision: StackRevision, now: float, deadline: ProgressDe
 def health(view: View, services: Sequence[Service], now: float) -> Health:
     """Return the condition of a stack's services, which may be given as they were before a staged change."""
     known = _known(view, services)
-    healthy, proven, failing = set[str](), set[str](), set[str]()
+    healthy, proven, failing, held = set[str](), set[str](), set[str](), set[str]()
     for service in services:
         tasks = list(view.tasks_of_service(service.id))
         progress = assess(service, tasks, now, known, rolling_back=True)
@@ -56,7 +57,9 @@ def health(view: View, services: Sequence[Service], now: float) -> Health:
             healthy.add(progress.name)
             if not _monitored(progress, service, now):
                 proven.add(progress.name)
-    return Health(healthy, proven, failing)
+        elif update_wait(service) or any(lag.needs == "service" for lag in progress.lagging):
+            held.add(progress.name)
+    return Health(healthy, proven, failing, held)
 
 
 def size(view: View, revision: StackRevision) -> int:

@@ -29,6 +29,8 @@ class Health:
     """The healthy services that have also outlasted their monitor period."""
     failing: Set[str]
     """A service that is neither healthy nor failing is still starting."""
+    held: Set[str] = frozenset()
+    """The services whose current version waits for a dependency, and so has not been tried yet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +94,7 @@ def scoped(revision: StackRevision, baseline: Baseline, after: Specs) -> StackRe
     new, changed = views(revision), changed_services(before, after)
     # An atomic change needs no guard once its service is rolled back or removed.
     guard = inherited_guard(previous, changed if new.request.is_rollback else changed - after.keys())
+    changed |= released_services(baseline.health.held, changed, after)
     awaited = new.scope.awaited.union(judged(baseline, changed, guard)).intersection(after)
     scope = RevisionScope(
         awaited=awaited,
@@ -109,6 +112,19 @@ def scoped(revision: StackRevision, baseline: Baseline, after: Specs) -> StackRe
     if is_unattended(revision):
         revision = replace(revision, image_changes=_list_image_changes(before, after))
     return replace(revision, timeout=new.request.timeout or (previous.timeout if guard else 0.0))
+
+
+def released_services(held: Set[str], changed: Set[str], specs: Specs) -> set[str]:
+    """Return the held services that a change may let through, as by correcting a migration that they await. Their
+    versions go live only with that change, so it answers for them."""
+    reached = set(changed)
+    while dependents := {
+        name
+        for name, spec in specs.items()
+        if name not in reached and any(dependency.service in reached for dependency in spec.depends_on)
+    }:
+        reached |= dependents
+    return reached & held
 
 
 def _list_image_changes(before: Specs, after: Specs) -> tuple[ImageChange, ...]:

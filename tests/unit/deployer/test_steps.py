@@ -91,3 +91,28 @@ def test_only_a_step_can_be_skipped(swarm, project, schema):
         swarm("stack", "deploy", "shop")
     assert "its steps are migrate" in swarm("stack", "rollback", "--skip-step", "web", "shop", code=1).stderr
     assert len(history(swarm)) == 2
+
+
+def hold_web_behind_a_failed_step(swarm, project, **web):
+    """Deploy version 2, and then one whose step fails. Leave files in which only the step is corrected."""
+    step = {"restart": "no"}
+    release(project, 2, step)
+    swarm("stack", "deploy", "shop")
+    new_web = service(3, depends_on=AWAITS, **web)
+    write(project, {"migrate": service(1, **step), "web": new_web})
+    swarm("stack", "deploy", "shop", code=1)
+    assert serving(swarm) == [pinned(2)]
+    write(project, {"migrate": service(3, **step), "web": new_web})
+
+
+def test_a_deploy_that_corrects_only_the_step_awaits_the_update_that_it_lets_through(swarm, project, schema):
+    hold_web_behind_a_failed_step(swarm, project)
+    assert "already unhealthy" not in swarm("stack", "deploy", "shop").stderr
+    assert serving(swarm) == [pinned(3)]
+
+
+def test_such_a_deploy_fails_with_that_update_and_rolls_it_back(swarm, project, schema):
+    hold_web_behind_a_failed_step(swarm, project, **CRASH)
+    swarm("stack", "deploy", "--atomic", "shop", code=1)
+    assert states(swarm)[2] == (3, "failed")
+    assert swarm.objects(lambda view: view.service_named("shop_web")).spec.task.container.image == pinned(2)
