@@ -306,6 +306,8 @@ def _repeated(
         return None
     if scope.same_versions(before.recorded, before.running) != set(before.running):
         return None
+    if before.failed_steps(before.running):
+        return None
     same_wait = (live.state, live.atomic, live.timeout) == ("deploying", release.atomic, release.timeout)
     if live.state != "succeeded" and not same_wait:
         return None

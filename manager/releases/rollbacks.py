@@ -187,7 +187,9 @@ def _restore(
         risks.refuse_automatic(versions, "Correct the new version, or restore older data")
     restored = replace(contents.snapshot(tx.view, stack), sources=content.sources, declared=content.declared)
     steps = find_steps(restored.services) & contents.specs_by_name(restored).keys()
-    response = skipped_steps.apply(tx, skipped_steps.resolve_names(stack, plan.skip, steps), response)
+    skipped_before = (name for name, origin in plan.origins.items() if name in origin.skipped_steps)
+    skipped = skipped_steps.resolve_names(stack, (*plan.skip, *steps.intersection(skipped_before)), steps)
+    response = skipped_steps.apply(tx, skipped, response)
     revision = StackRevision(
         id="",
         stack=stack,
@@ -204,6 +206,7 @@ def _restore(
         ),
         declared_replicas=target.declared_replicas,
         steps=tuple(sorted(steps)),
+        skipped_steps=tuple(skipped),
         keeps_secrets=plan.keep_secrets,
         automatic=plan.automatic,
         from_watch=plan.automatic and plan.undone[-1].from_watch,

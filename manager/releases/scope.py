@@ -13,6 +13,7 @@ from manager.releases.views import RevisionScope, RevisionViews, updated, views
 from pyswarm.objects import ImageChange, InheritedChanges, Rescaling, StackRevision
 from pyswarm.rules.change_sentences import summarize_service
 from pyswarm.rules.revisions import SHOWN_HEADLINES, good_services, is_unattended
+from pyswarm.rules.steps import find_steps
 from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import member_key
 
@@ -47,6 +48,10 @@ class Baseline:
     def proven(self, specs: Specs) -> set[str]:
         """Return the services that run in the version that `specs` has, and have proven to be healthy."""
         return same_versions(specs, self.running) & self.health.proven
+
+    def failed_steps(self, specs: Specs) -> set[str]:
+        """Return the steps among `specs` that have failed. Any deploy runs them again, and so answers for them."""
+        return find_steps(specs.values()).intersection(self.health.failing, specs)
 
 
 def same_versions(first: Specs, second: Specs) -> set[str]:
@@ -94,8 +99,9 @@ def scoped(revision: StackRevision, baseline: Baseline, after: Specs) -> StackRe
     new, changed = views(revision), changed_services(before, after)
     # An atomic change needs no guard once its service is rolled back or removed.
     guard = inherited_guard(previous, changed if new.request.is_rollback else changed - after.keys())
-    changed |= released_services(baseline.health.held, changed, after)
-    awaited = new.scope.awaited.union(judged(baseline, changed, guard)).intersection(after)
+    rerun = baseline.failed_steps(after) if new.request.deploys_files else set[str]()
+    taken_over = rerun | released_services(baseline.health, changed | rerun, after)
+    awaited = new.scope.awaited.union(judged(baseline, changed, guard), taken_over).intersection(after)
     scope = RevisionScope(
         awaited=awaited,
         excused=frozenset(after) - awaited,
@@ -106,25 +112,29 @@ def scoped(revision: StackRevision, baseline: Baseline, after: Specs) -> StackRe
     )
     if not changed and _is_another_attempt(new, views(previous)):
         scope = scope.with_changes_of(RevisionScope.of(previous))
+    scope = replace(scope, changed=scope.changed | taken_over)
     still_good = good_services(previous) & same_versions(baseline.recorded, after)
     revision = updated(revision, scope, new.outcome.with_worked(still_good))
     revision = replace(revision, headlines=list_headlines(revision.stack, before, after))
+    still_skipped = same_versions(baseline.recorded, after).intersection(previous.skipped_steps)
+    revision = replace(revision, skipped_steps=tuple(sorted(still_skipped.union(revision.skipped_steps))))
     if is_unattended(revision):
         revision = replace(revision, image_changes=_list_image_changes(before, after))
     return replace(revision, timeout=new.request.timeout or (previous.timeout if guard else 0.0))
 
 
-def released_services(held: Set[str], changed: Set[str], specs: Specs) -> set[str]:
+def released_services(health: Health, changed: Set[str], specs: Specs) -> set[str]:
     """Return the held services that a change may let through, as by correcting a migration that they await. Their
     versions go live only with that change, so it answers for them."""
     reached = set(changed)
     while dependents := {
         name
         for name, spec in specs.items()
-        if name not in reached and any(dependency.service in reached for dependency in spec.depends_on)
+        if name not in {*reached, *health.failing}
+        and any(dependency.service in reached for dependency in spec.depends_on)
     }:
         reached |= dependents
-    return reached & held
+    return reached & health.held
 
 
 def _list_image_changes(before: Specs, after: Specs) -> tuple[ImageChange, ...]:

@@ -60,9 +60,11 @@ def skip_hint(revision: StackRevision) -> str:
     if step not in revision.steps:
         return ""
     name, secrets = member_key(revision.stack, step), " --keep-secrets" if revision.keeps_secrets else ""
+    skipped = (member_key(revision.stack, each) for each in (*revision.skipped_steps, step))
+    options = " ".join(f"--skip-step {each}" for each in skipped)
     return (
         f"If revision {revision.restores} can run without its step {name}, for example on a newer schema, run "
-        f"`pyswarm stack rollback --skip-step {name}{secrets} {revision.stack} {revision.restores}`."
+        f"`pyswarm stack rollback {options}{secrets} {revision.stack} {revision.restores}`."
     )
 
 

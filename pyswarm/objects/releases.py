@@ -205,6 +205,9 @@ class StackRevision(Message):
     """For a rollback: the restored services that others await with `service_completed_successfully`."""
     keeps_secrets: bool = False
     """Whether this is a rollback with `keep_secrets`."""
+    skipped_steps: tuple[str, ...] = ()
+    """The steps that count as completed without having run, since this or an earlier rollback. A rollback to this
+    revision skips them too."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

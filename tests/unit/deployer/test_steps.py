@@ -116,3 +116,42 @@ def test_such_a_deploy_fails_with_that_update_and_rolls_it_back(swarm, project, 
     swarm("stack", "deploy", "--atomic", "shop", code=1)
     assert states(swarm)[2] == (3, "failed")
     assert swarm.objects(lambda view: view.service_named("shop_web")).spec.task.container.image == pinned(2)
+
+
+@pytest.mark.parametrize("other_change", ["in the deploy", "before it"])
+def test_a_deploy_answers_for_a_failed_step_that_it_runs_again(swarm, project, schema, other_change):
+    def files(version, cache, **web):
+        migrate, web = service(version, restart="no"), service(version, depends_on=AWAITS, **web)
+        write(project, {"migrate": migrate, "web": web, "cache": service(cache)})
+
+    files(2, cache=1)
+    swarm("stack", "deploy", "shop")
+    schema.append(9)  # a cause outside the files
+    files(3, cache=1, **CRASH)
+    swarm("stack", "deploy", "shop", code=1)
+    if other_change == "before it":
+        swarm("service", "update", "--force", "shop_cache")
+    else:
+        files(3, cache=2, **CRASH)
+    assert "shop_migrate" in swarm("stack", "deploy", "shop", code=1).stderr
+    schema.append(2)
+    swarm("stack", "deploy", "--atomic", "shop", code=1)
+    assert 3 in schema
+    assert swarm.objects(lambda view: view.service_named("shop_web")).spec.task.container.image == pinned(2)
+
+
+def test_a_rollback_to_a_revision_skips_the_steps_that_it_had_skipped(swarm, project, schema):
+    step = {"restart": "no"}
+    for version in (1, 2):
+        release(project, version, step)
+        swarm("stack", "deploy", "shop")
+    swarm("stack", "rollback", "--skip-step", "migrate", "shop")
+    swarm("service", "update", "--force", "shop_web")
+    release(project, 3, step, **CRASH)
+    swarm("stack", "deploy", "--atomic", "shop", code=1)
+    assert states(swarm)[-1][1] == "succeeded" and serving(swarm) == [pinned(1)]
+
+    release(project, 3, step)
+    swarm("stack", "deploy", "shop")
+    assert "step shop_migrate is skipped" in swarm("stack", "rollback", "shop").stderr
+    assert serving(swarm) == [pinned(1)]

@@ -16,7 +16,7 @@ FIELDS = {
         *("commit", "commit_author", "message", "live_commit", "headlines"),
         *("image_changes", "settings_hashes", "update_warnings", "new_warnings", "update_obstacles"),
         *("content", "digest", "has_sources", "declared_replicas", "images", "files", "bundles"),
-        *("build_node", "protection_digest", "steps", "keeps_secrets"),
+        *("build_node", "protection_digest", "steps", "keeps_secrets", "skipped_steps"),
     ),
     RevisionScope: ("services", "excused", "changed", "created", "rescaled", "guard"),
     RevisionProgress: (
