@@ -262,7 +262,7 @@ def test_the_logs_of_a_service_on_a_dead_node_are_reported_as_unavailable(page):
     page.goto(urljoin(page.url, "/logs?of=cache"))
     expect(page.get_by_text("Live", exact=True)).to_be_visible()
     expect(page.get_by_text("The logs could not be fetched. See the warning above.")).to_be_visible()
-    expect(page.locator(".warnings")).to_contain_text(re.compile(r"cannot get the logs of cache\.1.*cygnus"))
+    expect(page.locator(".warnings")).to_contain_text(re.compile(r"cannot get the logs of cache: .*cygnus"))
 
 
 def test_keys_typed_while_a_shell_connects_are_not_shortcuts(page):
