@@ -14,9 +14,17 @@ from cli.compose.logs import LogFollower, Printer
 from cli.compose.placement import PlacementWatch
 from cli.compose.services import halt
 from cli.compose.session import Scope, coloured, note, report_step
-from cli.compose.state import Container, container_of, containers, exit_code, short_name, slots, stage
 from cli.compose.wait import NotStarted, obstacles, signal_tasks, startup_status, unhealthy_task_ids
 from cli.signals import INTERRUPTS, handling
+from deployer.projects.containers import (
+    Container,
+    container_of,
+    containers,
+    exit_code,
+    short_name,
+    slots,
+    stage,
+)
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.concurrency import first_result, run_concurrently, until_first
 from pyswarm.objects import Service, alive

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.compose.files import settings
-from cli.compose.service_images import DEFAULT_PLATFORM, declared_service, written_name
 from cli.compose.session import Scope, note, report_step
 from cli.output.activity import is_interactive
 from cli.output.deploy import deploy_display
 from compose.builds import Build, in_order
 from deployer import events
 from deployer.builds import images
+from deployer.projects.service_images import DEFAULT_PLATFORM, declared_service, written_name
 from pyswarm.images.references import parse
 from pyswarm.printable import plain
 

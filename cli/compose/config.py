@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.compose.errors import UnknownService
 from cli.compose.files import Sources, rendered, show_warnings
 from cli.compose.group import source_options
 from cli.compose.session import ComposeCommand, note
+from deployer.projects.errors import UnknownService
 from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
@@ -132,8 +132,8 @@ def _print(text: str, output: str) -> None:
 
 def _select_services(project: Project, names: Sequence[str]) -> Project:
     """Return the project reduced to these services and their dependencies."""
-    from cli.compose.local import closure
     from compose.tree import mapping
+    from deployer.projects.specs import closure
 
     kept = closure(project, names)
     nodes = {name: node for name, node in mapping(project.tree.get("services")).items() if name in kept}

@@ -8,7 +8,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from cli.compose import anonymous_volumes, networks
-from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.images import prepare
 from cli.compose.placement import refuse_leaving_data
@@ -26,7 +25,9 @@ from cli.compose.services import (
     start_services,
 )
 from cli.compose.session import Scope, note, report_step, request
-from cli.compose.state import (
+from cli.compose.wait import temporary_stop_timeout
+from deployer.projects import specs as local
+from deployer.projects.containers import (
     container_name,
     containers,
     desired_count,
@@ -35,7 +36,6 @@ from cli.compose.state import (
     service_containers,
     short_name,
 )
-from cli.compose.wait import temporary_stop_timeout
 from pyswarm.api import DeployAction
 from pyswarm.errors import NotFound
 from pyswarm.objects import Service, alive

@@ -7,9 +7,7 @@ from collections.abc import Sequence
 import click
 
 from cli.app import frees_space, warn
-from cli.compose import local as local
 from cli.compose.files import settings
-from cli.compose.hooks import raise_hook_failures
 from cli.compose.provider import shut_down_providers
 from cli.compose.services import discard, halt
 from cli.compose.session import (
@@ -21,11 +19,13 @@ from cli.compose.session import (
     removes_orphans,
     report_step,
 )
-from cli.compose.state import containers, short_name
 from cli.compose.wait import signal_tasks
 from cli.consent import skips_question, yes_option
 from cli.lazy import ignored_option
 from cli.parsing import values
+from deployer.projects import specs as local
+from deployer.projects.containers import containers, short_name
+from deployer.projects.hooks import raise_hook_failures
 from pyswarm.api.node_commands import Pause, RemoveImages
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import Kind, Service, TaskState

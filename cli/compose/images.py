@@ -10,21 +10,21 @@ import click
 
 from cli.app import warn
 from cli.compose.files import PROGRESS_FORMS, settings
-from cli.compose.local import IMAGE_ID_LABEL, checked, closure, select_services
-from cli.compose.service_images import (
+from cli.compose.session import ComposeCommand, Scope, in_project, note, refuse, report_step, specs_of
+from cli.lazy import ignored_option
+from cli.output.activity import activity, is_interactive
+from cli.output.table import Layout, formatted, row
+from cli.parsing import values
+from deployer import credentials
+from deployer.projects.containers import containers
+from deployer.projects.service_images import (
     ServiceImage,
     declared_service,
     mounted_images,
     reason_to_skip_pull,
     service_images,
 )
-from cli.compose.session import ComposeCommand, Scope, in_project, note, refuse, report_step, specs_of
-from cli.compose.state import containers
-from cli.lazy import ignored_option
-from cli.output.activity import activity, is_interactive
-from cli.output.table import Layout, formatted, row
-from cli.parsing import values
-from deployer import credentials
+from deployer.projects.specs import IMAGE_ID_LABEL, checked, closure, select_services
 from pyswarm.api.node_commands import InspectImage, PullImage, PushImage
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, NoSuchObject, NotFound, PyswarmError

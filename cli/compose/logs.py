@@ -16,7 +16,7 @@ import click
 from cli.app import warn
 from cli.commands import logs as plain
 from cli.compose.session import ComposeCommand, Scope, coloured, in_project
-from cli.compose.state import colour, containers, is_one_off, short_name, slots
+from deployer.projects.containers import colour, containers, is_one_off, short_name, slots
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.clock import rfc3339_nanos
 from pyswarm.concurrency import end, first_result, until_first

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from cli.compose.files import settings
 from cli.compose.session import Scope, report_step
-from cli.compose.state import has_exited_container, is_one_off
+from deployer.projects.containers import has_exited_container, is_one_off
 from pyswarm.errors import Conflict
 from pyswarm.objects import Network, Service
 from pyswarm.specs import ServiceSpec

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager, suppress
 from cli.app import warn
 from cli.compose import stack_guard
 from cli.compose.session import Scope, report_step
-from cli.compose.state import Container, containers, is_one_off, short_name
+from deployer.projects.containers import Container, containers, is_one_off, short_name
 from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import TaskState

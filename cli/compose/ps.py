@@ -15,12 +15,12 @@ import click
 
 from cli.app import connected, format_option, no_trunc_option, quiet_option
 from cli.commands import task
-from cli.compose.local import FILES_LABEL, PROJECT_LABEL
 from cli.compose.session import ComposeCommand, Scope, in_project, note
 from cli.compose.stack_guard import allow_stack_option
-from cli.compose.state import Container, container_of, containers, exit_code, short_name
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
+from deployer.projects.containers import Container, container_of, containers, exit_code, short_name
+from deployer.projects.specs import FILES_LABEL, PROJECT_LABEL
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.clock import rfc3339, rfc3339_nanos
 from pyswarm.docker import container_state, human

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from cli.compose.session import Scope, note
-from cli.compose.state import service_containers, short_name
+from deployer.projects.containers import service_containers, short_name
 from pyswarm.data.mounts import share_data
 from pyswarm.docker.labels import FILES_LABEL
 from pyswarm.objects import Service

@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING, Any, Protocol
 import click
 
 from cli.app import warn
-from cli.compose import local as local
 from cli.compose.anonymous_volumes import with_shared
 from cli.compose.convergence import UpOptions, bring_up, handle_orphans
 from cli.compose.files import settings
@@ -31,11 +30,12 @@ from cli.compose.secret_versions import deploy_resources
 from cli.compose.services import with_dependencies
 from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
 from cli.compose.stack_guard import allow_stack_option, stack_services
-from cli.compose.state import containers, exit_code, stage
 from cli.compose.wait import NotStarted, blocked, startup_status, unhealthy, unhealthy_task_ids
 from cli.exec_streams import ConnectionLost, attach
 from cli.parsing import values
 from cli.signals import INTERRUPTS, handling
+from deployer.projects import specs as local
+from deployer.projects.containers import containers, exit_code, stage
 from pyswarm.api import ExecStart
 from pyswarm.api.node_commands import Kill
 from pyswarm.concurrency import Background, run_concurrently, until_first

@@ -7,19 +7,19 @@ from contextlib import suppress
 from dataclasses import replace
 
 from cli.compose import anonymous_volumes
-from cli.compose import local as local
 from cli.compose.files import settings
-from cli.compose.hooks import hook_failures
 from cli.compose.secret_versions import reread_files
 from cli.compose.session import Scope, report_step
-from cli.compose.state import (
+from cli.compose.wait import set_stop_timeout, wait_until_started, wait_until_stopped
+from cli.removal import wait_until_gone
+from deployer.projects import specs as local
+from deployer.projects.containers import (
     containers,
     has_exited_container,
     service_containers,
     short_name,
 )
-from cli.compose.wait import set_stop_timeout, wait_until_started, wait_until_stopped
-from cli.removal import wait_until_gone
+from deployer.projects.hooks import hook_failures
 from pyswarm.api import RemoveRequest
 from pyswarm.api.node_commands import Restart
 from pyswarm.compatibility import Feature

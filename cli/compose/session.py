@@ -14,16 +14,16 @@ import click
 
 from cli.app import App, current_app, warn
 from cli.compose import stack_guard
-from cli.compose.errors import UnknownService
 from cli.compose.files import Sources, explained, settings, show_warnings, warnings_of
 from cli.consent import accept_all_risks
 from cli.lazy import GoCommand
+from deployer.projects.errors import UnknownService
 from pyswarm.errors import Invalid, NotFound
 
 if TYPE_CHECKING:
-    from cli.compose.state import Container
     from compose.convert import StackSpecs
     from compose.project import Project
+    from deployer.projects.containers import Container
     from pyswarm.api import DeployRequest
     from pyswarm.client import Client
     from pyswarm.objects import Service, Task
@@ -133,7 +133,7 @@ class Scope:
         """Return the project's deployed services with these names, or all of them if `names` is empty. Raises NotFound
         for a name that is neither deployed nor in the Compose file.
         """
-        from cli.compose.state import is_one_off, short_name
+        from deployer.projects.containers import is_one_off, short_name
 
         known = {short_name(each) for each in self.services}
         declared = (
@@ -153,7 +153,7 @@ class Scope:
     ) -> list[Service]:
         """Like `chosen`, for a command that changes containers. A service of an inactive profile must be named, and so
         must one that is not in the file, unless `orphans` is set."""
-        from cli.compose.state import short_name
+        from deployer.projects.containers import short_name
 
         chosen = self.chosen(names, one_offs=one_offs)
         if names or self.project is None:
@@ -170,7 +170,7 @@ class Scope:
         """Return the running container of a service's replica number `index`. If `index` is 0, return its first running
         replica, or else a running one-off container. Raises NotFound.
         """
-        from cli.compose.state import containers, is_one_off
+        from deployer.projects.containers import containers, is_one_off
         from pyswarm.docker import container_state
 
         for service in sorted(self.chosen([name], one_offs=not index), key=is_one_off):
@@ -182,7 +182,7 @@ class Scope:
 
     def orphans(self, *, one_offs: bool = False) -> list[Service]:
         """Return the project's deployed services that are not in its Compose files, and optionally its one-offs."""
-        from cli.compose.state import is_one_off, short_name
+        from deployer.projects.containers import is_one_off, short_name
 
         if self.project is None:
             return []
@@ -251,7 +251,7 @@ def request(specs: StackSpecs) -> DeployRequest:
 
 def _named_services(arguments: Mapping[str, Any]) -> Sequence[str]:
     """Return the services in a subcommand's `[SERVICE...]`, `SERVICE` or `SERVICE=REPLICAS...` argument."""
-    from cli.compose.local import parse_scales
+    from deployer.projects.specs import parse_scales
 
     if "names" in arguments:
         return arguments["names"]

@@ -10,10 +10,10 @@ import click
 
 from cli.app import format_option
 from cli.compose.session import ComposeCommand, Scope, in_project
-from cli.compose.state import containers
 from cli.output.live import frames
 from cli.output.stats import LAYOUT, PAUSE, CpuShares, stats_row
 from cli.output.table import formatted
+from deployer.projects.containers import containers
 from pyswarm.docker import container_state
 
 

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.compose import local as local
 from cli.compose.attach import Foreground
 from cli.compose.convergence import UpOptions, bring_up
 from cli.compose.files import settings
@@ -30,11 +29,12 @@ from cli.compose.session import (
     report_step,
     specs_of,
 )
-from cli.compose.state import container_name, short_name
 from cli.compose.wait import tasks_by_name, wait_until_started
 from cli.compose.watch import watching
 from cli.consent import yes_option
 from cli.lazy import option_set
+from deployer.projects import specs as local
+from deployer.projects.containers import container_name, short_name
 from pyswarm.client import update_request
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.generated_values import refuse_placeholders

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 
 from cli.app import warn
 from cli.compose import placement
-from cli.compose.hooks import describe_failed_start
 from cli.compose.session import Scope, report_step
-from cli.compose.state import (
+from cli.removal import on_live_nodes
+from deployer.projects.containers import (
     Container,
     container_of,
     containers,
@@ -20,7 +20,7 @@ from cli.compose.state import (
     service_containers,
     stage,
 )
-from cli.removal import on_live_nodes
+from deployer.projects.hooks import describe_failed_start
 from pyswarm.api.node_commands import Kill, StopLike
 from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.docker.container_state import failed_in_hook

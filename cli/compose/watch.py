@@ -22,15 +22,15 @@ from typing import IO, TYPE_CHECKING, Literal
 
 import click
 
-from cli.compose import local as local
 from cli.compose.changed_files import is_temporary, new_tree
 from cli.compose.convergence import UpOptions, bring_up
 from cli.compose.files import settings
 from cli.compose.services import restarted
 from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_of
-from cli.compose.state import containers, desired_count, short_name, stage
 from cli.compose.wait import wait_until_started
 from cli.exec_streams import output
+from deployer.projects import specs as local
+from deployer.projects.containers import containers, desired_count, short_name, stage
 from pyswarm.concurrency import within
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.generated_values import refuse_placeholders

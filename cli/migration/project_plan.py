@@ -13,7 +13,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from cli.compose import local
 from cli.migration import container_files, project_file
 from cli.migration.inventory import RUNNING, Inventory
 from cli.migration.plan import (
@@ -31,6 +30,7 @@ from compose.deployment import with_tag
 from compose.errors import ComposeErrors
 from compose.load import load_project
 from compose.project import Project
+from deployer.projects import specs as local
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.images.references import tagged
 from pyswarm.objects.anonymous_volumes import SLOT

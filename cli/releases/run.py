@@ -14,12 +14,12 @@ import click
 
 from cli.app import connected, current_app, show_warning, warn
 from cli.compose.run import Foreground, has_input, terminals
-from cli.compose.state import exit_code
 from cli.first_run import OneOff, advise_before_deploy
 from cli.lazy import GoCommand
 from cli.parsing import values
 from cli.project import complete_stack_services, current_project, is_service_of_project, stack_argument
 from cli.releases.services import find_services
+from deployer.projects.containers import exit_code
 from pyswarm.api import LogsRequest
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import run_concurrently

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from cli.compose import local
 from deployer import defaults
 from deployer.loading import load
+from deployer.projects import specs as local
 from engine_api.containers.host_config import service_spec
 from manager.orchestrator.tasks import blank_task
 from pyswarm.abridged import abridged

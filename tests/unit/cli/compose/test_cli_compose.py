@@ -15,9 +15,7 @@ import pytest
 
 from cli import extraction
 from cli.app import App
-from cli.compose import local as compose_local
 from cli.compose import run as compose_run
-from cli.compose import state as compose_state
 from cli.compose import wait as compose_wait
 from cli.compose import watch as compose_watch
 from cli.compose.anonymous_volumes import with_names
@@ -29,6 +27,8 @@ from cli.main import run
 from compose.convert import StackSpecs, convert_stack
 from compose.load import load_project
 from compose.project import Project
+from deployer.projects import containers as compose_state
+from deployer.projects import specs as compose_local
 from pyswarm.api import LogMessage
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently

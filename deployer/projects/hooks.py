@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from cli.compose.state import Container, container_of
+from deployer.projects.containers import Container, container_of
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Service, Task
 from pyswarm.objects.tasks import HookResult

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
-from cli.compose.errors import UnknownService
+from deployer.projects.errors import UnknownService
 from pyswarm import __version__
 from pyswarm.docker.labels import CONFIG_HASH_LABEL, CONTAINER_NAME_LABEL, VERSION_LABEL
 from pyswarm.docker.labels import DIRECTORY_LABEL as DIRECTORY_LABEL

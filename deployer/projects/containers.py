@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from cli.compose.local import SERVICE_LABEL
+from deployer.projects.specs import SERVICE_LABEL
 from pyswarm.container_ids import container_id
 from pyswarm.docker import container_state, human
 from pyswarm.docker.labels import is_compose_run
