@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import click
 
-from cli.compose import state
 from cli.compose.files import settings
 from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step
 from cli.containers.copy import Copier, parse
+from deployer.projects.containers import Container as Replica
+from deployer.projects.containers import containers
 from engine_api.containers.view import Container
 from pyswarm.errors import NotFound
 from pyswarm.objects import Task, TaskState
 
 
-def _with_files(scope: Scope, service: str, index: int, *, one_offs: bool) -> list[state.Container]:
+def _with_files(scope: Scope, service: str, index: int, *, one_offs: bool) -> list[Replica]:
     """Return the service's containers that have files, running ones first. Raises NotFound if there is none."""
-    members = state.containers(scope.chosen([service], one_offs=one_offs and not index), scope.tasks)
+    members = containers(scope.chosen([service], one_offs=one_offs and not index), scope.tasks)
     selected = [container for container in members if index in (0, container.task.slot)]
     running = [container for container in selected if container.is_running]
     stopped = [container for container in selected if _has_kept_files(container.task)]
