@@ -1,89 +1,22 @@
-"""Waits for removed objects to disappear. Nodes that are down are skipped, and the wait for the others is bounded."""
+"""Tells the user what the removal of a stack has killed, and what it has kept."""
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import AsyncGenerator, Collection, Sequence
+from collections.abc import AsyncGenerator, Collection
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from cli.app import current_app, warn
 from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import Conflict, PyswarmError
-from pyswarm.objects import Task
+from pyswarm.errors import PyswarmError
 from pyswarm.objects.anonymous_volumes import ANONYMOUS
-from pyswarm.rules.stopping import describe_finishing, describe_kill, stop_time
-from pyswarm.rules.tasks import ended_at, lost
+from pyswarm.rules.stopping import describe_kill
+from pyswarm.rules.tasks import ended_at
 from pyswarm.stack_names import stack_filter, stack_of
 from pyswarm.volume_owners import display_name
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
-
-STOP_MARGIN = 60.0
-"""Seconds to wait for a container to stop after its stop grace period has ended. This is enough time for a working node
-to kill the container.
-"""
-
-
-@dataclass(frozen=True, slots=True)
-class Remaining:
-    """The services, tasks and networks that still exist while a stack, or some of its services, is being removed."""
-
-    services: tuple[str, ...]
-    tasks: tuple[Task, ...]
-    networks: tuple[str, ...]
-    down: tuple[str, ...] = ()
-    """Hostnames of nodes that are down and still have tasks of the stack. They stop these tasks when they return."""
-
-    @property
-    def names(self) -> str:
-        """List the remaining objects: `service shop_web, task shop_web.1, network shop_default`."""
-        tasks = sorted(f"task {task.service_name}.{task.slot or task.node_id[:12]}" for task in self.tasks)
-        return ", ".join(
-            [*(f"service {each}" for each in self.services), *tasks, *(f"network {n}" for n in self.networks)]
-        )
-
-
-async def wait_until_gone(
-    client: Client, stack: str, timeout: float | None = None, services: Collection[str] | None = None
-) -> None:
-    """Wait until the stack's services, tasks and networks are gone, or only the `services` (ids) and their tasks.
-    Raises Conflict, listing what remains, after `timeout` or when a node fails to stop a container."""
-    loop = asyncio.get_running_loop()
-    started_at = changed = loop.time()
-    before = ""
-    announced: set[str] = set()
-    while True:
-        left = await _remaining(client, stack, services)
-        if not left.names:
-            break
-        now = loop.time()
-        _announce_finishing(left.tasks, announced)
-        if left.names != before:
-            before, changed = left.names, now
-        if timeout is not None and now - started_at >= timeout:
-            raise Conflict(
-                f"stack {stack} has not been removed after {timeout:g} s; still present: {left.names}"
-            )
-        if timeout is None and now - changed >= _stop_timeout(left.tasks):
-            raise Conflict(
-                f"the removal of stack {stack} has made no progress for {now - changed:.0f} s; still "
-                f"present: {left.names}. The managers keep trying. Check the nodes of these tasks (`pyswarm "
-                "stack ps`), or remove an unresponsive node with `pyswarm node rm --force`"
-            )
-        await client.wait_for_change(stack_filter(stack))
-    for node in left.down:
-        warn(f"{node} is down: its tasks of {stack} will be stopped when it returns")
-
-
-def _announce_finishing(tasks: Sequence[Task], announced: set[str]) -> None:
-    """Say how long the tasks may take, once for each service that is not in `announced` yet."""
-    for task in tasks:
-        if task.service_id not in announced and (finishing := describe_finishing(task, current_app().now())):
-            announced.add(task.service_id)
-            warn(f"{task.service_name}: {finishing}")
 
 
 @asynccontextmanager
@@ -117,31 +50,3 @@ async def show_kept_volumes(client: Client, stack: str) -> None:
         warn(f"Kept {anonymous} anonymous volume{'s' * (anonymous != 1)}")
     if volumes:
         warn("The next deploy uses the data again. `pyswarm volume rm` deletes it.")
-
-
-def _stop_timeout(tasks: Sequence[Task]) -> float:
-    """Return the number of seconds that the slowest container may take to stop."""
-    return STOP_MARGIN + max(map(stop_time, tasks), default=0.0)
-
-
-async def on_live_nodes(client: Client, tasks: Sequence[Task]) -> list[Task]:
-    """Return the tasks except those on nodes that are down, whose state is unknown."""
-    if not tasks:
-        return []
-    nodes = {node.id: node for node in await client.nodes()}
-    return [task for task in tasks if not task.node_id or not lost(nodes.get(task.node_id))]
-
-
-async def _remaining(client: Client, stack: str, ids: Collection[str] | None) -> Remaining:
-    label = [stack_filter(stack)]
-    services, tasks = await asyncio.gather(client.services(label), client.tasks(label))
-    networks = await client.networks(label) if ids is None else ()
-    selected = [task for task in tasks if ids is None or task.service_id in ids]
-    nodes = {node.id: node for node in await client.nodes()} if selected else {}
-    down = {each.node_id for each in selected if each.node_id and lost(nodes.get(each.node_id))}
-    return Remaining(
-        services=tuple(sorted(service.spec.name for service in services if ids is None or service.id in ids)),
-        tasks=tuple(each for each in selected if each.node_id not in down),
-        networks=tuple(sorted(network.spec.name for network in networks)),
-        down=tuple(sorted(nodes[id].description.hostname or id for id in down if id in nodes)),
-    )

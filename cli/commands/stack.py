@@ -173,7 +173,8 @@ async def ps(
 @connected
 async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: float | None) -> None:
     """Remove one or more stacks, and wait until their tasks have stopped."""
-    from cli.removal import reporting_kills, show_kept_volumes, wait_until_gone
+    from cli.removal import reporting_kills, show_kept_volumes
+    from pyswarm.operations.removal import wait_until_gone
 
     for name in names:
         check_name(name)
@@ -200,4 +201,4 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
     if not detach:
         async with reporting_kills(client, removed):
             for name in removed:
-                await wait_until_gone(client, name, timeout)
+                await wait_until_gone(client, name, warn, current_app().clock, timeout=timeout)

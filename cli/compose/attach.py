@@ -10,12 +10,11 @@ from typing import Literal
 
 import click
 
+from cli.compose.display import coloured
 from cli.compose.logs import LogFollower, Printer
-from cli.compose.placement import PlacementWatch
-from cli.compose.services import halt
-from cli.compose.session import Scope, coloured, note, report_step
-from cli.compose.wait import NotStarted, obstacles, signal_tasks, startup_status, unhealthy_task_ids
+from cli.compose.session import note
 from cli.signals import INTERRUPTS, handling
+from deployer.projects.apply import apply
 from deployer.projects.containers import (
     Container,
     container_of,
@@ -25,6 +24,10 @@ from deployer.projects.containers import (
     slots,
     stage,
 )
+from deployer.projects.placement import PlacementWatch
+from deployer.projects.plan.stops import stop_of
+from deployer.projects.scope import Scope
+from deployer.projects.wait import NotStarted, obstacles, signal_tasks, startup_status, unhealthy_task_ids
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.concurrency import first_result, run_concurrently, until_first
 from pyswarm.objects import Service, alive
@@ -151,7 +154,7 @@ class Foreground:
             for result in task.status.hooks:
                 if result.output and (task.id, result) not in self._printed_hooks:
                     self._printed_hooks.add((task.id, result))
-                    nanos = int(self._scope.app.now() * 1e9)
+                    nanos = int(self._scope.clock.now() * 1e9)
                     self._printer.write(
                         LogMessage(
                             task_id=task.id,
@@ -184,7 +187,7 @@ class Foreground:
             click.echo(f"{container.short} exited with code {exit_code(container.task)}")
             if self._first_exited is None and self._aborts_others(container):
                 self._first_exited = container
-        found = startup_status(services, self._scope.tasks, healthy=False, now=self._scope.app.now())
+        found = startup_status(services, self._scope.tasks, healthy=False, now=self._scope.clock.now())
         if problems := obstacles(found, services, self._scope.tasks, self._unhealthy):
             raise NotStarted("\n".join(problems))
         return not found.waiting and all(each.has_finished for each in selected)
@@ -202,7 +205,9 @@ class Foreground:
             container for container in containers(services, self._scope.tasks) if container.has_finished
         ]
         before = self._interrupts
-        async with run_concurrently(halt(self._scope, services, self._grace)) as (stopping,):
+        async with run_concurrently(
+            apply(self._scope, [stop_of(self._scope.observed, services, self._grace)])
+        ) as (stopping,):
             while not stopping.done():
                 self._interrupted.clear()
                 async with run_concurrently(self._interrupted.wait()) as (pressed,):
@@ -211,9 +216,9 @@ class Foreground:
                     before = self._interrupts
                     click.echo("Killing...", err=True)
                     await self._kill([service.id for service in services])
-            failures = stopping.result()
+            failures = stopping.result().hook_failures
         for container in exited:
-            report_step("Container", container.name, "Stopped")
+            self._scope.report("Container", container.name, "Stopped")
         self._print_hook_output()
         for failure in failures:
             note(failure)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import click
 
 from cli.commands.image_files import save_archive
-from cli.compose.files import settings
-from cli.compose.session import ComposeCommand, Scope, in_project, report_step
+from cli.compose.session import ComposeCommand, in_project
+from deployer.projects.scope import Scope
 from engine_api.containers.commit import config_instructions
 from engine_api.containers.view import Container
 from pyswarm.api.node_commands import Commit, ReadFiles
@@ -38,10 +38,9 @@ async def commit(
     name: str,
 ) -> None:
     """Create an image from a service's running container, on that container's node."""
-    replica = scope.running(service, index)
+    replica = scope.observed.running(service, index)
     container = Container(task=replica.task)
-    report_step("Container", replica.name, "Committing")
-    if settings().dry_run:
+    if not scope.begin(replica.name, "Committing"):
         return
     request = Commit(
         **container.reference(),
@@ -52,7 +51,7 @@ async def commit(
         instructions=await config_instructions(scope.client, container, {}, changes),
     )
     image = await node_client.ask(scope.client, request, node=container.node)
-    report_step("Container", replica.name, f"Committed as sha256:{image['id']}")
+    scope.report("Container", replica.name, f"Committed as sha256:{image['id']}")
 
 
 @click.command(cls=ComposeCommand)
@@ -62,11 +61,10 @@ async def commit(
 @in_project(guarded=False)
 async def export(scope: Scope, index: int, output: str | None, service: str) -> None:
     """Write the files of a service's running container, without its volumes, as a tar archive."""
-    replica = scope.running(service, index)
+    replica = scope.observed.running(service, index)
     container = Container(task=replica.task)
-    report_step("Container", replica.name, "Exporting")
-    if settings().dry_run:
+    if not scope.begin(replica.name, "Exporting"):
         return
     request = ReadFiles(**container.reference(), path="/", bare=True)
     await save_archive(scope.client, request, container.node, output)
-    report_step("Container", replica.name, "Exported")
+    scope.report("Container", replica.name, "Exported")

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import click
 
-from cli.compose.files import settings
-from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step
+from cli.compose.session import ComposeCommand, in_project, note
 from cli.containers.copy import Copier, parse
 from deployer.projects.containers import Container as Replica
-from deployer.projects.containers import containers
+from deployer.projects.containers import containers, stage
+from deployer.projects.scope import Scope
 from engine_api.containers.view import Container
 from pyswarm.errors import NotFound
 from pyswarm.objects import Task, TaskState
@@ -16,19 +16,19 @@ from pyswarm.objects import Task, TaskState
 
 def _with_files(scope: Scope, service: str, index: int, *, one_offs: bool) -> list[Replica]:
     """Return the service's containers that have files, running ones first. Raises NotFound if there is none."""
-    members = containers(scope.chosen([service], one_offs=one_offs and not index), scope.tasks)
+    members = containers(scope.observed.chosen([service], one_offs=one_offs and not index), scope.tasks)
     selected = [container for container in members if index in (0, container.task.slot)]
     running = [container for container in selected if container.is_running]
     stopped = [container for container in selected if _has_kept_files(container.task)]
     try:
-        return running + stopped or [scope.running(service, index)]
+        return running + stopped or [scope.observed.running(service, index)]
     except NotFound as error:
         raise NotFound(f"{error}: start it first") from None
 
 
 def _has_kept_files(task: Task) -> bool:
     is_kept = bool(task.replica_container) and task.desired_state < TaskState.REMOVE
-    return is_kept and state.stage(task) == "exited"
+    return is_kept and stage(task) == "exited"
 
 
 @click.command(cls=ComposeCommand)
@@ -51,12 +51,11 @@ async def cp(
         note(f"standard input can be read only once, so only {targets[0].name} gets it: choose with --index")
         targets = targets[:1]
     for container in targets:
-        report_step("Container", container.name, f"Copying {source} to {target}")
-        if settings().dry_run:
+        if not scope.begin(container.name, f"Copying {source} to {target}"):
             continue
         copier = Copier(scope.client, Container(task=container.task), archive, follow_link)
         if into:
             await copier.upload(local_path, container_path)
         else:
             await copier.download(container_path, local_path)
-        report_step("Container", container.name, f"Copied {source} to {target}")
+        scope.report("Container", container.name, f"Copied {source} to {target}")

@@ -1,8 +1,8 @@
-"""`pyswarm compose build|pull|push|images`, and the image preparation that `up` does before it deploys."""
+"""`pyswarm compose build|pull|push|images`."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -10,24 +10,23 @@ import click
 
 from cli.app import warn
 from cli.compose.files import PROGRESS_FORMS, settings
-from cli.compose.session import ComposeCommand, Scope, in_project, note, refuse, report_step, specs_of
+from cli.compose.session import ComposeCommand, in_project, note, refuse, specs_of
 from cli.lazy import ignored_option
-from cli.output.activity import activity, is_interactive
 from cli.output.table import Layout, formatted, row
-from cli.parsing import values
-from deployer import credentials
+from deployer.projects.apply import apply
 from deployer.projects.containers import containers
+from deployer.projects.images import build_images, image_id, try_pull
+from deployer.projects.scope import Scope
 from deployer.projects.service_images import (
-    ServiceImage,
     declared_service,
-    mounted_images,
     reason_to_skip_pull,
     service_images,
 )
 from deployer.projects.specs import IMAGE_ID_LABEL, checked, closure, select_services
-from pyswarm.api.node_commands import InspectImage, PullImage, PushImage
+from deployer.projects.steps import PullImage, PushImage
+from pyswarm.api.node_commands import InspectImage
 from pyswarm.docker import human
-from pyswarm.errors import Invalid, NoSuchObject, NotFound, PyswarmError
+from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.generated_values import refuse_placeholders
 from pyswarm.remote import node_client
 
@@ -40,104 +39,9 @@ IMAGES = Layout(
 )
 
 
-async def image_id(scope: Scope, reference: str) -> str:
-    """Return the id of an image on the project's node, or "" if it is missing."""
-    try:
-        found = await node_client.ask(scope.client, InspectImage(name=reference), node=await scope.node())
-    except NotFound:
-        return ""
-    return str(found.get("Id", ""))
-
-
 def _one_per_image(builds: Sequence[Build]) -> list[Build]:
     """Deduplicate `builds`, so that an image that several services share is built only once. The order is kept."""
     return list({each.image: each for each in builds}.values())
-
-
-async def _build(scope: Scope, builds: Sequence[Build], *, quiet: bool, for_deploy: bool = False) -> None:
-    if builds:
-        from cli.compose.builds import build_images  # slow to import, and most commands build nothing
-
-        await build_images(scope, builds, quiet=quiet, for_deploy=for_deploy)
-
-
-async def _pull(scope: Scope, image: ServiceImage, quiet: bool = False) -> None:
-    """Pull an image to the project's node. `quiet` leaves out the progress of its layers."""
-    report_step("Image", image.name, "Pulling")
-    if settings().dry_run:
-        return
-    auth = credentials.registry_auth(image.reference)
-    request = PullImage(reference=image.reference, auth=auth, platform=image.platform)
-    if quiet or settings().progress not in ("auto", "tty") or not is_interactive():
-        await node_client.ask(scope.client, request, node=await scope.node())
-    else:
-        async with activity(f"Pulling {image.name}", scope.app.clock) as show:
-            await node_client.ask(
-                scope.client, replace(request, bars=True), node=await scope.node(), say=show
-            )
-    report_step("Image", image.name, "Pulled")
-
-
-async def _try_pull(scope: Scope, image: ServiceImage, quiet: bool = False) -> bool:
-    """Pull an image, and return whether that worked. A failure is only a warning."""
-    try:
-        await _pull(scope, image, quiet)
-    except PyswarmError as error:
-        note(f"{image.name} cannot be pulled: {error}")
-        return False
-    return True
-
-
-async def prepare(
-    scope: Scope,
-    specs: StackSpecs,
-    *,
-    build: bool = False,
-    no_build: bool = False,
-    pull: str = "policy",
-    quiet_build: bool = False,
-    quiet_pull: bool = False,
-) -> Mapping[str, str]:
-    """Build and pull the images that the services need on the project's node, and return their ids by name.
-
-    An image that is still missing afterwards is left out; the agent reports the error when it tries to pull it.
-    """
-    needed = service_images(scope.loaded(), specs)
-    builds: list[Build] = []
-    for image in needed:
-        if image.build is None:
-            continue
-        policy = image.pull_policy if pull == "policy" else pull
-        prefers_pull = policy == "always" and not build and not image.has_generated_name
-        if prefers_pull and await _try_pull(scope, image, quiet_pull):
-            continue
-        missing = not await image_id(scope, image.reference)
-        if build or (not no_build and (missing or "build" in (pull, image.pull_policy))):
-            builds.append(image.build)
-        elif missing:
-            raise Invalid(
-                f"services.{image.build.service}: image {image.name} is missing, and --no-build prevents building it"
-            )
-    await _build(scope, builds, quiet=quiet_build, for_deploy=True)
-    for image in needed:
-        if image.build is None:
-            policy = image.pull_policy if pull in ("policy", "build") else pull
-            await _pull_if_needed(scope, image, policy, quiet_pull)
-    mounted = mounted_images(specs)
-    for image in mounted:
-        await _pull_if_needed(scope, image, "never" if pull == "never" else image.pull_policy, quiet_pull)
-    if settings().dry_run:
-        return {}
-    ids = {image.reference: await image_id(scope, image.reference) for image in (*needed, *mounted)}
-    return {reference: identifier for reference, identifier in ids.items() if identifier}
-
-
-async def _pull_if_needed(scope: Scope, image: ServiceImage, policy: str, quiet: bool) -> None:
-    if policy != "always" and await image_id(scope, image.reference):
-        return
-    if policy == "never":
-        raise NoSuchObject("image", image.reference, ": it is not on the node, and the pull policy is never")
-    await _pull(scope, image, quiet)
 
 
 # ------------------------------------------------------------------------------------------- commands
@@ -145,7 +49,7 @@ async def _pull_if_needed(scope: Scope, image: ServiceImage, policy: str, quiet:
 
 def _selected(scope: Scope, names: Sequence[str], deps: bool) -> StackSpecs:
     """Return the specs of the named services, or of all services if none is named."""
-    project = scope.loaded()
+    project = scope.observed.loaded()
     for name in names:
         checked(project, name)
     specs = specs_of(project)
@@ -206,14 +110,14 @@ async def build(
     builds = [
         replace(
             each,
-            args={**each.args, **arguments(build_args, scope.loaded().environment)},
+            args={**each.args, **arguments(build_args, scope.observed.loaded().environment)},
             no_cache=no_cache or each.no_cache,
             pull=pull or each.pull,
             ssh=(*each.ssh, *ssh),
         )
         for each in in_order(_one_per_image(specs.builds))
     ]
-    await _build(scope, builds, quiet=quiet)
+    await build_images(scope, builds, quiet=quiet)
     if then_push:
         await _push_builds(scope, builds)
 
@@ -243,20 +147,20 @@ async def pull(
         settings().progress = "quiet"
     unbuilt: list[str] = []
     specs = _selected(scope, names, include_deps)
-    for image in service_images(scope.loaded(), specs, with_hooks=True):
+    for image in service_images(scope.observed.loaded(), specs, with_hooks=True):
         is_present = bool(await image_id(scope, image.reference))
         reason = reason_to_skip_pull(
             image, policy or image.pull_policy, is_present=is_present, ignore_buildable=ignore_buildable
         )
         if reason is not None:
-            report_step("Image", image.name, f"Skipped {reason}")
+            scope.report("Image", image.name, f"Skipped {reason}")
         elif image.build is not None:
-            if not await _try_pull(scope, image):
+            if not await try_pull(scope, image):
                 unbuilt.append(image.build.service)
         elif ignore_pull_failures:
-            await _try_pull(scope, image)
+            await try_pull(scope, image)
         else:
-            await _pull(scope, image)
+            await apply(scope, [PullImage(image)])
     if unbuilt:
         command = f"pyswarm compose build {' '.join(unbuilt)}"
         note(f"Some service image(s) must be built from source by running: {command}")
@@ -281,26 +185,16 @@ async def push(
 async def _push_builds(scope: Scope, builds: Sequence[Build], *, ignore_failures: bool = False) -> None:
     """Push each build's image under its name and its `build.tags`."""
     for built in builds:
-        if not declared_service(scope.loaded(), built.service).image:
-            report_step("Service", built.service, "Skipped: it has no `image` name to push to")
+        if not declared_service(scope.observed.loaded(), built.service).image:
+            scope.report("Service", built.service, "Skipped: it has no `image` name to push to")
             continue
         for image in dict.fromkeys((built.image, *built.tags)):
             try:
-                await _push(scope, image)
+                await apply(scope, [PushImage(image)])
             except PyswarmError as error:
                 if not ignore_failures:
                     raise
                 note(f"{image} cannot be pushed: {error}")
-
-
-async def _push(scope: Scope, image: str) -> None:
-    reference = values.tagged(image)
-    report_step("Image", image, "Pushing")
-    if settings().dry_run:
-        return
-    request = PushImage(reference=reference, auth=credentials.registry_auth(reference))
-    await node_client.ask(scope.client, request, node=await scope.node())
-    report_step("Image", image, "Pushed")
 
 
 @click.command(cls=ComposeCommand)
@@ -311,7 +205,7 @@ async def _push(scope: Scope, image: str) -> None:
 async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]) -> None:
     """List images used by the created containers."""
     shown: list[Any] = []
-    for container in containers(scope.chosen(names), scope.tasks):
+    for container in containers(scope.observed.chosen(names), scope.tasks):
         reference = container.task.spec.container.image
         try:
             found = await node_client.ask(
@@ -331,7 +225,7 @@ async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...])
                 else "",
                 ID=human.short(identifier),
                 Size=human.decimal_size(int(found.get("Size", 0))),
-                CreatedSince=human.ago(_creation_time(found.get("Created")), scope.app.now())
+                CreatedSince=human.ago(_creation_time(found.get("Created")), scope.clock.now())
                 if "Created" in found
                 else "N/A",
             )

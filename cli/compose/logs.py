@@ -15,8 +15,10 @@ import click
 
 from cli.app import warn
 from cli.commands import logs as plain
-from cli.compose.session import ComposeCommand, Scope, coloured, in_project
-from deployer.projects.containers import colour, containers, is_one_off, short_name, slots
+from cli.compose.display import colour, coloured
+from cli.compose.session import ComposeCommand, in_project
+from deployer.projects.containers import containers, is_one_off, short_name, slots
+from deployer.projects.scope import Scope
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.clock import rfc3339_nanos
 from pyswarm.concurrency import end, first_result, until_first
@@ -133,7 +135,7 @@ async def follow_project(scope: Scope, names: Sequence[str], request: LogsReques
                 readers.remove(ended)
                 with suppress(NoSuchObject):  # a new service may be gone before its log is opened
                     ended.result()
-            for service in scope.chosen((), one_offs=not names):
+            for service in scope.observed.chosen((), one_offs=not names):
                 if service.id not in followed and (not names or short_name(service) in names):
                     followed.add(service.id)
                     printer.add(service)
@@ -168,10 +170,10 @@ async def logs(
     names: tuple[str, ...],
 ) -> None:
     """View output from containers."""
-    services = scope.chosen(names, one_offs=not names)
+    services = scope.observed.chosen(names, one_offs=not names)
     if not services:
         return
-    now = scope.app.now()
+    now = scope.clock.now()
     tasks: tuple[str, ...] = ()
     if index:
         tasks = tuple(

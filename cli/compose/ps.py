@@ -15,11 +15,12 @@ import click
 
 from cli.app import connected, format_option, no_trunc_option, quiet_option
 from cli.commands import task
-from cli.compose.session import ComposeCommand, Scope, in_project, note
-from cli.compose.stack_guard import allow_stack_option
+from cli.compose.session import ComposeCommand, in_project, note
+from cli.compose.stack_guard import allow_stack_option, refuse_stack
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from deployer.projects.containers import Container, container_of, containers, exit_code, short_name
+from deployer.projects.scope import Scope
 from deployer.projects.specs import FILES_LABEL, PROJECT_LABEL
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.clock import rfc3339, rfc3339_nanos
@@ -114,7 +115,7 @@ def _default_table(rows: Sequence[Struct]) -> str:
 
 def _container_row(scope: Scope, container: Container, image: ImageConfig, full: bool) -> Struct:
     """Build a row of `compose ps`."""
-    spec, status, now = container.task.spec.container, container.task.status, scope.app.now()
+    spec, status, now = container.task.spec.container, container.task.status, scope.clock.now()
     command = shlex.join(task.command_line(spec, (image.get("Entrypoint") or (), image.get("Cmd") or ())))
     restarts = container.restarts
     state = container_state.state(container.task, again=restarts)
@@ -183,9 +184,9 @@ async def ps(
     for value in wanted:
         if value not in _STATUSES:
             raise Invalid(f"invalid status {value!r}: use one of {', '.join(_STATUSES)}")
-    services = scope.chosen(names, one_offs=True)
+    services = scope.observed.chosen(names, one_offs=True)
     if not orphans:
-        gone = {orphan.id for orphan in scope.orphans(one_offs=True)}
+        gone = {orphan.id for orphan in scope.observed.orphans(one_offs=True)}
         services = [service for service in services if service.id not in gone]
     members = [
         container
@@ -259,7 +260,7 @@ async def top(scope: Scope, names: tuple[str, ...]) -> None:
     """Display the running processes."""
     from cli.commands.container import processes
 
-    for container in containers(scope.chosen(names, one_offs=True), scope.tasks):
+    for container in containers(scope.observed.chosen(names, one_offs=True), scope.tasks):
         if container_state.state(container.task) in ("running", "paused"):
             click.echo(f"{container.name}\n{await processes(scope.client, container.task)}\n")
 
@@ -272,7 +273,7 @@ async def top(scope: Scope, names: tuple[str, ...]) -> None:
 @in_project(guarded=False)
 async def port(scope: Scope, index: int, protocol: str, name: str, private: int) -> None:
     """Print the public port for a port binding."""
-    found = scope.running(name, index).task
+    found = scope.observed.running(name, index).task
     service = next(each for each in scope.services if each.id == found.service_id)
     for each in published_ports(found, service):
         if each.target_port == private and each.protocol == protocol:
@@ -327,11 +328,11 @@ async def events(scope: Scope, as_json: bool, since: str, until: str, names: tup
     from pyswarm.client import ending
     from pyswarm.remote import resuming
 
-    services = {each.id: each for each in scope.chosen(names, one_offs=not names)}
+    services = {each.id: each for each in scope.observed.chosen(names, one_offs=not names)}
     known = {each.id: each for each in scope.tasks} if not since else {}
-    first, last = moment(since, scope.app.now()), moment(until, scope.app.now())
+    first, last = moment(since, scope.clock.now()), moment(until, scope.clock.now())
     stream = resuming.events(scope.client, [("type", "task"), ("type", "service")], since=first, until=last)
-    async with aclosing(ending(stream, last, scope.app.now, past=bool(first), marked=True)) as bounded:
+    async with aclosing(ending(stream, last, scope.clock.now, past=bool(first), marked=True)) as bounded:
         async for event in bounded:
             if event.time < first:
                 continue
@@ -379,7 +380,7 @@ async def volumes(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]
     """List volumes."""
     used = {
         mount.source
-        for each in scope.chosen(names)
+        for each in scope.observed.chosen(names)
         for mount in each.spec.task.container.mounts
         if mount.type == "volume"
     }
@@ -401,8 +402,8 @@ async def volumes(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]
 async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:
     """Block until the services' containers stop, and exit with the code of the last one."""
     if down_project:
-        scope.refuse_stack()
-    services = scope.chosen(names)
+        refuse_stack(scope)
+    services = scope.observed.chosen(names)
     reported: dict[str, int] = {}
     while True:
         members = containers(services, scope.tasks)
@@ -434,9 +435,10 @@ def _remaining(before: Sequence[Service], now: Sequence[Service]) -> list[Servic
 
 
 async def _remove_project(scope: Scope) -> None:
-    from cli.compose.services import discard
+    from deployer.projects.apply import apply  # slow to import, and `ps` does not need it
+    from deployer.projects.plan.stops import plan_removal
 
-    await discard(scope, scope.targets((), one_offs=True, orphans=True))
+    await apply(scope, plan_removal(scope.observed, scope.observed.targets((), one_offs=True, orphans=True)))
 
 
 @click.command(cls=ComposeCommand)

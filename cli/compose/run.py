@@ -19,23 +19,25 @@ from typing import TYPE_CHECKING, Any, Protocol
 import click
 
 from cli.app import warn
-from cli.compose.anonymous_volumes import with_shared
-from cli.compose.convergence import UpOptions, bring_up, handle_orphans
 from cli.compose.files import settings
-from cli.compose.images import prepare
-from cli.compose.placement import PlacementWatch, Unschedulable
-from cli.compose.provider import providers, with_provider_variables
-from cli.compose.provider import run as provide
-from cli.compose.secret_versions import deploy_resources
-from cli.compose.services import with_dependencies
-from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
-from cli.compose.stack_guard import allow_stack_option, stack_services
-from cli.compose.wait import NotStarted, blocked, startup_status, unhealthy, unhealthy_task_ids
+from cli.compose.session import ComposeCommand, in_project, note, specs_of
+from cli.compose.stack_guard import allow_stack_option, refuse_stack
 from cli.exec_streams import ConnectionLost, attach
 from cli.parsing import values
 from cli.signals import INTERRUPTS, handling
 from deployer.projects import specs as local
-from deployer.projects.containers import containers, exit_code, stage
+from deployer.projects.anonymous_volumes import with_shared
+from deployer.projects.apply import apply
+from deployer.projects.containers import containers, exit_code, stack_services, stage
+from deployer.projects.images import prepare
+from deployer.projects.options import UpOptions
+from deployer.projects.placement import PlacementWatch, Unschedulable
+from deployer.projects.plan.up import plan_orphans
+from deployer.projects.scope import Scope
+from deployer.projects.secret_versions import deploy_resources
+from deployer.projects.service_providers import providers
+from deployer.projects.up import bring_up, run_providers
+from deployer.projects.wait import NotStarted, blocked, startup_status, unhealthy, unhealthy_task_ids
 from pyswarm.api import ExecStart
 from pyswarm.api.node_commands import Kill
 from pyswarm.concurrency import Background, run_concurrently, until_first
@@ -100,7 +102,7 @@ async def exec_command(
     tty = not no_tty and not detach and terminals()
     if want_tty and not tty and not no_tty and not detach:
         raise Invalid("the input device is not a TTY: omit -t")
-    container = scope.running(name, index)
+    container = scope.observed.running(name, index)
     start = ExecStart(
         task=container.task.id,
         argv=argv,
@@ -111,8 +113,8 @@ async def exec_command(
         stdin=interactive and not detach,
         privileged=privileged,
     )
-    if settings().dry_run:
-        report_step("Container", container.name, "Executing")
+    if scope.options.dry_run:
+        scope.report("Container", container.name, "Executing")
         return 0
     return await attach(scope.client, start, detach=detach)
 
@@ -160,15 +162,15 @@ async def exec_command(
 async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any) -> int:
     """Run a one-off command on a service."""
     settings().reserves_stdout = True
-    project = scope.loaded()
+    project = scope.observed.loaded()
     local.checked(project, service)
     specs = specs_of(project)
     refuse_placeholders(specs)
     needed = local.closure(project, [service]) - {service}
     if needed and not options["no_deps"]:
-        scope.refuse_stack()
+        refuse_stack(scope)
     if not options["no_deps"] and (found := providers(project, [service])):
-        specs = with_provider_variables(specs, project, await provide(project, found, "up"))
+        specs = await run_providers(scope, specs, [service])
         needed -= set(found)
     base = await _base(scope, specs, service, options)
     if settings().progress == "auto" and options["quiet"]:
@@ -176,8 +178,8 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     if needed and not options["no_deps"]:
         await bring_up(scope, local.select_services(specs, needed), UpOptions.from_flags(**options))
     elif not stack_services(scope.services):
-        await handle_orphans(scope, UpOptions(remove_orphans=options["remove_orphans"]))
-    base = with_shared(project, base, {owner.spec.name: owner.spec for owner in scope.services})
+        await apply(scope, plan_orphans(scope.observed, UpOptions.from_flags(**options), scope.options))
+    base = with_shared(scope, base, {owner.spec.name: owner.spec for owner in scope.services})
     base = await deploy_resources(scope, specs, base)
     tty = not options["no_tty"] and not options["detach"] and terminals()
     if options["want_tty"] and not options["detach"] and not terminals():
@@ -186,8 +188,7 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     spec = local.one_off(base, project.name, _overrides(scope, project, service, argv, options, tty, stdin))
     if not options["no_deps"]:
         spec = replace(spec, depends_on=base.depends_on)
-    report_step("Container", spec.name, "Creating")
-    if settings().dry_run:
+    if not scope.begin(spec.name, "Creating"):
         return 0
     if not options["detach"]:
         spec = without_logging(spec)
@@ -201,7 +202,7 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
         # Docker Compose's name lacks the prefix that a stack's operator must use.
         name = member_name(scope.name, spec.name.removeprefix(f"{scope.name}-"))
         created = await _create(scope, replace(spec, name=name))
-    report_step("Container", created.spec.name, "Created")
+    scope.report("Container", created.spec.name, "Created")
     watcher = _ProjectWatcher(scope, created)
     if options["detach"]:
         await watcher.wait_until_started()
@@ -225,18 +226,11 @@ async def _base(scope: Scope, specs: StackSpecs, service: str, options: Mapping[
 
     The service's image is first built or pulled on that node, if necessary."""
     selected = local.select_services(specs, [service])
-    images = await prepare(
-        scope,
-        selected,
-        build=bool(options["build"]),
-        pull=str(options["pull"]),
-        quiet_build=bool(options["quiet_build"]),
-        quiet_pull=bool(options["quiet_pull"]),
-    )
+    images = await prepare(scope, selected, UpOptions.from_flags(**options))
     all_specs = replace(
         selected, services=tuple(spec for spec in specs.services if spec.name == selected.services[0].name)
     )
-    return local.localized(all_specs, scope.loaded(), await scope.node(), images).services[0]
+    return local.localized(all_specs, scope.observed.loaded(), await scope.node(), images).services[0]
 
 
 def _overrides(
@@ -347,7 +341,7 @@ class _ProjectWatcher:
             raise NotStarted(f"container {self._service.spec.name} was removed before it had started")
         if task is None:
             return False
-        status = startup_status([self._service], [task], healthy=False, now=self._scope.app.now())
+        status = startup_status([self._service], [task], healthy=False, now=self._scope.clock.now())
         if status.failed:
             raise NotStarted("\n".join(status.failed))
         return bool(status.done)
@@ -356,7 +350,7 @@ class _ProjectWatcher:
         scope = self._scope
         await scope.refresh()
         self._placement.check()
-        involved = with_dependencies(scope, [self._service]) if self._service.spec.depends_on else []
+        involved = scope.observed.with_dependencies([self._service]) if self._service.spec.depends_on else []
         problems = blocked(involved, scope.tasks) or unhealthy(involved, scope.tasks, self._already_unhealthy)
         if problems:
             raise NotStarted("\n".join(problems))
@@ -548,7 +542,7 @@ async def attach_command(
     """Attach local standard input, output, and error streams to a service's running container."""
     from pyswarm.remote.detach_keys import Keys
 
-    task = scope.running(name, index).task
+    task = scope.observed.running(name, index).task
     container = task.spec.container
     tty = container.tty and terminals()
     start = ExecStart(

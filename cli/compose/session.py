@@ -1,13 +1,11 @@
-"""State shared by all `pyswarm compose` commands: the global options, the project, and its objects in the cluster."""
+"""What all `pyswarm compose` commands share: they load the project, connect, and get their `Scope`."""
 
 from __future__ import annotations
 
 import functools
-import json
 import os
-import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 
 import click
@@ -17,17 +15,13 @@ from cli.compose import stack_guard
 from cli.compose.files import Sources, explained, settings, show_warnings, warnings_of
 from cli.consent import accept_all_risks
 from cli.lazy import GoCommand
-from deployer.projects.errors import UnknownService
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
     from compose.project import Project
-    from deployer.projects.containers import Container
-    from pyswarm.api import DeployRequest
+    from deployer.projects.scope import Scope
     from pyswarm.client import Client
-    from pyswarm.objects import Service, Task
-    from pyswarm.specs import ServiceSpec
 
 P = ParamSpec("P")
 
@@ -52,142 +46,6 @@ class ComposeCommand(GoCommand):
                 help="Show what would be done without doing it.",
             )
         )
-
-
-def coloured() -> bool:
-    """Return whether to use colors: as --ansi or COMPOSE_ANSI says, or else on a terminal without NO_COLOR."""
-    ansi = settings().ansi or settings().variables.get("COMPOSE_ANSI")
-    if ansi in ("always", "never"):
-        return ansi == "always"
-    return sys.stdout.isatty() and os.environ.get("TERM", "dumb") != "dumb" and "NO_COLOR" not in os.environ
-
-
-def report_step(kind: str, name: str, subject: str) -> None:
-    """Report one progress step as Docker Compose does: ` Container shop-web-1 Started`."""
-    form = settings().progress
-    if form == "quiet":
-        return
-    to_stderr = settings().reserves_stdout or not settings().is_on("COMPOSE_STATUS_STDOUT")
-    if form == "json":
-        click.echo(json.dumps({"id": f"{kind} {name}", "status": subject}), err=to_stderr)
-        return
-    prefix = "DRY-RUN MODE - " if settings().dry_run else ""
-    click.echo(f"{prefix} {kind} {name} {subject}", err=to_stderr)
-
-
-@dataclass(slots=True)
-class Scope:
-    """The Compose project that a command operates on, with its connection and its current services and tasks."""
-
-    client: Client
-    app: App
-    name: str
-    project: Project | None = None
-    """The loaded project, or None if there is no Compose file and only the project's name is known."""
-    services: tuple[Service, ...] = ()
-    tasks: tuple[Task, ...] = ()
-    _node: str = field(default="", repr=False)
-
-    @property
-    def label(self) -> list[tuple[str, str]]:
-        from pyswarm.stack_names import stack_filter
-
-        return [stack_filter(self.name)]
-
-    async def wait_for_change(self) -> None:
-        """Wait until something in the project may have changed."""
-        await self.client.wait_for_change(*self.label)
-
-    async def refresh(self) -> None:
-        """Reload the project's services and tasks from the cluster."""
-        import asyncio
-
-        self.services, self.tasks = await asyncio.gather(
-            self.client.services(self.label), self.client.tasks(self.label)
-        )
-
-    def refuse_stack(self) -> None:
-        """Raise Conflict if the project is deployed as a stack, unless the user has allowed changing it."""
-        stack_guard.check(self.name, self.services, self.tasks)
-
-    async def node(self) -> str:
-        """Return the id of the node that runs the project, which is the connected manager's node."""
-        if not self._node:
-            self._node = (await self.client.info()).node_id
-        return self._node
-
-    async def amend(
-        self, service: Service, change: Callable[[ServiceSpec], ServiceSpec], *, force: bool = False
-    ) -> None:
-        """Update a service's spec. Does nothing if the spec is unchanged, unless `force` is set."""
-        if force or change(service.spec) != service.spec:
-            await self.client.amend(service, change, force=force)
-
-    def loaded(self) -> Project:
-        """Return the loaded project. Raises Invalid if there is no Compose file."""
-        if self.project is None:
-            raise Invalid(f"project {self.name}: this command needs the Compose file: specify it with -f")
-        return self.project
-
-    def chosen(self, names: Sequence[str], *, one_offs: bool = False) -> list[Service]:
-        """Return the project's deployed services with these names, or all of them if `names` is empty. Raises NotFound
-        for a name that is neither deployed nor in the Compose file.
-        """
-        from deployer.projects.containers import is_one_off, short_name
-
-        known = {short_name(each) for each in self.services}
-        declared = (
-            {*self.project.services, *self.project.disabled} if self.project is not None else set[str]()
-        )
-        for name in names:
-            if name not in known | declared:
-                raise UnknownService(name)
-        return [
-            each
-            for each in self.services
-            if (not names or short_name(each) in names) and (one_offs or not is_one_off(each))
-        ]
-
-    def targets(
-        self, names: Sequence[str], *, one_offs: bool = False, orphans: bool = False
-    ) -> list[Service]:
-        """Like `chosen`, for a command that changes containers. A service of an inactive profile must be named, and so
-        must one that is not in the file, unless `orphans` is set."""
-        from deployer.projects.containers import short_name
-
-        chosen = self.chosen(names, one_offs=one_offs)
-        if names or self.project is None:
-            return chosen
-        sources = settings().sources
-        # With -p and no -f, the file in this directory may be another project's.
-        by_name_only = sources.project_name and not sources.files
-        spared = set(self.project.disabled)
-        if not orphans and not by_name_only:
-            spared.update(map(short_name, self.orphans()))
-        return [service for service in chosen if short_name(service) not in spared]
-
-    def running(self, name: str, index: int) -> Container:
-        """Return the running container of a service's replica number `index`. If `index` is 0, return its first running
-        replica, or else a running one-off container. Raises NotFound.
-        """
-        from deployer.projects.containers import containers, is_one_off
-        from pyswarm.docker import container_state
-
-        for service in sorted(self.chosen([name], one_offs=not index), key=is_one_off):
-            for container in containers([service], self.tasks):
-                if container_state.state(container.task) == "running" and index in (0, container.task.slot):
-                    return container
-        message = f'service "{name}" is not running'
-        raise NotFound(message + (f" container #{index}" if index else ""))
-
-    def orphans(self, *, one_offs: bool = False) -> list[Service]:
-        """Return the project's deployed services that are not in its Compose files, and optionally its one-offs."""
-        from deployer.projects.containers import is_one_off, short_name
-
-        if self.project is None:
-            return []
-        declared = {*self.project.services, *self.project.disabled}
-        return [s for s in self.services if (one_offs if is_one_off(s) else short_name(s) not in declared)]
 
 
 def load_project(names: Sequence[str], *, needed: bool, creates: bool) -> tuple[str, Project | None]:
@@ -242,13 +100,6 @@ def specs_of(project: Project) -> StackSpecs:
     return replace(specs, services=tuple(map(with_tag, specs.services)))
 
 
-def request(specs: StackSpecs) -> DeployRequest:
-    """Build the deploy request for the specs, honoring --dry-run."""
-    from compose.deployment import request_of
-
-    return replace(request_of(specs, resolve_image="never"), dry_run=settings().dry_run)
-
-
 def _named_services(arguments: Mapping[str, Any]) -> Sequence[str]:
     """Return the services in a subcommand's `[SERVICE...]`, `SERVICE` or `SERVICE=REPLICAS...` argument."""
     from deployer.projects.specs import parse_scales
@@ -260,6 +111,30 @@ def _named_services(arguments: Mapping[str, Any]) -> Sequence[str]:
     return list(parse_scales(arguments.get("scales", ())))
 
 
+def _new_scope(client: Client, app: App, name: str, project: Project | None) -> Scope:
+    # Imported here, because the commands that need no cluster import this module too.
+    from cli.compose.display import TerminalDisplay
+    from deployer.projects.observed import Observed
+    from deployer.projects.options import ProjectOptions
+    from deployer.projects.scope import Scope
+
+    given = settings()
+    options = ProjectOptions(
+        dry_run=given.dry_run,
+        compatibility=given.compatibility or given.is_on("COMPOSE_COMPATIBILITY"),
+        ignore_orphans=given.is_on("COMPOSE_IGNORE_ORPHANS"),
+    )
+    by_name_only = bool(given.sources.project_name) and not given.sources.files
+    return Scope(
+        client=client,
+        clock=app.clock,
+        display=TerminalDisplay(given, app.clock),
+        convert=specs_of,
+        options=options,
+        observed=Observed(name=name, project=project, by_name_only=by_name_only),
+    )
+
+
 def in_project(
     *, needed: bool = False, creates: bool = False, guarded: bool = True
 ) -> Callable[[Callable[Concatenate[Scope, P], Awaitable[int | None]]], Callable[P, None]]:
@@ -267,7 +142,7 @@ def in_project(
 
     The subcommand's first argument is a `Scope`, which holds the project's current services and tasks. Its return value
     becomes the exit code. With `needed`, a missing Compose file is an error. The subcommand is refused for a deployed
-    stack, unless `guarded` is false: it then changes no service, or calls `Scope.refuse_stack` before it does.
+    stack, unless `guarded` is false: it then changes no service, or calls `refuse_stack` before it does.
     A subcommand that makes containers from the file must set `creates`, which reads the services' env files.
     """
 
@@ -283,10 +158,10 @@ def in_project(
                 from deployer.target import check_cluster
 
                 await check_cluster(client, project)
-                scope = Scope(client, app, name, project)
+                scope = _new_scope(client, app, name, project)
                 await scope.refresh()
                 if guarded:
-                    scope.refuse_stack()
+                    stack_guard.refuse_stack(scope)
                 return await command(scope, *args, **kwargs)
 
             code = app.run(work)

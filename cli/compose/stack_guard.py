@@ -5,7 +5,6 @@ Compose's settings, and record no revision to roll back to."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import click
@@ -15,7 +14,7 @@ from cli.compose.files import settings
 from pyswarm.errors import Conflict
 
 if TYPE_CHECKING:
-    from pyswarm.objects import Service, Task
+    from deployer.projects.scope import Scope
 
 _UPDATE = "Update it with: pyswarm stack deploy -p {stack}"
 _REMOVE = "Remove it with: pyswarm stack rm {stack}"
@@ -51,27 +50,17 @@ allow_stack_option = click.option(
 )
 
 
-def stack_services(services: Sequence[Service]) -> set[str]:
-    """Return the ids of those services of a project that belong to a stack."""
-    from pyswarm.docker.labels import PROJECT_LABEL
-    from pyswarm.workloads import ONE_OFF, RUN, workload_of
-
-    # `compose` and `migrate` set the project label on a project's services. A stack may have it on containers only.
-    return {
-        service.id
-        for service in services
-        if workload_of(service.spec) not in (RUN, ONE_OFF) and PROJECT_LABEL not in service.spec.labels
-    }
-
-
-def check(name: str, services: Sequence[Service], tasks: Sequence[Task]) -> None:
-    """Raise Conflict if any of the services of project `name` belongs to a stack. With --allow-stack, only warn."""
+def refuse_stack(scope: Scope) -> None:
+    """Raise Conflict if any of the project's services belongs to a stack. With --allow-stack, only warn."""
+    from deployer.projects.containers import stack_services
     from pyswarm.objects import alive
 
-    ids = stack_services(services)
+    name, ids = scope.name, stack_services(scope.services)
     if not ids:
         return
-    nodes = {task.node_id for task in tasks if task.service_id in ids and alive(task.status.state)} - {""}
+    nodes = {task.node_id for task in scope.tasks if task.service_id in ids and alive(task.status.state)} - {
+        ""
+    }
     where = f" on {len(nodes)} node{'' if len(nodes) == 1 else 's'}" if nodes else ""
     command = click.get_current_context().command.name or ""
     if settings().allow_stack:

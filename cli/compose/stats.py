@@ -9,11 +9,12 @@ from typing import Any
 import click
 
 from cli.app import format_option
-from cli.compose.session import ComposeCommand, Scope, in_project
+from cli.compose.session import ComposeCommand, in_project
 from cli.output.live import frames
 from cli.output.stats import LAYOUT, PAUSE, CpuShares, stats_row
 from cli.output.table import formatted
 from deployer.projects.containers import containers
+from deployer.projects.scope import Scope
 from pyswarm.docker import container_state
 
 
@@ -50,7 +51,7 @@ async def _rows(
     include_stopped: bool,
     full: bool,
 ) -> list[Any]:
-    found = containers(scope.chosen(names, one_offs=True), scope.tasks)
+    found = containers(scope.observed.chosen(names, one_offs=True), scope.tasks)
     usage = {sample.task_id: sample for sample in await scope.client.stats([each.task.id for each in found])}
     shown: list[Any] = []
     for container in found:

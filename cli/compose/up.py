@@ -8,37 +8,30 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.compose.attach import Foreground
-from cli.compose.convergence import UpOptions, bring_up
 from cli.compose.files import settings
-from cli.compose.placement import removing_unscheduled
-from cli.compose.provider import providers
-from cli.compose.renamed import select_startable
-from cli.compose.services import (
-    restart_in_order,
-    start_services,
-    with_dependencies,
-    with_restarting_dependents,
-)
 from cli.compose.session import (
     ComposeCommand,
-    Scope,
     in_project,
     refuse,
     remove_orphans_option,
     removes_orphans,
-    report_step,
     specs_of,
 )
-from cli.compose.wait import tasks_by_name, wait_until_started
 from cli.compose.watch import watching
 from cli.consent import yes_option
 from cli.lazy import option_set
 from deployer.projects import specs as local
-from deployer.projects.containers import container_name, short_name
-from pyswarm.client import update_request
-from pyswarm.errors import Invalid, NotFound
+from deployer.projects.apply import apply
+from deployer.projects.containers import tasks_by_name
+from deployer.projects.options import UpOptions
+from deployer.projects.placement import removing_unscheduled
+from deployer.projects.plan.starts import plan_restart, plan_scale, plan_start
+from deployer.projects.scope import Scope
+from deployer.projects.service_providers import providers
+from deployer.projects.up import bring_up
+from deployer.projects.wait import wait_until_started
+from pyswarm.errors import Invalid
 from pyswarm.generated_values import refuse_placeholders
-from pyswarm.objects import Service, alive
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -112,10 +105,10 @@ async def up(scope: Scope, names: tuple[str, ...], **options: Any) -> int | None
 
 async def _up(scope: Scope, names: tuple[str, ...], options: Mapping[str, Any]) -> int | None:
     aborts = options["abort_on_container_exit"] or options["exit_code_from"]
-    started_at = scope.app.now()
+    started_at = scope.clock.now()
     specs = _selected(scope, names, bool(options["no_deps"]))
-    selected = [] if options["no_deps"] and names else names or list(scope.loaded().services)
-    before = tasks_by_name(scope)
+    selected = [] if options["no_deps"] and names else names or list(scope.observed.loaded().services)
+    before = tasks_by_name(scope.services, scope.tasks)
     ids = await bring_up(scope, specs, UpOptions.from_flags(names=names, providers=selected, **options))
     if options["no_start"] or settings().dry_run:
         return None
@@ -175,7 +168,7 @@ def _selected(scope: Scope, names: Sequence[str], no_deps: bool) -> StackSpecs:
 
     The specs are not yet pinned to a node or to image ids.
     """
-    project = scope.loaded()
+    project = scope.observed.loaded()
     specs = specs_of(project)
     if names:
         for name in names:
@@ -189,7 +182,7 @@ def _selected(scope: Scope, names: Sequence[str], no_deps: bool) -> StackSpecs:
 
 def _logged_services(scope: Scope, names: Sequence[str], options: Mapping[str, Any]) -> list[str]:
     """Return the names of the services whose logs `compose up` prints, according to `--attach` and related options."""
-    project = scope.loaded()
+    project = scope.observed.loaded()
     if options["attach"]:
         wanted = [local.checked(project, name) and name for name in options["attach"]]
     elif names and not options["attach_dependencies"]:
@@ -233,12 +226,7 @@ async def start(
     scope: Scope, until_healthy: bool, wait_timeout: float | None, names: tuple[str, ...]
 ) -> None:
     """Start services and their dependencies."""
-    chosen = select_startable(scope, names)
-    if not chosen:
-        raise NotFound(f"project {scope.name} has no containers to start: create them with `compose up`")
-    ids = await start_services(scope, with_dependencies(scope, chosen))
-    if ids:
-        await wait_until_started(scope, ids, healthy=until_healthy, timeout=wait_timeout)
+    await apply(scope, plan_start(scope.observed, names, healthy=until_healthy, timeout=wait_timeout))
 
 
 @click.command(cls=ComposeCommand)
@@ -248,18 +236,7 @@ async def start(
 @in_project()
 async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tuple[str, ...]) -> None:
     """Restart service containers."""
-    chosen = select_startable(scope, names)
-    if scope.project is not None and names and not no_deps:
-        dependents = local.dependents(scope.project, names)
-        chosen = [each for each in scope.chosen(()) if short_name(each) in dependents]
-    elif names and not no_deps:
-        chosen = with_restarting_dependents(scope, chosen)
-    chosen = [each for each in with_dependencies(scope, chosen) if each in chosen]
-    if settings().dry_run:
-        for service in chosen:
-            report_step("Service", short_name(service), "Restarting")
-        return
-    await restart_in_order(scope, chosen, timeout)
+    await apply(scope, plan_restart(scope.observed, names, no_deps=no_deps, grace=timeout))
 
 
 @click.command(cls=ComposeCommand)
@@ -269,45 +246,4 @@ async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tup
 @in_project(creates=True)
 async def scale(scope: Scope, no_deps: bool, scales: tuple[str, ...]) -> None:
     """Scale services."""
-    counts = local.parse_scales(scales)
-    chosen = scope.chosen(list(counts))
-    missing = sorted(set(counts) - {short_name(each) for each in chosen})
-    if missing:
-        raise NotFound(f"service {missing[0]} has no containers yet: create them with `compose up --scale`")
-    if not no_deps:
-        linked = with_dependencies(scope, chosen)
-        counts = _restored_counts(scope, linked) | counts
-        chosen = [service for service in linked if short_name(service) in counts]
-    await scope.client.expect(
-        update_request(service, local.with_replicas(service.spec, counts[short_name(service)]))
-        for service in chosen
-    )
-    ids: list[str] = []
-    before = tasks_by_name(scope)
-    for service in chosen:
-        count = counts[short_name(service)]
-        for slot in range(1, count + 1):
-            name = container_name(service.spec, slot)
-            is_running = name in before and alive(before[name].status.state)
-            report_step("Container", name, "Running" if is_running else "Creating")
-        if not settings().dry_run:
-            await scope.amend(service, lambda spec, n=count: local.with_replicas(local.started(spec), n))
-            ids.append(service.id)
-    if not settings().dry_run:
-        linked = [] if no_deps else [each for each in with_dependencies(scope, chosen) if each not in chosen]
-        ids += await start_services(scope, linked)
-        await wait_until_started(scope, ids, before=before)
-
-
-def _restored_counts(scope: Scope, services: Sequence[Service]) -> dict[str, int]:
-    """Return the Compose file's replica count for each of these services that was scaled by hand."""
-    counts: dict[str, int] = {}
-    for service in services:
-        declared = scope.project.services.get(short_name(service)) if scope.project else None
-        if declared is None or service.spec.autoscale or service.spec.cron:
-            continue
-        stated = (declared.scale, declared.deploy.replicas if declared.deploy else None)
-        count = next((number for number in stated if number is not None), 1)
-        if count != service.replicas:
-            counts[short_name(service)] = count
-    return counts
+    await apply(scope, plan_scale(scope.observed, local.parse_scales(scales), no_deps=no_deps))

@@ -23,14 +23,17 @@ from typing import IO, TYPE_CHECKING, Literal
 import click
 
 from cli.compose.changed_files import is_temporary, new_tree
-from cli.compose.convergence import UpOptions, bring_up
-from cli.compose.files import settings
-from cli.compose.services import restarted
-from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_of
-from cli.compose.wait import wait_until_started
+from cli.compose.session import ComposeCommand, in_project, note, specs_of
+from cli.compose.stack_guard import refuse_stack
 from cli.exec_streams import output
 from deployer.projects import specs as local
+from deployer.projects.apply import apply
 from deployer.projects.containers import containers, desired_count, short_name, stage
+from deployer.projects.options import UpOptions
+from deployer.projects.plan.starts import restart_of
+from deployer.projects.scope import Scope
+from deployer.projects.up import bring_up
+from deployer.projects.wait import wait_until_started
 from pyswarm.concurrency import within
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.generated_values import refuse_placeholders
@@ -225,11 +228,11 @@ class Watcher:
             await self._scope.refresh()
 
     async def _act(self, work: PendingActions) -> None:
-        if settings().dry_run:
+        if self._scope.options.dry_run:
             click.echo(f"DRY-RUN MODE - {work}", err=True)
             return
         await self._scope.refresh()
-        self._scope.refuse_stack()  # it may have been deployed as one since the watch began
+        refuse_stack(self._scope)  # it may have been deployed as one since the watch began
         if work.rebuild:
             await self._rebuild(work.service)
             return
@@ -246,11 +249,12 @@ class Watcher:
         if work.restart:
             click.echo(f'Restarting service "{work.service}" after changes were detected...', err=True)
             for service in self._services(work.service):
-                await restarted(self._scope, service)
+                restart = restart_of(self._scope.observed, service, None, rereads_files=False)
+                await apply(self._scope, [restart])
             click.echo(f'service(s) ["{work.service}"] restarted', err=True)
 
     def _services(self, name: str) -> list[Service]:
-        return [each for each in self._scope.chosen(()) if short_name(each) == name]
+        return [each for each in self._scope.observed.chosen(()) if short_name(each) == name]
 
     def _tasks(self, name: str) -> list[Task]:
         found = containers(self._services(name), self._scope.tasks)
@@ -316,7 +320,7 @@ async def watching(
     scope: Scope, specs: StackSpecs, names: Sequence[str] = (), *, quiet: bool = False
 ) -> None:
     """Watch for changes until cancelled."""
-    await Watcher(scope, specs, rules(scope.loaded(), names), quiet).run()
+    await Watcher(scope, specs, rules(scope.observed.loaded(), names), quiet).run()
 
 
 @click.command(cls=ComposeCommand)
@@ -331,7 +335,7 @@ async def watch(scope: Scope, no_up: bool, prune: bool, quiet: bool, names: tupl
     """Watch build context for service and rebuild/refresh containers when files are updated."""
     if prune:
         note("--prune has no effect: `pyswarm image prune` removes dangling images")
-    project = scope.loaded()
+    project = scope.observed.loaded()
     found = rules(project, names)
     specs = specs_of(project)
     refuse_placeholders(specs)

@@ -20,7 +20,6 @@ from cli.migration.inventory import Inventory
 from cli.migration.journal import Journal, Phase, Record, Spare
 from cli.migration.plan import Group, Stack, VolumeCopy, copies, names
 from cli.migration.preparation import Preparation
-from cli.removal import wait_until_gone
 from compose.convert import StackSpecs
 from deployer import loading
 from deployer.deployment import Deployment, Options
@@ -32,6 +31,7 @@ from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable, reworded
 from pyswarm.objects import Node, Volume, volume_name
 from pyswarm.objects.anonymous_volumes import mounts_of
+from pyswarm.operations.removal import wait_until_gone
 from pyswarm.remote import node_client
 from pyswarm.remote.wait import Wait, converged
 from pyswarm.rules.startup import runs_unhealthy
@@ -465,7 +465,8 @@ class Cutover:
             with suppress(NotFound):
                 await self._client.remove_stack(name)
         for name, service_tasks in tasks.items():
-            await wait_until_gone(self._client, name, services={task.service_id for task in service_tasks})
+            ids = {task.service_id for task in service_tasks}
+            await wait_until_gone(self._client, name, self._report, self._clock, services=ids)
             await node_client.removal(self._client, service_tasks)
 
     def _enter(self, phase: Phase) -> None:

@@ -13,7 +13,6 @@ from cli.completers import complete_stacks
 from cli.lazy import LazyGroup
 from cli.output.status import state, waiting_branches
 from cli.output.table import Layout, formatted, row
-from cli.removal import wait_until_gone
 from cli.summaries import fetch_summaries
 from pyswarm.api import AllowInPreviewsRequest
 from pyswarm.diagnosis.domains import utc
@@ -21,6 +20,7 @@ from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import NodeState, Preview
+from pyswarm.operations.removal import wait_until_gone
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -98,7 +98,7 @@ async def remove_previews(client: Client, previews: Sequence[Preview], detach: b
         await client.remove_stack(each.stack, only_preview=True)
         click.echo(f"Removing preview {each.name} of {each.of}, with its volumes")
     for each in () if detach else previews:
-        await wait_until_gone(client, each.stack)
+        await wait_until_gone(client, each.stack, warn, current_app().clock)
         await _wait_for_data(client, each)
 
 

@@ -12,13 +12,14 @@ from typing import Literal
 from deployer.projects.specs import SERVICE_LABEL
 from pyswarm.container_ids import container_id
 from pyswarm.docker import container_state, human
-from pyswarm.docker.labels import is_compose_run
+from pyswarm.docker.labels import PROJECT_LABEL, is_compose_run
 from pyswarm.docker.replica_names import compose_names
 from pyswarm.objects import Service, Task, TaskState, terminal
 from pyswarm.rules.restarts import followed
 from pyswarm.rules.tasks import by_slot, last_made
 from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import member_key, stack_of
+from pyswarm.workloads import ONE_OFF, RUN, workload_of
 
 Stage = Literal["waiting", "started", "healthy", "exited", "failed"]
 """A container's lifecycle stage. `failed` means that it never had a process, for example because of a missing
@@ -146,8 +147,16 @@ def has_exited_container(service: Service, tasks: Sequence[Task]) -> bool:
     )
 
 
-def colour(index: int) -> str:
-    """Return the ANSI color sequence for the service at `index`, in Docker Compose's order: cyan, yellow, green,
-    magenta, blue, then their bright variants."""
-    codes = (36, 33, 32, 35, 34, 96, 93, 92, 95, 94)
-    return f"\x1b[{codes[index % len(codes)]}m"
+def stack_services(services: Sequence[Service]) -> set[str]:
+    """Return the ids of those services of a project that belong to a stack."""
+    # `compose` and `migrate` set the project label on a project's services. A stack may have it on containers only.
+    return {
+        service.id
+        for service in services
+        if workload_of(service.spec) not in (RUN, ONE_OFF) and PROJECT_LABEL not in service.spec.labels
+    }
+
+
+def tasks_by_name(services: Sequence[Service], tasks: Iterable[Task]) -> dict[str, Task]:
+    """Map each container's name to its newest task."""
+    return {container.name: container.task for container in containers(services, tasks)}

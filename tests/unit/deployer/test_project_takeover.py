@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from cli.compose import anonymous_volumes
 from compose.convert import convert_stack
 from compose.deployment import request_of
 from compose.load import load_project
+from deployer.projects import anonymous_volumes
 from deployer.projects import specs as local
 from manager import query
 from node_agent.volumes.store import LocalVolume, VolumeStore

@@ -4,6 +4,12 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
+from cli.compose.display import TerminalDisplay
+from cli.compose.files import Settings
+from cli.compose.session import specs_of
+from deployer.projects.observed import Observed
+from deployer.projects.scope import Scope
+from pyswarm.clock import SystemClock
 from pyswarm.objects import TaskState, TaskStatus, alive
 from pyswarm.rules.tasks import live
 
@@ -47,3 +53,13 @@ def container_spec(shop, name):
     return shop.objects(
         lambda view: next(s for s in view.services() if name in s.spec.name)
     ).spec.task.container
+
+
+def display():
+    return TerminalDisplay(Settings(), SystemClock())
+
+
+def scope_of(client, project=None):
+    """Return the scope that a command without options would get."""
+    observed = Observed(name=project.name if project else "shop", project=project)
+    return Scope(client=client, clock=SystemClock(), display=display(), convert=specs_of, observed=observed)

@@ -14,14 +14,10 @@ from pathlib import Path
 import pytest
 
 from cli import extraction
-from cli.app import App
 from cli.compose import run as compose_run
-from cli.compose import wait as compose_wait
 from cli.compose import watch as compose_watch
-from cli.compose.anonymous_volumes import with_names
 from cli.compose.changed_files import Tree
 from cli.compose.logs import Printer
-from cli.compose.session import Scope
 from cli.containers import copy
 from cli.main import run
 from compose.convert import StackSpecs, convert_stack
@@ -29,6 +25,8 @@ from compose.load import load_project
 from compose.project import Project
 from deployer.projects import containers as compose_state
 from deployer.projects import specs as compose_local
+from deployer.projects import wait as compose_wait
+from deployer.projects.anonymous_volumes import with_names
 from pyswarm.api import LogMessage
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently
@@ -36,6 +34,7 @@ from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Cluster, Meta, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import Dependency, Mount, RestartPolicy
 from tests.unit import docker_engine
+from tests.unit.cli.compose.shop_project import scope_of
 from tests.unit.cli_manager import CliManager
 from tests.unit.timing import DEADLINE
 
@@ -657,7 +656,7 @@ async def test_the_kill_at_the_end_of_the_grace_period_is_not_missed(
     monkeypatch.setattr(compose_wait, "signal_tasks", kill)
     monkeypatch.setattr("pyswarm.transport.change_notifier.LATEST", 3600.0)
     async with Client.local(swarm.run_dir / "pyswarm.sock") as client, asyncio.timeout(DEADLINE):
-        scope = Scope(client, App(), "shop")
+        scope = scope_of(client)
         await scope.refresh()
         ids = [each.id for each in scope.services]
         async with run_concurrently(compose_wait.wait_until_stopped(scope, ids, grace=1.0, verb="Stopped")):

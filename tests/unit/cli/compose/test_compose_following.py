@@ -7,11 +7,10 @@ import pytest
 
 from cli.compose import attach, logs, ps, watch
 from cli.compose.files import Sources
-from cli.compose.session import Scope
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.objects import Service, Task, TaskState, TaskStatus
 from pyswarm.specs import ServiceSpec
-from tests.unit.cli.compose.shop_project import tasks, write_services
+from tests.unit.cli.compose.shop_project import scope_of, tasks, write_services
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.timeout(DEADLINE)
@@ -35,7 +34,7 @@ def test_logs_follow_a_later_service_from_its_first_line(capsys):
         tasks=lambda _: asyncio.sleep(0, ()),
     )
     request = LogsRequest(services=("db",), follow=True, tail=5)
-    asyncio.run(logs.follow_project(Scope(client, None, "shop"), (), request, logs.Printer([db])))
+    asyncio.run(logs.follow_project(scope_of(client), (), request, logs.Printer([db])))
     assert capsys.readouterr().out == "db-1  | tail 5\nweb-1  | tail -1\n"
 
 
@@ -65,14 +64,13 @@ def test_watch_holds_a_change_until_the_container_has_started(monkeypatch):
         return 0, b"", b""
 
     monkeypatch.setattr(watch, "output", execute)
-    monkeypatch.setattr(watch, "settings", lambda: SimpleNamespace(dry_run=False))
-    monkeypatch.setattr(Scope, "refuse_stack", lambda _: None)
+    monkeypatch.setattr(watch, "refuse_stack", lambda _: None)
     client = SimpleNamespace(
         wait_for_change=lambda _: asyncio.sleep(0),
         services=lambda _: asyncio.sleep(0, [Service(id="a", spec=ServiceSpec(name="a"))]),
         tasks=read_tasks,
     )
-    watcher = watch.Watcher(Scope(client, None, "shop"), None, (), quiet=True)
+    watcher = watch.Watcher(scope_of(client), None, (), quiet=True)
     asyncio.run(watcher._act(watch.PendingActions(service="a", commands=(("true",),))))
     assert reached == ["t"]
 

@@ -1,7 +1,7 @@
 """What `pyswarm compose` makes of the hook results in a task's status."""
 
-from cli.compose.wait import obstacles, startup_status
 from deployer.projects.hooks import hook_failures
+from deployer.projects.wait import obstacles, startup_status
 from pyswarm.objects import Meta, Service, Task, TaskState, TaskStatus
 from pyswarm.objects.tasks import HookResult
 from pyswarm.specs import ServiceSpec

@@ -35,7 +35,7 @@ STACK = Service(
 def manager(request, tmp_path, monkeypatch):
     (tmp_path / "compose.yml").write_text(COMPOSE)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("cli.compose.placement.BLOCKED_TIMEOUT", NEVER)
+    monkeypatch.setattr("deployer.projects.placement.BLOCKED_TIMEOUT", NEVER)
     nodes = [
         replace(node, status=replace(node.status, state=NodeState.READY))
         for node in docker_engine.world(0.0)
@@ -79,7 +79,7 @@ def test_the_error_suggests_stack_run_for_a_stack(manager):
 
 
 def test_an_obstacle_that_may_pass_is_reported_and_waited_for(manager, monkeypatch):
-    monkeypatch.setattr("cli.compose.placement.BLOCKED_TIMEOUT", 0.01)
+    monkeypatch.setattr("deployer.projects.placement.BLOCKED_TIMEOUT", 0.01)
     error = manager("compose", "--profile", "big", "run", "big", code=1).stderr
     assert "is pending" in error and "insufficient memory" in error
     assert services(manager) == []

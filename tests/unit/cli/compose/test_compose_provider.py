@@ -8,13 +8,18 @@ from pathlib import Path
 import click
 import pytest
 
-from cli.compose import provider as compose_provider
-from cli.compose.provider import Metadata, Provided, ProviderFailed
 from cli.compose.session import specs_of
 from compose.convert import convert_stack
 from compose.load import load_project
 from compose.project import Project
+from deployer.projects import provider as compose_provider
+from deployer.projects.apply import apply
+from deployer.projects.plan.stops import shut_down_providers
+from deployer.projects.provider import Metadata, Provided, ProviderFailed
+from deployer.projects.service_providers import providers
+from deployer.projects.steps import RunProvider
 from pyswarm.errors import Invalid, NotFound
+from tests.unit.cli.compose.shop_project import display, scope_of
 
 COMPOSE = """\
 services:
@@ -51,14 +56,13 @@ def cloud(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 async def up(project: Project, *names: str) -> Provided:
-    with click.Context(click.Command("up")):
-        return await compose_provider.run(project, names, "up")
+    return (await apply(scope_of(None, project), [RunProvider(name, "up") for name in names])).provided
 
 
 def test_providers_run_after_their_dependencies(project: Project) -> None:
-    assert compose_provider.providers(project) == ["data-base", "cache"]
-    assert compose_provider.providers(project, ["web"]) == ["data-base"]
-    assert compose_provider.providers(project, ["other"]) == []
+    assert providers(project) == ["data-base", "cache"]
+    assert providers(project, ["web"]) == ["data-base"]
+    assert providers(project, ["other"]) == []
 
 
 async def test_variables_set_by_a_provider_reach_its_dependents(
@@ -67,7 +71,9 @@ async def test_variables_set_by_a_provider_reach_its_dependents(
     provided = await up(project, "data-base")
     assert (tmp_path / "calls").read_text() == "compose --project-name=p up --size=20 data-base\n"
     assert "Service data-base half" in capfd.readouterr().err
-    specs = compose_provider.with_provider_variables(convert_stack(project, "p"), project, provided)
+    specs = compose_provider.with_provider_variables(
+        convert_stack(project, "p"), project, provided, display().warn
+    )
     web, other = (next(s for s in specs.services if s.name == f"p_{name}") for name in ("web", "other"))
     assert set(web.task.container.env) == {"KEPT=1", "DATA_BASE_URL=http://x?a=b"}
     assert other.task.container.env == ()
@@ -134,8 +140,10 @@ def test_compose_warns_about_attributes_without_effect_but_not_about_providers(
 async def test_a_raw_variable_keeps_its_name_and_warns_if_it_replaces_one(project, cloud, capfd) -> None:
     cloud.write_text(PROGRAM + """echo '{"type":"rawsetenv","message":"KEPT=2"}'""")
     provided = await up(project, "data-base")
-    with click.Context(click.Command("up")):
-        assert provided.environment(project, "web") == {"DATA_BASE_URL": "http://x?a=b", "KEPT": "2"}
+    assert provided.environment(project, "web", display().warn) == {
+        "DATA_BASE_URL": "http://x?a=b",
+        "KEPT": "2",
+    }
     assert "overrides environment variable KEPT of service web" in capfd.readouterr().err
 
 
@@ -149,6 +157,6 @@ async def test_only_a_provider_that_lists_stop_is_stopped(
     cloud.write_text(PROGRAM.replace("exit 1", f"echo '{metadata}' && exit"))
     calls = tmp_path / "calls"
     calls.touch()
-    with click.Context(click.Command("stop")):
-        await compose_provider.shut_down_providers(project, (), "stop")
+    scope = scope_of(None, project)
+    await apply(scope, shut_down_providers(scope.observed, (), "stop"))
     assert calls.read_text().splitlines() == [f"compose --project-name=p stop {name}" for name in stopped]

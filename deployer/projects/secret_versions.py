@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from cli.compose.session import Scope, note, request, specs_of
+from deployer.projects.scope import Scope
 from pyswarm.errors import Invalid
 from pyswarm.specs import VERSION_OF_LABEL, FileReference, ServiceSpec, with_container
 from pyswarm.workloads import is_project_service
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 async def deploy_resources(scope: Scope, specs: StackSpecs, spec: ServiceSpec) -> ServiceSpec:
     """Deploy all of `specs` but the services, and return `spec` with the deployed secrets and configs."""
-    response = await scope.client.deploy(request(replace(specs, services=())))
+    response = await scope.client.deploy(scope.request(replace(specs, services=())))
     stored = (*await scope.client.secrets(scope.label), *await scope.client.configs(scope.label))
     bases = {file.id: file.spec.labels.get(VERSION_OF_LABEL, file.spec.name) for file in stored}
     current = {(action.kind, bases.get(action.id)): action for action in response.actions}
@@ -40,9 +40,9 @@ async def reread_files(scope: Scope, spec: ServiceSpec) -> ServiceSpec:
     if project is None or not is_project_service(spec) or not (container.secrets or container.configs):
         return spec
     try:
-        specs = specs_of(project)
+        specs = scope.convert(project)
     except Invalid as error:
-        note(f"{spec.name} keeps its stored secrets and configs: {error}")
+        scope.display.warn(f"{spec.name} keeps its stored secrets and configs: {error}")
         return spec
     # The others come from the environment of `up`, which this command may lack.
     names = {source.name for source in (*project.secrets.values(), *project.configs.values()) if source.file}

@@ -19,13 +19,13 @@ from __future__ import annotations
 import json
 import os
 import shutil
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
-from cli.compose.files import settings
-from cli.compose.session import note, report_step
+from deployer.projects.events import Display, Status
+from deployer.projects.steps import PROVIDER_PROGRESS
 from pyswarm.concurrency import within
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.host.subprocesses import spawn
@@ -48,8 +48,6 @@ STOP_TIMEOUT = 10.0
 """Seconds between SIGTERM and SIGKILL for a provider that is interrupted."""
 MAX_LINE = 1 << 20
 """Maximum size of one message, in bytes."""
-_PROGRESS = {"up": ("Creating", "Created"), "stop": ("Stopping", "Stopped"), "down": ("Removing", "Removed")}
-"""The progress steps before and after each command."""
 
 
 class ProviderFailed(PyswarmError):
@@ -73,7 +71,7 @@ class Provided:
 
     variables: dict[str, dict[str, str]] = field(default_factory=dict[str, dict[str, str]])
 
-    def environment(self, project: Project, service: str) -> dict[str, str]:
+    def environment(self, project: Project, service: str, warn: Callable[[str], None]) -> dict[str, str]:
         """Return the variables that a service receives from its providers. Warns of those that replace another."""
         declared = project.services[service]
         received: dict[str, str] = {}
@@ -81,27 +79,9 @@ class Provided:
             earlier = {**declared.environment, **received}
             for name, value in self.variables.get(provider, {}).items():
                 if name in earlier and earlier[name] != value:
-                    note(f"provider {provider} overrides environment variable {name} of service {service}")
+                    warn(f"provider {provider} overrides environment variable {name} of service {service}")
                 received[name] = value
         return received
-
-
-def providers(project: Project, names: Sequence[str] | None = None) -> list[str]:
-    """Return the provider services among `names` and their dependencies, in dependency order."""
-    found: dict[str, None] = {}
-
-    def visit(name: str) -> None:
-        service = project.services.get(name)
-        if service is None or name in found:
-            return
-        for other in sorted(service.depends_on):
-            visit(other)
-        if service.provider is not None:
-            found[name] = None
-
-    for name in sorted(project.services if names is None else names):
-        visit(name)
-    return list(found)
 
 
 def program(kind: str) -> str:
@@ -120,37 +100,34 @@ def program(kind: str) -> str:
     return found
 
 
-async def run(project: Project, names: Sequence[str], command: str) -> Provided:
-    """Run the `up`, `stop` or `down` command of the named provider services, one after the other.
+async def run(project: Project, name: str, command: str, display: Display) -> dict[str, str]:
+    """Run a provider service's `up`, `stop` or `down` command, and return the variables that it sets.
 
     Raises ProviderFailed, NotFound or Invalid.
     """
-    done = Provided()
-    begun, finished = _PROGRESS[command]
-    for name in names:
-        provider = project.services[name].provider
-        assert provider is not None, "only services with a provider are passed here"
-        if settings().dry_run:
-            report_step("Service", name, begun)
-            continue
-        metadata = parsed_metadata(await _metadata(program(provider.type), project), command)
-        if command == "stop" and metadata.parameters is None:
-            continue
-        report_step("Service", name, begun)
-        done.variables[name] = await _call(project, name, provider, command, metadata)
-        report_step("Service", name, finished)
-    return done
+    provider = project.services[name].provider
+    assert provider is not None, "only services with a provider are passed here"
+    metadata = parsed_metadata(await _metadata(program(provider.type), project), command)
+    if command == "stop" and metadata.parameters is None:
+        return {}
 
+    def report(text: str) -> None:
+        display.show(Status("Service", name, text))
 
-async def shut_down_providers(project: Project | None, names: Sequence[str], command: str) -> None:
-    """Run `stop` or `down` for the provider services among `names`, or for all, dependents first."""
-    if project is not None:
-        selected = [name for name in reversed(providers(project)) if not names or name in names]
-        await run(project, selected, command)
+    begun, finished = PROVIDER_PROGRESS[command]
+    report(begun)
+    variables = await _call(project, name, provider, command, metadata, report)
+    report(finished)
+    return variables
 
 
 async def _call(
-    project: Project, name: str, provider: Provider, command: str, metadata: Metadata
+    project: Project,
+    name: str,
+    provider: Provider,
+    command: str,
+    metadata: Metadata,
+    report: Callable[[str], None],
 ) -> dict[str, str]:
     missing = [each for each in metadata.required if each not in provider.options]
     if missing:
@@ -164,7 +141,7 @@ async def _call(
         assert process.stdout is not None
         try:
             while line := await process.stdout.readline():
-                _handle_message(name, provider.type, line, found)
+                _handle_message(name, provider.type, line, found, report)
             code = await process.wait()
         finally:
             if process.returncode is None:
@@ -186,7 +163,9 @@ def arguments(project: str, service: str, provider: Provider, command: str, meta
     return ["compose", f"--project-name={project}", command, *options, service]
 
 
-def _handle_message(name: str, kind: str, line: bytes, found: dict[str, str]) -> None:
+def _handle_message(
+    name: str, kind: str, line: bytes, found: dict[str, str], report: Callable[[str], None]
+) -> None:
     """Handle one message from a provider. Raises ProviderFailed."""
     if not line.strip():
         return
@@ -209,7 +188,7 @@ def _handle_message(name: str, kind: str, line: bytes, found: dict[str, str]) ->
         prefix = name.upper().replace("-", "_") + "_" if message_type == "setenv" else ""
         found[prefix + key] = value
     elif message_type == "info":
-        report_step("Service", name, text)
+        report(text)
     elif message_type != "debug":
         raise ProviderFailed(f"service {name}: provider {kind} sent an unknown message type {message_type!r}")
 
@@ -248,11 +227,13 @@ def parsed_metadata(text: bytes, command: str) -> Metadata:
     )
 
 
-def with_provider_variables(specs: StackSpecs, project: Project, provided: Provided) -> StackSpecs:
+def with_provider_variables(
+    specs: StackSpecs, project: Project, provided: Provided, warn: Callable[[str], None]
+) -> StackSpecs:
     """Return the specs with the providers' variables added to the environment of dependent services."""
     services: list[Any] = []
     for spec in specs.services:
-        variables = provided.environment(project, member_key(specs.stack, spec.name))
+        variables = provided.environment(project, member_key(specs.stack, spec.name), warn)
         if variables:
             container = spec.task.container
             kept = tuple(each for each in container.env if each.partition("=")[0] not in variables)

@@ -6,19 +6,13 @@ import asyncio
 from collections.abc import AsyncGenerator, Collection
 from contextlib import asynccontextmanager, suppress
 
-from cli.app import warn
-from cli.compose import stack_guard
-from cli.compose.session import Scope, report_step
-from deployer.projects.containers import Container, containers, is_one_off, short_name
+from deployer.projects.containers import Container, containers, is_one_off, short_name, stack_services
+from deployer.projects.scope import Scope
 from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
-from pyswarm.errors import Conflict, NotFound, PyswarmError
+from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import TaskState
-from pyswarm.objects.anonymous_volumes import ANONYMOUS, SLOT
-from pyswarm.rules.node_paths import pinned_node
 from pyswarm.rules.tasks import fits_nowhere, never_fits_pinned_node
 from pyswarm.rules.up_to_date import up_to_date
-from pyswarm.specs import ServiceSpec
-from pyswarm.workloads import is_project_service
 
 
 class Unschedulable(PyswarmError):
@@ -36,7 +30,7 @@ def _unscheduled(scope: Scope, ids: Collection[str]) -> list[Container]:
 
 def _error(scope: Scope, container: Container) -> Unschedulable:
     text = f"container {container.name} cannot run on this node: {container.task.status.err}"
-    if container.owner and is_one_off(container.owner) and stack_guard.stack_services(scope.services):
+    if container.owner and is_one_off(container.owner) and stack_services(scope.services):
         text += f"\n{scope.name} is a stack. To run the command on any suitable node, use: pyswarm stack run"
     return Unschedulable(text)
 
@@ -46,19 +40,6 @@ def check(scope: Scope, ids: Collection[str]) -> None:
     for container in _unscheduled(scope, ids):
         if never_fits_pinned_node(container.task):
             raise _error(scope, container)
-
-
-async def refuse_leaving_data(scope: Scope, spec: ServiceSpec) -> None:
-    """Raise Conflict if the spec would move a project's service away from the data of a volume that it keeps."""
-    old = next((service.spec for service in scope.services if service.spec.name == spec.name), spec)
-    if not is_project_service(old) or (home := pinned_node(old)) in ("", pinned_node(spec)):
-        return
-    anonymous = {mount.source for mount in old.task.container.mounts if ANONYMOUS in mount.volume_labels}
-    recorded = {volume.spec.name: volume.node_id for volume in await scope.client.volumes()}
-    # A record comes first: the volume may have been moved or restored.
-    left = {name for name in (*anonymous, *recorded) if recorded.get(name.replace(SLOT, "1"), home) == home}
-    if paths := [mount.target for mount in spec.task.container.mounts if mount.source in left]:
-        raise Conflict(f"{spec.name} has the data of {paths[0]} on node {home}: connect to that manager")
 
 
 class PlacementWatch:
@@ -74,7 +55,7 @@ class PlacementWatch:
         now = asyncio.get_running_loop().time()
         for container in _unscheduled(self._scope, self._ids):
             if container.task.id not in self._since:
-                warn(f"{container.name} is pending: {container.task.status.err}")
+                self._scope.display.explain(f"{container.name} is pending: {container.task.status.err}")
             if now - self._since.setdefault(container.task.id, now) >= BLOCKED_TIMEOUT:
                 raise _error(self._scope, container)
 
@@ -91,5 +72,5 @@ async def removing_unscheduled(scope: Scope) -> AsyncGenerator[None]:
             if service.id not in kept and not is_one_off(service):
                 with suppress(NotFound):
                     await scope.client.remove("service", service.id)
-                report_step("Service", short_name(service), "Removed")
+                scope.report("Service", short_name(service), "Removed")
         raise

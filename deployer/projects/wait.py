@@ -7,10 +7,7 @@ from collections.abc import AsyncGenerator, Collection, Iterable, Mapping, Seque
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
-from cli.app import warn
-from cli.compose import placement
-from cli.compose.session import Scope, report_step
-from cli.removal import on_live_nodes
+from deployer.projects import placement
 from deployer.projects.containers import (
     Container,
     container_of,
@@ -21,12 +18,14 @@ from deployer.projects.containers import (
     stage,
 )
 from deployer.projects.hooks import describe_failed_start
+from deployer.projects.scope import Scope
 from pyswarm.api.node_commands import Kill, StopLike
 from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
 from pyswarm.docker.container_state import failed_in_hook
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.grouping import group_by
 from pyswarm.objects import Service, Task, TaskState, alive
+from pyswarm.operations.removal import on_live_nodes
 from pyswarm.remote import node_client
 from pyswarm.rules.pending_reasons import change_key, pending_reason
 from pyswarm.rules.restarts import fails_each_time
@@ -248,11 +247,6 @@ def failure_heading(tasks: Sequence[Task], now: float) -> str:
     return ""
 
 
-def tasks_by_name(scope: Scope) -> dict[str, Task]:
-    """Map each container's name to its newest task."""
-    return {container.name: container.task for container in containers(scope.services, scope.tasks)}
-
-
 def _progress_steps(container: Container, before: Mapping[str, Task] | None, healthy: bool) -> Sequence[str]:
     """Return the progress steps that Docker Compose prints for a container that is ready."""
     steps = ["Exited" if stage(container.task) == "exited" else "Healthy"] if healthy else ["Started"]
@@ -279,7 +273,7 @@ async def wait_until_started(
     failing, and Unschedulable if waiting cannot help.
 
     `before` maps container names to the tasks that they had before the command changed anything (see
-    `tasks_by_name`). With it, the printed lines also report which containers were created or recreated.
+    `containers.tasks_by_name`). With it, the printed lines also report which containers were created or recreated.
     """
     already_unhealthy = unhealthy_task_ids(scope.tasks)
     reported: set[object] = set()
@@ -296,18 +290,18 @@ async def wait_until_started(
                     awaited,
                     scope.tasks,
                     healthy=healthy,
-                    now=scope.app.now(),
+                    now=scope.clock.now(),
                     completing=_depended_on(dependents, "service_completed_successfully"),
                 )
                 for container in found.done:
                     if container.name not in reported:
                         reported.add(container.name)
                         for step in _progress_steps(container, before, healthy):
-                            report_step("Container", container.name, step)
+                            scope.report("Container", container.name, step)
                 for container in () if healthy else _healthy_dependencies(awaited, found.done):
                     if (container.name, "Healthy") not in reported:
                         reported.add((container.name, "Healthy"))
-                        report_step("Container", container.name, "Healthy")
+                        scope.report("Container", container.name, "Healthy")
                 if problems := obstacles(
                     found, scope.services, scope.tasks, already_unhealthy, ids if healthy else ()
                 ):
@@ -315,7 +309,7 @@ async def wait_until_started(
                 if not found.waiting:
                     return
                 reason = failure_heading(
-                    [task for task in scope.tasks if task.service_id in ids], scope.app.now()
+                    [task for task in scope.tasks if task.service_id in ids], scope.clock.now()
                 )
                 if not reason:
                     moved = asyncio.get_running_loop().time()
@@ -325,7 +319,7 @@ async def wait_until_started(
                     for line in found.waiting:
                         if (key := found.keys.get(line, line)) not in reported:
                             reported.add(key)
-                            warn(f"waiting for {line}")
+                            scope.display.explain(f"waiting for {line}")
                 await scope.wait_for_change()
     except TimeoutError:
         left = "\n".join(f"  {line}" for line in found.waiting)  # pyright: ignore[reportPossiblyUnboundVariable]
@@ -375,7 +369,7 @@ async def wait_until_stopped(scope: Scope, ids: Collection[str], *, grace: float
         live = _live_tasks(services, all_tasks)
         left = {each.task.id for each in live}
         for task_id in sorted(set(names) - left, key=names.__getitem__):
-            report_step("Container", names.pop(task_id), verb)
+            scope.report("Container", names.pop(task_id), verb)
         names |= {each.task.id: each.name for each in live}
         if not live:
             break

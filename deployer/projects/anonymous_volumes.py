@@ -14,7 +14,7 @@ from dataclasses import replace
 from graphlib import TopologicalSorter
 from typing import TYPE_CHECKING
 
-from cli.compose.session import Scope, note
+from deployer.projects.scope import Scope
 from pyswarm.api.node_commands import InspectImage
 from pyswarm.clock import RandomIds
 from pyswarm.docker.labels import ANONYMOUS
@@ -28,7 +28,6 @@ from pyswarm.stack_names import member_key, member_name, stack_of
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
-    from compose.project import Project
 
 
 async def name_anonymous_volumes(
@@ -46,7 +45,7 @@ async def name_anonymous_volumes(
     order = TopologicalSorter({spec.name: [d.service for d in spec.depends_on] for spec in specs.services})
     for name in filter(wanted.__contains__, order.static_order()):
         spec = with_shared(
-            scope.loaded(), wanted[name], previous | wanted, None if renew(name) else previous.get(name)
+            scope, wanted[name], previous | wanted, None if renew(name) else previous.get(name)
         )
         targets = declared.get(spec.task.container.image, ())
         wanted[name] = with_names(spec, previous.get(name), targets, renew=renew(name))
@@ -54,12 +53,13 @@ async def name_anonymous_volumes(
 
 
 def with_shared(
-    project: Project,
+    scope: Scope,
     spec: ServiceSpec,
     owners: Mapping[str, ServiceSpec],
     previous: ServiceSpec | None = None,
 ) -> ServiceSpec:
     """Return the spec with the anonymous volumes of the first replica of each service in its `volumes_from`."""
+    project = scope.observed.loaded()
     service = project.services[member_key(project.name, spec.name)]
     mounts = {mount.target: mount for mount in spec.task.container.mounts}
     taken = {mount.target for mount in service.volumes}
@@ -69,7 +69,7 @@ def with_shared(
             if clean_path(mount.target) in map(clean_path, taken):
                 continue
             if mount.target in _own_volumes(previous):  # sharing would hide its data
-                note(
+                scope.display.warn(
                     f"{spec.name} keeps its own {mount.target}: `up -V SERVICE` shares that of {key} instead"
                 )
                 continue

@@ -1,0 +1,40 @@
+"""What the work on a project tells its user. The command line decides how that looks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Protocol
+
+if TYPE_CHECKING:
+    from compose.builds import Build
+    from compose.project import Project
+    from deployer.events import Listener
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """One line of progress, such as `Container shop-web-1 Started`."""
+
+    kind: str
+    name: str
+    text: str
+
+
+class Display(Protocol):
+    def show(self, status: Status) -> None: ...
+
+    def warn(self, text: str) -> None: ...
+
+    def explain(self, text: str) -> None:
+        """Say why something takes long."""
+        ...
+
+    def pulling(self, image: str) -> AbstractAsyncContextManager[Callable[[str], None] | None]:
+        """Return a context that gives the receiver of a pull's progress, or None if that is not shown."""
+        ...
+
+    def building(
+        self, project: Project, builds: Sequence[Build], *, quiet: bool
+    ) -> AbstractAsyncContextManager[Listener]: ...

@@ -1,0 +1,99 @@
+"""The project on which a command works: its connection, its options, and the latest snapshot."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
+
+from deployer.projects.events import Display, Status
+from deployer.projects.observed import Observed
+from deployer.projects.options import ProjectOptions
+from pyswarm.stack_names import stack_filter
+
+if TYPE_CHECKING:
+    from compose.convert import StackSpecs
+    from compose.project import Project
+    from pyswarm.api import DeployRequest
+    from pyswarm.client import Client
+    from pyswarm.clock import Clock
+    from pyswarm.objects import Service, Task
+    from pyswarm.specs import ServiceSpec
+
+
+@dataclass(slots=True, kw_only=True)
+class Scope:
+    client: Client
+    clock: Clock
+    display: Display
+    convert: Callable[[Project], StackSpecs]
+    """Converts the project to specs, and shows their warnings. Raises Invalid."""
+    options: ProjectOptions = field(default_factory=ProjectOptions)
+    observed: Observed
+    """Replaced by each `refresh`."""
+    _node: str = field(default="", repr=False)
+
+    @property
+    def name(self) -> str:
+        return self.observed.name
+
+    @property
+    def project(self) -> Project | None:
+        return self.observed.project
+
+    @property
+    def services(self) -> Sequence[Service]:
+        return self.observed.services
+
+    @property
+    def tasks(self) -> Sequence[Task]:
+        return self.observed.tasks
+
+    @property
+    def label(self) -> list[tuple[str, str]]:
+        return [stack_filter(self.name)]
+
+    async def wait_for_change(self) -> None:
+        """Wait until something in the project may have changed."""
+        await self.client.wait_for_change(*self.label)
+
+    async def refresh(self) -> None:
+        """Reload the project's services and tasks from the cluster."""
+        services, tasks = await asyncio.gather(
+            self.client.services(self.label), self.client.tasks(self.label)
+        )
+        self.observed = replace(self.observed, services=services, tasks=tasks)
+
+    async def node(self) -> str:
+        """Return the id of the node that runs the project, which is the connected manager's node."""
+        if not self._node:
+            self._node = (await self.client.info()).node_id
+        return self._node
+
+    async def amend(
+        self, service: Service, change: Callable[[ServiceSpec], ServiceSpec], *, force: bool = False
+    ) -> None:
+        """Update a service's spec. Does nothing if the spec is unchanged, unless `force` is set."""
+        service = self.latest(service)
+        if force or change(service.spec) != service.spec:
+            await self.client.amend(service, change, force=force)
+
+    def latest(self, service: Service) -> Service:
+        """Return the newest known record of a service. Earlier steps may have changed it since the plan was made."""
+        known = (each for each in self.services if each.id == service.id)
+        return max((service, *known), key=lambda each: each.meta.version)
+
+    def request(self, specs: StackSpecs) -> DeployRequest:
+        """Return the request that deploys the specs, or in a dry run only checks them."""
+        from compose.deployment import request_of  # slow to import, and most commands deploy nothing
+
+        return replace(request_of(specs, resolve_image="never"), dry_run=self.options.dry_run)
+
+    def report(self, kind: str, name: str, text: str) -> None:
+        self.display.show(Status(kind, name, text))
+
+    def begin(self, container: str, activity: str) -> bool:
+        """Announce work on a container that needs no plan, and return whether to do it."""
+        self.report("Container", container, activity)
+        return not self.options.dry_run

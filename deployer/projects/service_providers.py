@@ -1,0 +1,27 @@
+"""Finds a project's provider services. `deployer.projects.provider` runs their programs. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from compose.project import Project
+
+
+def providers(project: Project, names: Sequence[str] | None = None) -> list[str]:
+    """Return the provider services among `names` and their dependencies, in dependency order."""
+    found: dict[str, None] = {}
+
+    def visit(name: str) -> None:
+        service = project.services.get(name)
+        if service is None or name in found:
+            return
+        for other in sorted(service.depends_on):
+            visit(other)
+        if service.provider is not None:
+            found[name] = None
+
+    for name in sorted(project.services if names is None else names):
+        visit(name)
+    return list(found)
