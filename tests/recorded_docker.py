@@ -15,7 +15,7 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
-from cli.migration.inventory import Inventory
+from deployer.migration.inventory import Inventory
 
 FIXTURE = Path(__file__).parent / "fixtures/docker_inventory.json"
 

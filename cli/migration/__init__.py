@@ -1,3 +1,1 @@
-"""`pyswarm migrate`: moves Swarm stacks and Compose projects from Docker to pyswarm on the same machines.
-
-`inventory` reads Docker, `planner` turns that into a `plan`, and `cutover` carries the plan out or reverses it."""
+"""`pyswarm migrate`: its options, its questions and its report. `deployer.migration` does the work."""

@@ -67,10 +67,10 @@ def migrate(
     on the machine that runs the Compose projects; -H ssh://HOST runs it there. Docker's volumes are never deleted."""
     import asyncio
 
-    from cli.migration.inventory import DEFAULT_SOCKET
-    from cli.migration.journal import Journal
     from cli.migration.report import state_line
     from cli.migration.session import Session
+    from deployer.migration.inventory import DEFAULT_SOCKET
+    from deployer.migration.journal import Journal
 
     if apply and back:
         raise click.UsageError("--apply and --back cannot be used together")

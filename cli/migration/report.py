@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 
-from cli.migration.inventory import Inventory
-from cli.migration.journal import Phase, Record
-from cli.migration.plan import Group, Stack, is_anonymous, names
-from cli.migration.project_plan import by_service, files_of, is_running
+from deployer.migration.inventory import Inventory
+from deployer.migration.journal import Phase, Record
+from deployer.migration.plan import Group, Stack, is_anonymous, names
+from deployer.migration.project_plan import by_service, files_of, is_running
 from pyswarm.docker import human
 from pyswarm.stack_names import member_key
 

@@ -17,12 +17,13 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.migration import inventory as docker
-from cli.migration import planner, report
-from cli.migration.cutover import Cutover
-from cli.migration.inventory import Inventory
-from cli.migration.journal import Journal, Phase, Record
-from cli.migration.plan import Group, Stack, names
+from cli.migration import report
+from deployer.migration import inventory as docker
+from deployer.migration import planner
+from deployer.migration.cutover import Cutover
+from deployer.migration.inventory import Inventory
+from deployer.migration.journal import Journal, Phase, Record
+from deployer.migration.plan import Group, Stack, names
 from pyswarm.clock import Clock
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Conflict, Invalid, NotFound

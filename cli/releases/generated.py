@@ -6,8 +6,6 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from cli.migration import swarm_file
-from cli.migration.swarm_file import Entry, present
 from compose.convert_domains import entry_of
 from compose.deployment import specs_of
 from compose.errors import ComposeErrors
@@ -15,6 +13,8 @@ from compose.load import load_project
 from compose.plan import FieldChange, plan_stack
 from compose.revisions import declared_name, plan_inputs
 from compose.start import MemoryDisk
+from deployer.migration import swarm_file
+from deployer.migration.swarm_file import Entry, present
 from engine_api.structs.services import service_spec_json
 from pyswarm.api import KEPT_SECRET, RevisionContent, SourceFile, StackSources
 from pyswarm.docker.gotemplate import to_json

@@ -22,7 +22,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.migration import inventory
+from deployer.migration import inventory
 from pyswarm.client import Client
 from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import fetch

@@ -12,11 +12,12 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from cli.migration import desired, docker_side, planner, report, swarm_file
-from cli.migration.inventory import SERVICE_ID_LABEL, Inventory, Target
-from cli.migration.journal import Journal, Phase, Record
-from cli.migration.plan import MIGRATED_LABEL, Stack, names
+from cli.migration import report
 from deployer.loading import load
+from deployer.migration import desired, docker_side, planner, swarm_file
+from deployer.migration.inventory import SERVICE_ID_LABEL, Inventory, Target
+from deployer.migration.journal import Journal, Phase, Record
+from deployer.migration.plan import MIGRATED_LABEL, Stack, names
 from deployer.projects.specs import FILES_LABEL
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, Fatal

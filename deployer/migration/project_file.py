@@ -6,9 +6,9 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from cli.migration import swarm_file
-from cli.migration.plan import is_anonymous, is_on_lan
-from cli.migration.swarm_file import Entry, present
+from deployer.migration import swarm_file
+from deployer.migration.plan import is_anonymous, is_on_lan
+from deployer.migration.swarm_file import Entry, present
 from pyswarm.remote.dockerd import Json
 from pyswarm.stack_names import member_key, member_name
 

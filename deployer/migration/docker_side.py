@@ -11,13 +11,13 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
-from cli.migration import container_files
-from cli.migration.inventory import RUNNING, SERVICE_ID_LABEL
-from cli.migration.journal import Record
-from cli.migration.plan import MIGRATED_LABEL, Stack, SwarmService
-from cli.migration.project_file import dependencies
-from cli.migration.project_plan import by_service, is_running
-from cli.migration.swarm_plan import active_tasks
+from deployer.migration import container_files
+from deployer.migration.inventory import RUNNING, SERVICE_ID_LABEL
+from deployer.migration.journal import Record
+from deployer.migration.plan import MIGRATED_LABEL, Stack, SwarmService
+from deployer.migration.project_file import dependencies
+from deployer.migration.project_plan import by_service, is_running
+from deployer.migration.swarm_plan import active_tasks
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.remote.dockerd import Json, filtered
 

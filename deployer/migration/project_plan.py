@@ -13,9 +13,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from cli.migration import container_files, project_file
-from cli.migration.inventory import RUNNING, Inventory
-from cli.migration.plan import (
+from compose.convert import StackSpecs, convert_stack
+from compose.deployment import with_tag
+from compose.errors import ComposeErrors
+from compose.load import load_project
+from compose.project import Project
+from deployer.migration import container_files, project_file
+from deployer.migration.inventory import RUNNING, Inventory
+from deployer.migration.plan import (
     Image,
     Stack,
     VolumeCopy,
@@ -25,11 +30,6 @@ from cli.migration.plan import (
     is_on_lan,
     needs_plugin,
 )
-from compose.convert import StackSpecs, convert_stack
-from compose.deployment import with_tag
-from compose.errors import ComposeErrors
-from compose.load import load_project
-from compose.project import Project
 from deployer.projects import specs as local
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.images.references import tagged

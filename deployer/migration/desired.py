@@ -6,12 +6,12 @@ import base64
 from collections.abc import Sequence
 from dataclasses import replace
 
-from cli.migration import project_file, project_plan, swarm_file
-from cli.migration.inventory import Inventory
-from cli.migration.plan import Stack
 from compose import deployment
 from compose.convert import StackSpecs
 from compose.errors import ComposeErrors
+from deployer.migration import project_file, project_plan, swarm_file
+from deployer.migration.inventory import Inventory
+from deployer.migration.plan import Stack
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.project_volumes import project_volumes

@@ -15,8 +15,8 @@ from pathlib import Path
 
 from pydantic import TypeAdapter, ValidationError
 
-from cli.migration.inventory import Engine
-from cli.migration.plan import Group, VolumeCopy
+from deployer.migration.inventory import Engine
+from deployer.migration.plan import Group, VolumeCopy
 from pyswarm.errors import Conflict, Fatal
 from pyswarm.host import durable
 

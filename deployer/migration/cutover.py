@@ -14,15 +14,15 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, TypedDict, TypeVar
 
-from cli.migration import desired
-from cli.migration.docker_side import DockerSide, for_all
-from cli.migration.inventory import Inventory
-from cli.migration.journal import Journal, Phase, Record, Spare
-from cli.migration.plan import Group, Stack, VolumeCopy, copies, names
-from cli.migration.preparation import Preparation
 from compose.convert import StackSpecs
 from deployer import loading
 from deployer.deployment import Deployment, Options
+from deployer.migration import desired
+from deployer.migration.docker_side import DockerSide, for_all
+from deployer.migration.inventory import Inventory
+from deployer.migration.journal import Journal, Phase, Record, Spare
+from deployer.migration.plan import Group, Stack, VolumeCopy, copies, names
+from deployer.migration.preparation import Preparation
 from pyswarm.api import node_commands as ask
 from pyswarm.clock import Clock
 from pyswarm.concurrency import first_result

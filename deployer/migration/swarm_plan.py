@@ -9,9 +9,9 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Literal
 
-from cli.migration import swarm_file
-from cli.migration.inventory import SERVICE_ID_LABEL, TASK_LABEL, Inventory, Machine, Target
-from cli.migration.plan import (
+from deployer.migration import swarm_file
+from deployer.migration.inventory import SERVICE_ID_LABEL, TASK_LABEL, Inventory, Machine, Target
+from deployer.migration.plan import (
     MIGRATED_LABEL,
     HeldVolumes,
     Image,
@@ -24,7 +24,7 @@ from cli.migration.plan import (
     is_anonymous,
     needs_plugin,
 )
-from cli.migration.swarm_file import Entry, present
+from deployer.migration.swarm_file import Entry, present
 from pyswarm.remote.dockerd import Json
 from pyswarm.specs import OWN_NETWORKS
 from pyswarm.stack_names import member_key, member_name, read_stack_label

@@ -9,7 +9,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from cli.migration import container_files
+from deployer.migration import container_files
 from pyswarm.api.node_commands import CallDocker
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Config, Node, Secret, Service

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 import networkx
 
-from cli.migration import desired
-from cli.migration.inventory import RUNNING, SERVICE_ID_LABEL, Inventory, Target, is_manager
-from cli.migration.plan import MIGRATED_LABEL, Group, Stack, copies, is_on_lan
-from cli.migration.project_plan import is_running, plan_project
-from cli.migration.swarm_plan import is_job, plan_stack
 from compose.deployment import request_of
+from deployer.migration import desired
+from deployer.migration.inventory import RUNNING, SERVICE_ID_LABEL, Inventory, Target, is_manager
+from deployer.migration.plan import MIGRATED_LABEL, Group, Stack, copies, is_on_lan
+from deployer.migration.project_plan import is_running, plan_project
+from deployer.migration.swarm_plan import is_job, plan_stack
 from deployer.projects.specs import ONEOFF_LABEL, SERVICE_LABEL
 from pyswarm.errors import Invalid
 from pyswarm.remote.dockerd import Json

@@ -8,11 +8,11 @@ from contextlib import aclosing
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from cli.migration import desired
-from cli.migration.inventory import Inventory
-from cli.migration.journal import Record
-from cli.migration.plan import MIGRATED_LABEL, Image, SecretSource, Stack
 from deployer.credentials import registry_auth
+from deployer.migration import desired
+from deployer.migration.inventory import Inventory
+from deployer.migration.journal import Record
+from deployer.migration.plan import MIGRATED_LABEL, Image, SecretSource, Stack
 from pyswarm.api import node_commands as ask
 from pyswarm.errors import PyswarmError, reworded
 from pyswarm.images.references import tagged
