@@ -48,6 +48,7 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.specs import (
+    PROJECT_LABEL,
     VERSION_OF_LABEL,
     ConfigSpec,
     FileReference,
@@ -102,7 +103,8 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
     for config in request.configs:
         attempt(lambda spec=config: _deploy_file(tx, factory, Config, spec, names))
     for service in request.services:
-        attempt(lambda spec=service: _deploy_service(tx, _renamed(_without_networks(spec, refused), names)))
+        renamed = _renamed(_without_networks(service, refused), names)
+        attempt(lambda spec=renamed: _deploy_service(tx, request.stack, spec))
     deployed = [tx.view.get(Service, action.id) for action in actions if action.kind == "service"]
     existing = [service for service in deployed if service is not None]
     if request.prune:  # first, so that a renamed service can keep its ports and domains
@@ -345,11 +347,29 @@ def _renamed(spec: ServiceSpec, names: Mapping[tuple[Kind, str], str]) -> Servic
     )
 
 
-def _deploy_service(tx: Transaction, spec: ServiceSpec) -> DeployAction:
+def belongs_to_other(service: Service, stack: str) -> bool:
+    """Return whether another stack or project owns the service. Its name does not tell: `a_test_db` may be the service
+    `test_db` of `a`, or `db` of `a_test`."""
+    return _owner(service) not in ("", stack)
+
+
+def _owner(service: Service) -> str:
+    """Return the service's stack or project, or "". Docker Compose labels only the containers that it creates."""
+    container_labels = service.spec.task.container.labels if service.spec.standalone else {}
+    return stack_of(service) or container_labels.get(PROJECT_LABEL, "")
+
+
+def _deploy_service(tx: Transaction, stack: str, spec: ServiceSpec) -> DeployAction:
     done = DeployAction(kind="service", name=spec.name, image=spec.task.container.image)
     found = tx.view.by_name(Service, spec.name)
     if found is None:
         return replace(done, id=new_service(tx, spec).id)
+    if belongs_to_other(found, stack) and not found.pending_delete:  # a removed one soon frees its name
+        owner = f"the stack or project {_owner(found)}" if tx.sees(found) else "another stack or project"
+        raise Conflict(
+            f"service {spec.name} belongs to {owner}: rename the service in the Compose file, or choose "
+            "another project name"
+        )
     if found.retiring:
         found = replace(found, retiring=False)
         tx.put(found)

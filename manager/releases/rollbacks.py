@@ -403,6 +403,8 @@ def apply_stored(
     """Deploy a revision's stored specs, and remove the `surplus` services."""
     removed: list[DeployAction] = []
     for service in filter(None, map(tx.view.service_named, sorted(surplus))):
+        if stacks.belongs_to_other(service, stack):  # it has taken the name since the revision was planned
+            continue
         tx.put(replace(service, pending_delete=True))
         removed.append(DeployAction(kind="service", name=service.spec.name, id=service.id, action="remove"))
     request = DeployRequest(
