@@ -200,6 +200,15 @@ def _with_fallbacks(service: Node, key: str, entries: Mapping[str, Node]) -> Nod
     return service.having({key: Node({**entries, **mapping(declared)}, declared.pos, declared.keys)})
 
 
+def _allow_empty_services(document: Node) -> Node:
+    """Return an extended file with `base:` read as `base: {}`. Only the service that extends it has to be complete."""
+    services = document.get("services")
+    if services is None:
+        return document
+    empty = {name: node.replaced({}) for name, node in mapping(services).items() if node.value is None}
+    return document.having({"services": services.having(empty)}) if empty else document
+
+
 def _passed_through(services: Iterable[Node]) -> list[tuple[str, Node]]:
     """Return the variables that the services and their builds list without a value."""
     return [
@@ -560,7 +569,7 @@ class _Loader:
         found = self._read_referenced(path, reference, key_path)
         if found is None:
             return None
-        root = self._merge_all(self._expand(document, layer) for document in found)
+        root = self._merge_all(self._expand(_allow_empty_services(document), layer) for document in found)
         if root is None:
             self._report.error(f"{shown_path(path)} is empty", key_path, reference.pos)
             return None

@@ -546,3 +546,19 @@ def test_a_value_of_the_wrong_type_in_a_later_file_is_one_mistake(tmp_path: Path
     }
     (problem,) = _problems(tmp_path, files, load=["a.yml", "b.yml"])
     assert f"services.a.{key}: must be " in problem
+
+
+@pytest.mark.parametrize(
+    "base", ["base:", "base: {}", "base: {extends: empty}\n  empty:", "base: {}\n  other:"]
+)
+def test_an_extended_service_may_be_empty(tmp_path: Path, base: str) -> None:
+    extends = "extends: {file: common.yml, service: base}"
+    files = {
+        "compose.yml": f"services:\n  app: {{image: x, {extends}}}",
+        "common.yml": f"services:\n  {base}",
+    }
+    assert _load(tmp_path, files).services["app"].image == "x"
+    files["compose.yml"] = f"services:\n  app: {{{extends}}}"
+    (problem,) = _problems(tmp_path, files)
+    assert "services.app" in problem
+    assert "image" in problem
