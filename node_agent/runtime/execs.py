@@ -5,6 +5,8 @@ event loop reports output and runc's exit, without polling. The agent does not c
 it stops a command by killing every process in the Unix session (setsid(2)) that runc created for it.
 
 crun's relay for a terminal drops output, such as all of a short command's, so crun hands the terminal to the agent.
+
+A background process can keep the output open after the command's exit. As in Docker, it is read for two more seconds.
 """
 
 from __future__ import annotations
@@ -28,6 +30,7 @@ from node_agent.runtime import crun
 from node_agent.runtime.console_socket import ConsoleSocket
 from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS
 from node_agent.runtime.processes import kill_and_reap
+from node_agent.runtime.runc_exit import RuncExit
 from pyswarm.api import FOLLOWED
 from pyswarm.concurrency import first_result, run_concurrently, within, writable
 from pyswarm.docker.container_state import not_started
@@ -43,6 +46,11 @@ _MAX_DRAINED_READS = 256
 """More reads than a terminal's buffer needs. A process that has outlived the command may keep writing."""
 _MAX_QUEUED = 32
 """Output chunks that may be queued for the reader before the exec's streams are paused."""
+_MAX_UNREAD = 4 << 20
+"""More bytes than the pipes between a command and the agent can hold when it exits."""
+_LINGER_ROUNDS, _LINGER_PAUSE = 20, 0.1
+"""How often, and for how many seconds, output may still arrive after the command's exit. With one long pause, a stalled
+event loop would cut off output that it never had the chance to read."""
 
 _START_POLL_INTERVAL = 0.01
 """Seconds between checks of whether a command has started."""
@@ -70,6 +78,10 @@ class Command:
     @property
     def uses_crun(self) -> bool:
         return Path(self.argv[0]).name == "crun"
+
+    @property
+    def uses_runc(self) -> bool:
+        return Path(self.argv[0]).name == "runc"
 
 
 class Exec:
@@ -103,7 +115,17 @@ class Exec:
         self._followed = False
         self._head = bytearray()
         self._console: ConsoleSocket | None = None
-        self._process = self._spawn(stdin, rows, cols)
+        self._linger: asyncio.TimerHandle | None = None
+        self._read_ahead = 0
+        """The bytes that are still read at once, however slow the reader is."""
+        self._runc: RuncExit | None = None
+        if command.uses_runc and not terminal:
+            self._runc = RuncExit(command.pidfile, self._on_command_exit)
+        try:
+            self._process = self._spawn(stdin, rows, cols)
+        except OSError:
+            self._close_streams()
+            raise
         self._pidfd = os.pidfd_open(self._process.pid)
         self._loop.add_reader(self._pidfd, self._on_end)
 
@@ -169,6 +191,9 @@ class Exec:
 
     def _popen(self, stdin: int, stdout: int, stderr: int, *options: str) -> subprocess.Popen[bytes]:
         *arguments, container = self._command.argv
+        if self._runc is not None:  # last among the global options, so that they override another `--log`
+            subcommand = arguments.index("exec")
+            arguments[subcommand:subcommand] = self._runc.options
         return subprocess.Popen(
             [*arguments, *options, container],
             cwd=self._command.pidfile.parent,
@@ -195,7 +220,8 @@ class Exec:
             data = b""
         if data:
             self._buffer_output(name, data)
-            if self._bulk or len(self._queue) >= _MAX_QUEUED:
+            self._read_ahead = max(0, self._read_ahead - len(data))
+            if not self._read_ahead and (self._bulk or len(self._queue) >= _MAX_QUEUED):
                 self._pause()
         else:
             self._close_output(descriptor)
@@ -235,9 +261,34 @@ class Exec:
         self._ended = True
         if self._terminal:
             # The terminal closes with the command, but buffered output can still be read.
-            for descriptor, name in list(self._open.items()):
-                self._drain(descriptor, name)
+            self._drain_all()
+        else:
+            self._on_command_exit()
         self._wakeup.set()
+
+    def _on_command_exit(self) -> None:
+        """Queue all that the command has written, so that a slow reader loses nothing when the output is cut off."""
+        if self._linger is None:
+            self._read_ahead = _MAX_UNREAD
+            self._resume()
+            self._linger = self._loop.call_later(_LINGER_PAUSE, self._cut_off_after, _LINGER_ROUNDS - 1)
+
+    def _cut_off_after(self, rounds: int) -> None:
+        """Close the output that a background process still holds, after these many more pauses."""
+        if self._detached:  # no client waits, and a write to closed output would kill that process
+            return
+        if self._bulk:  # a dump that was cut off would pass for a whole one
+            return
+        if rounds:
+            self._linger = self._loop.call_later(_LINGER_PAUSE, self._cut_off_after, rounds - 1)
+            return
+        self._process.kill()  # only the runtime: the background process keeps running
+        self._drain_all()
+        self._wakeup.set()
+
+    def _drain_all(self) -> None:
+        for descriptor, name in list(self._open.items()):
+            self._drain(descriptor, name)
 
     def _drain(self, descriptor: int, name: str) -> None:
         with suppress(OSError):
@@ -385,6 +436,8 @@ class Exec:
 
     def code(self) -> int:
         """Return the exit code: 128 + signal if killed, or 126 or 127 if the command could not be started."""
+        if self._runc is not None and self._runc.code is not None:
+            return self._runc.code
         status = self._process.returncode or 0
         if status < 0:
             return 128 - status
@@ -449,16 +502,23 @@ class Exec:
 
     def close(self) -> None:
         """Close the descriptors and remove the pid file."""
-        for descriptor in list(self._open):
-            self._close_output(descriptor)
-        self._close_input()
-        if self._console is not None:
-            self._console.close()
+        self._close_streams()
+        if self._linger is not None:
+            self._linger.cancel()
         if self._pidfd >= 0:
             self._loop.remove_reader(self._pidfd)
             os.close(self._pidfd)
             self._pidfd = -1
         self._command.pidfile.unlink(missing_ok=True)
+
+    def _close_streams(self) -> None:
+        for descriptor in list(self._open):
+            self._close_output(descriptor)
+        self._close_input()
+        if self._console is not None:
+            self._console.close()
+        if self._runc is not None:
+            self._runc.close()
 
 
 def _resize(descriptor: int, rows: int, cols: int) -> None:

@@ -361,3 +361,35 @@ async def test_a_probe_that_times_out_leaves_no_zombies(runtime: Conmon, make: M
     assert (await runtime.probe(task_id, ("/bin/sh", "-c", script), 1))[0] == 124
     await only_init(runtime, make, task_id, [init])
     assert execs.children(init) == []
+
+
+@pytest.mark.parametrize("tty", [False, True])
+async def test_a_background_process_does_not_hold_up_the_exit(runtime: Conmon, make: Make, tty: bool) -> None:
+    task_id = await run(runtime, make())
+    script = "trap '' HUP; sleep 1000 & echo $! >/tmp/child; printf begun; exit 7"
+    assert await execute(runtime, task_id, shell(script, tty=tty)) == (7, b"begun", b"")
+    assert await execute(runtime, task_id, shell("kill $(cat /tmp/child)")) == (0, b"", b"")
+
+
+async def test_a_background_process_does_not_hold_up_a_health_check(runtime: Conmon, make: Make) -> None:
+    task_id = await run(runtime, make())
+    assert await runtime.probe(task_id, ["/bin/sh", "-c", "sleep 1000 & echo ok"], DEADLINE) == (0, "ok\n")
+
+
+@pytest.mark.parametrize("background", ["sleep 1000", "yes >&2"])
+async def test_a_slow_reader_gets_all_output_of_a_command_with_a_background_process(
+    runtime: Conmon, make: Make, background: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(execs, "_MAX_QUEUED", 2)
+    monkeypatch.setattr(execs, "_LINGER_ROUNDS", 5)
+    task_id = await run(runtime, make())
+    request = shell(
+        f"head -c 60000 /dev/zero; for i in 1 2 3 4; do sleep 0.02; printf x; done; {background} &"
+    )
+    streams = {"stdout": b"", "stderr": b"", "exit": b""}
+    async with asyncio.timeout(DEADLINE):
+        async for kind, data in await runtime.exec(task_id, request, given()):
+            if not streams["stdout"]:
+                await asyncio.sleep(1)  # beyond the cut-off
+            streams[kind] += data
+    assert (streams["stdout"], streams["exit"]) == (bytes(60000) + b"xxxx", b"0")
