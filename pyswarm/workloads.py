@@ -99,6 +99,10 @@ OWNS_SERVICE_NAME = _rule(
     "With one replica, it can listen on its service's name, and connects from that name's address", STACK
 )
 
+RESOLVES_TO_CONTAINERS = _rule(
+    "Its service's name resolves to the containers' addresses, whatever the `endpoint_mode`", COMPOSE
+)
+
 STOPS_WITH_NETWORK_OWNER = _rule(
     "It is stopped when the container whose network it shares exits", SWARM, STACK, COMPOSE, ONE_OFF
 )

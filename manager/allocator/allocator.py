@@ -412,6 +412,8 @@ class Allocator:
             return
         tasks = [work.view.get(Task, id) for id in self.ledger.new_tasks(service_id)]
         for task in sorted((t for t in tasks if t is not None), key=lambda t: (t.slot, t.id)):
+            if not reason and _awaits_previous_addresses(work.view, task):
+                continue
             try:
                 if reason:
                     raise _AllocationBlocked(reason)
@@ -488,7 +490,9 @@ class Allocator:
                 raise _AllocationBlocked(f"network {request.target} does not exist")
             if not has_addresses(network.spec) or network.id in attachments:
                 continue
-            addresses, first = self._reserve_addresses(work, network, request.addresses, ("task", task.id))
+            addresses, first = self._reserve_addresses(
+                work, network, request.addresses, ("task", task.id), task.previous_addresses
+            )
             requested_mac = request.mac_address.replace("-", ":").lower() if gets_fixed_mac else ""
             if requested_mac and task.rollout in ("replacing", "failed"):
                 _check_mac_free(work.view, task, network, requested_mac)
@@ -501,11 +505,11 @@ class Allocator:
         return tuple(attachments.values())
 
     def _reserve_addresses(
-        self, work: _Round, network: Network, fixed: Sequence[str], owner: Owner
+        self, work: _Round, network: Network, fixed: Sequence[str], owner: Owner, previous: Sequence[str] = ()
     ) -> tuple[list[str], int]:
         """Reserve an address in each of the network's pools for `owner` (a task or service). `fixed` are the static
-        addresses that the user requested. Returns all reserved addresses in CIDR notation, and also the first address
-        as an integer."""
+        addresses that the user requested, and `previous` ones are preferred. Returns all reserved addresses in CIDR
+        notation, and also the first address as an integer."""
         name = network.spec.name or network.id
         if _unallocated(network) and network.id not in work.reasons:
             self._plan_network(work, network)
@@ -523,13 +527,18 @@ class Allocator:
             if address is not None:
                 self._check_free(work, network, pool, address)
             else:
-                address = self._choose_address(work, network, pool)
+                address = self._choose_address(work, network, pool, previous)
             self.ledger.hold(network.id, address, owner)
             taken.append(address)
         return [pool.cidr(address) for pool, address in zip(ranges, taken, strict=True)], taken[0]
 
-    def _choose_address(self, work: _Round, network: Network, pool: Range) -> int:
-        address = self.ledger.free_address(network.id, pool, work.requested_on(network))
+    def _choose_address(self, work: _Round, network: Network, pool: Range, previous: Sequence[str]) -> int:
+        static = work.requested_on(network)
+        for number in map(to_int, previous):
+            is_dynamic = pool.dynamic_first <= number <= pool.dynamic_last and number not in pool.reserved
+            if is_dynamic and number not in static and self.ledger.owner(network.id, number) is None:
+                return number
+        address = self.ledger.free_address(network.id, pool, static)
         if address is None:
             work.full[network.id] = (
                 f"network {network.spec.name or network.id} is full: no free address in {pool.subnet}; "
@@ -553,6 +562,18 @@ class Allocator:
 
 
 _Aged = TypeVar("_Aged", Network, Service)
+
+
+def _awaits_previous_addresses(view: View, task: Task) -> bool:
+    """Return whether a predecessor that is stopping still has addresses that the task should take over. Clients such
+    as nginx resolve a name only once."""
+    return bool(task.previous_addresses) and any(
+        address in task.previous_addresses
+        for old in view.tasks_of_slot(task)
+        if holds_addresses(old) and not live(old) and not lost(view.node(old.node_id))
+        for attachment in old.networks
+        for address in attachment.addresses
+    )
 
 
 def _check_mac_free(view: View, successor: Task, network: Network, mac: str) -> None:

@@ -60,7 +60,23 @@ def new_task(
         first_start_deadline=first_start_deadline,
         replica_hostname=_replica_hostname(service, slot or node_id, earlier),
         replica_container=replica_container,
+        previous_addresses=_last_addresses(earlier) if replica_container else (),
     )
+
+
+def _last_addresses(earlier: Sequence[Task]) -> tuple[str, ...]:
+    """Return the addresses that a replica had last, except on the ingress network. `earlier` are its tasks."""
+    for task in reversed(earlier):
+        joined = {request.target for request in task.spec.networks}
+        addresses = tuple(
+            address
+            for attachment in task.networks
+            if attachment.network_id in joined
+            for address in attachment.addresses
+        )
+        if addresses or task.previous_addresses:
+            return addresses or task.previous_addresses
+    return ()
 
 
 def _replica_hostname(service: Service, replica: int | str, earlier: Sequence[Task]) -> str:

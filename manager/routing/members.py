@@ -36,6 +36,7 @@ from pyswarm.workloads import (
     HAS_COMPOSE_NAMES,
     OWNS_SERVICE_NAME,
     REACHABLE_WHILE_STARTING,
+    RESOLVES_TO_CONTAINERS,
 )
 
 
@@ -160,6 +161,7 @@ class NameOwnership(NamedTuple):
     hostname: str = ""
     first_replica_alias: str = ""
     """`PROJECT-SERVICE-1` while there are several replicas. Otherwise that alias has the service's stable address."""
+    resolves_to_tasks: bool = False
 
 
 def name_ownership(service: Service) -> NameOwnership:
@@ -167,7 +169,7 @@ def name_ownership(service: Service) -> NameOwnership:
     several = HAS_COMPOSE_NAMES.holds(spec) and spec.mode.kind == "replicated" and service.replicas > 1
     alias = numbered_name(spec.labels, spec.name, 1) if several else ""
     if not OWNS_SERVICE_NAME.holds(spec) or spec.mode.kind != "replicated" or spec.mode.replicas > 1:
-        return NameOwnership(first_replica_alias=alias)
+        return NameOwnership(first_replica_alias=alias, resolves_to_tasks=RESOLVES_TO_CONTAINERS.holds(spec))
     hostname = spec.task.container.hostname
     return NameOwnership(
         single_replica=True, hostname="" if "{{" in hostname else hostname, first_replica_alias=alias
@@ -188,7 +190,7 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
         if attachment.target == network.id:
             names.update(dict.fromkeys(attachment.aliases))
             static += map(_without_prefix, attachment.addresses)
-    single, hostname, replica_alias = name_ownership(service) if names else NameOwnership()
+    single, hostname, replica_alias, to_tasks = name_ownership(service) if names else NameOwnership()
     names.pop(replica_alias, None)
     # A static address replaces its family's virtual IP.
     candidates = filter(None, (*reversed(static), vip, vip6))
@@ -205,6 +207,7 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
         resolves_to_self=single,
         replica_addresses=stable,
         replica_hostname=hostname if stable else "",
+        resolves_to_tasks=to_tasks,
     )
 
 

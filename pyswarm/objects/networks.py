@@ -89,6 +89,9 @@ class ServiceEntry(Message):
     """The `hostname` of that replica, which resolves like the service's names."""
     preview_of: str = ""
     """For a preview's service, the stack whose names it must not resolve."""
+    resolves_to_tasks: bool = False
+    """Whether the names resolve to the tasks' addresses. The VIP still works, for clients that have resolved it under a
+    release before 0.9.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

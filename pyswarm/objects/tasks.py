@@ -287,6 +287,8 @@ class Task(Message):
     replica_container: str = ""
     """If the task is a run of a Compose project's container: that container's id. It serves like `layer`, which
     releases up to 0.7.0 would take for the mark of a standalone container."""
+    previous_addresses: tuple[str, ...] = ()
+    """With a `replica_container`: the addresses that its replica had last, which it gets again if they are free."""
     awaited_ports: tuple[int, ...] | None = None
     """The TCP ports that the task has to open if it has no health check; None if no earlier task shows which those are.
     See `pyswarm.rules.readiness`."""

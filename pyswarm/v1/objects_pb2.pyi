@@ -1733,7 +1733,7 @@ class Trial(_message.Message):
     def __init__(self, failing_since: _Optional[float] = ..., served_routes: _Optional[_Iterable[str]] = ..., rejection: _Optional[_Union[Reason, _Mapping]] = ..., awaits_visitors: _Optional[bool] = ..., same_version: _Optional[bool] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "slot", "node_id", "spec", "spec_version", "service_name", "service_labels", "endpoint", "status", "desired_state", "networks", "assigned_generic", "job_iteration", "not_before", "restarts", "window_start", "window_restarts", "waiting_for", "slot_volumes", "backoff", "layer", "evicted", "rollout", "waiting_reason", "failing_since", "proxied", "preflight_for", "first_start_deadline", "route_ports", "tls_ports", "replica_hostname", "unproven", "inherited_volumes", "held", "held_by", "shared_mounts", "routes", "only_replica", "leaving_since", "dependencies", "runs_pre_start", "replica_container", "awaited_ports", "patience", "asked_at", "trial", "request_failure", "stopped_by_refill", "resumes_after", "skipped", "raised_grace_period")
+    __slots__ = ("id", "meta", "service_id", "slot", "node_id", "spec", "spec_version", "service_name", "service_labels", "endpoint", "status", "desired_state", "networks", "assigned_generic", "job_iteration", "not_before", "restarts", "window_start", "window_restarts", "waiting_for", "slot_volumes", "backoff", "layer", "evicted", "rollout", "waiting_reason", "failing_since", "proxied", "preflight_for", "first_start_deadline", "route_ports", "tls_ports", "replica_hostname", "unproven", "inherited_volumes", "held", "held_by", "shared_mounts", "routes", "only_replica", "leaving_since", "dependencies", "runs_pre_start", "replica_container", "previous_addresses", "awaited_ports", "patience", "asked_at", "trial", "request_failure", "stopped_by_refill", "resumes_after", "skipped", "raised_grace_period")
     class ServiceLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1792,6 +1792,7 @@ class Task(_message.Message):
     DEPENDENCIES_FIELD_NUMBER: _ClassVar[int]
     RUNS_PRE_START_FIELD_NUMBER: _ClassVar[int]
     REPLICA_CONTAINER_FIELD_NUMBER: _ClassVar[int]
+    PREVIOUS_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     AWAITED_PORTS_FIELD_NUMBER: _ClassVar[int]
     PATIENCE_FIELD_NUMBER: _ClassVar[int]
     ASKED_AT_FIELD_NUMBER: _ClassVar[int]
@@ -1845,6 +1846,7 @@ class Task(_message.Message):
     dependencies: _containers.RepeatedScalarFieldContainer[str]
     runs_pre_start: bool
     replica_container: str
+    previous_addresses: _containers.RepeatedScalarFieldContainer[str]
     awaited_ports: IntList
     patience: float
     asked_at: float
@@ -1854,7 +1856,7 @@ class Task(_message.Message):
     resumes_after: str
     skipped: bool
     raised_grace_period: float
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., spec: _Optional[_Union[TaskSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., service_name: _Optional[str] = ..., service_labels: _Optional[_Mapping[str, str]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., desired_state: _Optional[_Union[TaskState, str]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachment, _Mapping]]] = ..., assigned_generic: _Optional[_Iterable[_Union[GenericResource, _Mapping]]] = ..., job_iteration: _Optional[int] = ..., not_before: _Optional[float] = ..., restarts: _Optional[int] = ..., window_start: _Optional[float] = ..., window_restarts: _Optional[int] = ..., waiting_for: _Optional[str] = ..., slot_volumes: _Optional[bool] = ..., backoff: _Optional[int] = ..., layer: _Optional[str] = ..., evicted: _Optional[bool] = ..., rollout: _Optional[str] = ..., waiting_reason: _Optional[_Union[Reason, _Mapping]] = ..., failing_since: _Optional[float] = ..., proxied: _Optional[bool] = ..., preflight_for: _Optional[str] = ..., first_start_deadline: _Optional[float] = ..., route_ports: _Optional[_Iterable[int]] = ..., tls_ports: _Optional[_Iterable[int]] = ..., replica_hostname: _Optional[str] = ..., unproven: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ..., held: _Optional[bool] = ..., held_by: _Optional[str] = ..., shared_mounts: _Optional[_Iterable[_Union[Mount, _Mapping]]] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., only_replica: _Optional[bool] = ..., leaving_since: _Optional[float] = ..., dependencies: _Optional[_Iterable[str]] = ..., runs_pre_start: _Optional[bool] = ..., replica_container: _Optional[str] = ..., awaited_ports: _Optional[_Union[IntList, _Mapping]] = ..., patience: _Optional[float] = ..., asked_at: _Optional[float] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., request_failure: _Optional[_Union[Reason, _Mapping]] = ..., stopped_by_refill: _Optional[bool] = ..., resumes_after: _Optional[str] = ..., skipped: _Optional[bool] = ..., raised_grace_period: _Optional[float] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., spec: _Optional[_Union[TaskSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., service_name: _Optional[str] = ..., service_labels: _Optional[_Mapping[str, str]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., desired_state: _Optional[_Union[TaskState, str]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachment, _Mapping]]] = ..., assigned_generic: _Optional[_Iterable[_Union[GenericResource, _Mapping]]] = ..., job_iteration: _Optional[int] = ..., not_before: _Optional[float] = ..., restarts: _Optional[int] = ..., window_start: _Optional[float] = ..., window_restarts: _Optional[int] = ..., waiting_for: _Optional[str] = ..., slot_volumes: _Optional[bool] = ..., backoff: _Optional[int] = ..., layer: _Optional[str] = ..., evicted: _Optional[bool] = ..., rollout: _Optional[str] = ..., waiting_reason: _Optional[_Union[Reason, _Mapping]] = ..., failing_since: _Optional[float] = ..., proxied: _Optional[bool] = ..., preflight_for: _Optional[str] = ..., first_start_deadline: _Optional[float] = ..., route_ports: _Optional[_Iterable[int]] = ..., tls_ports: _Optional[_Iterable[int]] = ..., replica_hostname: _Optional[str] = ..., unproven: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ..., held: _Optional[bool] = ..., held_by: _Optional[str] = ..., shared_mounts: _Optional[_Iterable[_Union[Mount, _Mapping]]] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., only_replica: _Optional[bool] = ..., leaving_since: _Optional[float] = ..., dependencies: _Optional[_Iterable[str]] = ..., runs_pre_start: _Optional[bool] = ..., replica_container: _Optional[str] = ..., previous_addresses: _Optional[_Iterable[str]] = ..., awaited_ports: _Optional[_Union[IntList, _Mapping]] = ..., patience: _Optional[float] = ..., asked_at: _Optional[float] = ..., trial: _Optional[_Union[Trial, _Mapping]] = ..., request_failure: _Optional[_Union[Reason, _Mapping]] = ..., stopped_by_refill: _Optional[bool] = ..., resumes_after: _Optional[str] = ..., skipped: _Optional[bool] = ..., raised_grace_period: _Optional[float] = ...) -> None: ...
 
 class TaskStatusUpdate(_message.Message):
     __slots__ = ("task_id", "status")
@@ -1987,7 +1989,7 @@ class Member(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., address: _Optional[str] = ..., mac_address: _Optional[str] = ..., healthy: _Optional[bool] = ..., names: _Optional[_Iterable[str]] = ..., address6: _Optional[str] = ..., starting: _Optional[bool] = ..., lost: _Optional[bool] = ..., stack: _Optional[str] = ..., fallback: _Optional[bool] = ..., awaits_ports: _Optional[bool] = ...) -> None: ...
 
 class ServiceEntry(_message.Message):
-    __slots__ = ("service_id", "name", "mode", "vip", "names", "vip6", "stack", "resolves_to_self", "replica_addresses", "replica_hostname", "preview_of")
+    __slots__ = ("service_id", "name", "mode", "vip", "names", "vip6", "stack", "resolves_to_self", "replica_addresses", "replica_hostname", "preview_of", "resolves_to_tasks")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
@@ -1999,6 +2001,7 @@ class ServiceEntry(_message.Message):
     REPLICA_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     REPLICA_HOSTNAME_FIELD_NUMBER: _ClassVar[int]
     PREVIEW_OF_FIELD_NUMBER: _ClassVar[int]
+    RESOLVES_TO_TASKS_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     name: str
     mode: str
@@ -2010,7 +2013,8 @@ class ServiceEntry(_message.Message):
     replica_addresses: _containers.RepeatedScalarFieldContainer[str]
     replica_hostname: str
     preview_of: str
-    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., mode: _Optional[str] = ..., vip: _Optional[str] = ..., names: _Optional[_Iterable[str]] = ..., vip6: _Optional[str] = ..., stack: _Optional[str] = ..., resolves_to_self: _Optional[bool] = ..., replica_addresses: _Optional[_Iterable[str]] = ..., replica_hostname: _Optional[str] = ..., preview_of: _Optional[str] = ...) -> None: ...
+    resolves_to_tasks: bool
+    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., mode: _Optional[str] = ..., vip: _Optional[str] = ..., names: _Optional[_Iterable[str]] = ..., vip6: _Optional[str] = ..., stack: _Optional[str] = ..., resolves_to_self: _Optional[bool] = ..., replica_addresses: _Optional[_Iterable[str]] = ..., replica_hostname: _Optional[str] = ..., preview_of: _Optional[str] = ..., resolves_to_tasks: _Optional[bool] = ...) -> None: ...
 
 class TunnelEnd(_message.Message):
     __slots__ = ("node_addr", "key")

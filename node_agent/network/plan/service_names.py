@@ -3,6 +3,7 @@
 A service's name resolves to its VIP in the `vip` endpoint mode, and to the addresses of all its healthy tasks in the
 `dnsrr` endpoint mode (DNS round robin). A service's network aliases resolve like its name. While a service has no
 healthy task, its fallback members take their place. A service's own tasks may get other answers: see `OwnNames`.
+In a Compose project, a service's name resolves to its containers, as under Docker.
 """
 
 from __future__ import annotations
@@ -103,6 +104,7 @@ def _build_zone(table: NetworkTable) -> Zone:
     hostnames = {(entry.service_id, entry.replica_hostname.lower()) for entry in table.services}
     for member in serving(members):
         backends.setdefault(member.service_id, []).append(member.address)
+    by_service = group_by(members, lambda member: member.service_id)
     for member in members:
         # Starting tasks get their names too, because members of a clustered database become healthy only
         # after they have found each other by name. If a starting task shares a name with a healthy one, such
@@ -117,12 +119,13 @@ def _build_zone(table: NetworkTable) -> Zone:
     for entry in sorted(table.services, key=lambda entry: entry.service_id):
         addresses = backends.get(entry.service_id, [])
         vips = vips_of(entry)
+        if entry.resolves_to_tasks:
+            # Containers that start together find each other before the managers have heard of the starts.
+            answer = addresses or [member.address for member in by_service.get(entry.service_id, ())]
+        else:
+            answer = entry.replica_addresses or (vips if entry.mode == "vip" and vips else addresses)
         for name in _service_names(entry):
-            add(
-                entry,
-                name,
-                entry.replica_addresses or (vips if entry.mode == "vip" and vips else addresses),
-            )
+            add(entry, name, answer)
             add(entry, f"tasks.{name}", addresses)
         if entry.names:
             reverse.update(dict.fromkeys(vips, entry.name))
@@ -165,8 +168,9 @@ def _own_names(table: NetworkTable) -> dict[str, OwnNames]:
         # A health check that calls the service by name could otherwise never pass, or would test another task. But
         # new members of a clustered service find the healthy ones through its round-robin name.
         awaits_check = member.starting and not member.healthy and not member.awaits_ports
-        alone = awaits_check and (entry.mode == "vip" or entry.service_id not in served)
-        if alone or entry.resolves_to_self:
+        uses_vip = entry.mode == "vip" and not entry.resolves_to_tasks
+        alone = awaits_check and (uses_vip or entry.service_id not in served)
+        if alone or entry.resolves_to_self or (awaits_check and entry.resolves_to_tasks):
             own_names[member.task_id] = OwnNames(
                 entry=entry,
                 addresses=tuple(address for address in (member.address, member.address6) if address),

@@ -141,3 +141,29 @@ def test_only_its_peers_find_a_task_that_does_not_listen_yet(mode, client, name,
     entry = replace(SCALED, mode=mode, vip=VIP if mode == "vip" else "")
     table = stack_table(entry, healthy=False, starting=True, awaits_ports=True)
     assert lookup([seen_by(zone(table), client, "shop")], name, "shop") == addresses
+
+
+IN_PROJECT = replace(SCALED, resolves_to_tasks=True)
+STARTING = {"healthy": False, "starting": True}
+
+
+@pytest.mark.parametrize(
+    ("new", "client", "name", "addresses"),
+    [
+        ({}, OTHER, "api", {OLD, NEW}),
+        ({}, NEW, "api", {OLD, NEW}),
+        ({}, OTHER, "shared", {OLD, NEW, OTHER_VIP}),
+        ({"healthy": False}, OTHER, "api", {OLD}),
+        (STARTING, OTHER, "api", {OLD}),
+        (STARTING, NEW, "api", {OLD, NEW}),
+    ],
+)
+def test_names_in_a_project_resolve_to_containers(new, client, name, addresses):
+    zones = [seen_by(zone(stack_table(IN_PROJECT, **new)), client, "shop")]
+    assert set(lookup(zones, name, "shop")) == addresses
+
+
+def test_a_projects_only_container_resolves_while_it_starts():
+    table = stack_table(IN_PROJECT, **STARTING)
+    table = replace(table, members=table.members[1:])
+    assert lookup([seen_by(zone(table), OTHER, "shop")], "api", "shop") == (NEW,)
