@@ -5,11 +5,11 @@ attributes that a cluster treats differently from a single machine."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Literal, cast
 
-from compose import convert_domains, convert_fields, model, spec_validation
+from compose import convert_domains, convert_fields, file_binds, model, spec_validation
 from compose.builds import Build, Builds, image_name
 from compose.errors import Position, Problem, Report
 from compose.generate import hidden_in_errors, without_values
@@ -148,12 +148,14 @@ class _Converter:
                 )
         networks, external_networks = self._networks()
         volumes, external_volumes = self._volumes(list(services.values()))
-        secrets = self._file_objects("secret", self._project.secrets)
+        if (previews := read_settings(self._project.tree, self._report)) and previews.basic_auth:
+            previews = replace(previews, basic_auth=self._secret_name(previews.basic_auth))
+        secrets = self._file_objects(
+            "secret", self._project.secrets, self._setting_secrets(volumes, previews)
+        )
         configs = self._file_objects("config", self._project.configs)
         builder = Builds(self._project, self._stack, self._report)
         builds = [build for name in self._selected if (build := builder.of(name)) is not None]
-        if (previews := read_settings(self._project.tree, self._report)) and previews.basic_auth:
-            previews = replace(previews, basic_auth=self._secret_name(previews.basic_auth))
         self._report.check()
         return StackSpecs(
             stack=self._stack,
@@ -360,8 +362,8 @@ class _Converter:
             stop_grace_period=service.stop_grace_period,
             healthcheck=convert_fields.healthcheck(service.healthcheck),
             mounts=self._mounts(name, service),
-            secrets=self._references("secret", service.secrets, self._project.secrets),
-            configs=self._references("config", service.configs, self._project.configs),
+            secrets=self._references("secret", name, self._project.secrets),
+            configs=self._references("config", name, self._project.configs),
             hosts=tuple(convert_fields.host(entry) for entry in service.extra_hosts),
             dns_nameservers=tuple(service.dns),
             dns_search=tuple(service.dns_search),
@@ -569,6 +571,7 @@ class _Converter:
                 mounts.append(tmpfs(entry))
             except Invalid as error:
                 self._report.error(str(error), self._at(name, "tmpfs", index)[0], self._at(name, "tmpfs")[1])
+        mounts += file_binds.convert(self._project, name, {mount.target for mount in mounts}, self._report)
         known = {mount.target for mount in mounts}
         for mount in self._mounts_from(name, service, frozenset((name,))):
             if mount.target not in known:
@@ -659,10 +662,10 @@ class _Converter:
         )
 
     def _references(
-        self, kind: str, mounts: Sequence[model.FileMount], known: Mapping[str, model.FileObject]
+        self, kind: Literal["secret", "config"], name: str, known: Mapping[str, model.FileObject]
     ) -> tuple[FileReference, ...]:
         found: list[FileReference] = []
-        for mount in mounts:
+        for mount in file_binds.stored_entries(self._project, name, kind):
             target = mount.target or mount.source
             if kind == "secret":
                 target = target.removeprefix("/run/secrets/")
@@ -781,12 +784,23 @@ class _Converter:
         return tuple(sorted(volumes, key=lambda spec: spec.name)), tuple(sorted(outside))
 
     def _used(self, kind: Literal["secret", "config"]) -> frozenset[str]:
-        services = [self._services[name] for name in self._selected]
+        """Return the keys of the secrets or configs that the services need from the cluster."""
+        mounted = frozenset(
+            mount.source
+            for name in self._selected
+            for mount in file_binds.stored_entries(self._project, name, kind)
+        )
         if kind == "config":
-            return frozenset(mount.source for each in services for mount in each.configs)
+            return mounted
+        services = [self._services[name] for name in self._selected]
         routed = {key for each in services for _, _, key in convert_domains.secrets_of(each)}
-        mounted = frozenset(mount.source for each in services for mount in each.secrets)
         return mounted | (routed & self._project.secrets.keys())
+
+    def _setting_secrets(self, volumes: Sequence[VolumeSpec], previews: PreviewSettings | None) -> set[str]:
+        """Return the full names under which backups and previews may look for their secrets."""
+        backups = {volume.backup.secret for volume in volumes if volume.backup is not None}
+        names = backups | {member_name(self._stack, name) for name in backups}
+        return names | {previews.basic_auth} if previews is not None else names
 
     def _external(
         self, kind: Literal["secret", "config"], entries: Mapping[str, model.FileObject]
@@ -795,9 +809,14 @@ class _Converter:
         return tuple(sorted(names))
 
     def _file_objects(
-        self, kind: Literal["secret", "config"], entries: Mapping[str, model.FileObject]
+        self,
+        kind: Literal["secret", "config"],
+        entries: Mapping[str, model.FileObject],
+        needed: Collection[str] = (),
     ) -> list[tuple[str, model.FileObject, bytes]]:
-        """Return the name, definition and data of each secret or config to create, sorted by name."""
+        """Return the name, definition and data of each secret or config to create, sorted by name.
+
+        Where services bind files, a file is stored only if a service needs that, or its full name is in `needed`."""
         limit = MAX_SECRET if kind == "secret" else MAX_CONFIG
         used = self._used(kind)
         found: list[tuple[str, model.FileObject, bytes]] = []
@@ -805,6 +824,9 @@ class _Converter:
             if entry.external:
                 continue
             content = self._project.contents[(kind, key)]
+            is_needed = key in used or self._scoped(key, entry.name) in needed
+            if content.path and self._project.binding_services and not is_needed:
+                continue
             path, at = self._project.place(f"{kind}s", key)
             if content.missing:
                 if key in used:

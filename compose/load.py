@@ -52,6 +52,8 @@ MAX_NAME = 255
 MAX_DIRECTORY = 4096
 """Maximum length of an included project's directory. Linux accepts no longer path."""
 _VALUES_PER_PORT = 4
+_PROCESS_FILES = ("/dev/stdin", "/dev/fd/", "/proc/self/")
+"""Paths that lead to another file in each process."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -880,13 +882,30 @@ class _Loader:
             self._budget.spend(variable.pos, size=byte_size(value))
             return Content(value.encode(errors="surrogateescape"))
         if file is not None:
-            try:
-                path = self._locate(file.text())
-                data = read_bytes(path, file.pos, disk=self._disk, budget=self._budget)
-                # A config stays encrypted, because viewers can read it.
-                return Content(decrypt_secret(path, data, self._disk) if kind == "secret" else data)
-            except OverBudget:
-                raise
-            except ComposeErrors as error:
-                return Content(missing=error.problems[0].message)
+            # Only the cluster can apply a driver or a template.
+            is_plain = node.get("driver") is None and node.get("template_driver") is None
+            content = self._file_content(kind, file)
+            return content if is_plain else replace(content, path="")
         return Content()
+
+    def _file_content(self, kind: str, file: Node) -> Content:
+        path = self._locate(file.text())
+        try:
+            data = read_bytes(path, file.pos, disk=self._disk, budget=self._budget)
+        except OverBudget:
+            raise
+        except ComposeErrors as error:
+            return Content(missing=error.problems[0].message, path=path if self._exists(path) else "")
+        try:
+            # A config stays encrypted, because viewers can read it.
+            plaintext = decrypt_secret(path, data, self._disk) if kind == "secret" else data
+        except ComposeErrors as error:
+            return Content(missing=error.problems[0].message)
+        can_bind = plaintext == data and not path.startswith(_PROCESS_FILES)
+        return Content(plaintext, path=path if can_bind else "")
+
+    def _exists(self, path: str) -> bool:
+        try:
+            return self._disk.has(path)
+        except OSError:
+            return False

@@ -29,6 +29,8 @@ class Content:
     """The error to report if the data is needed, or "" if it was loaded."""
     variables: tuple[MissingVariable, ...] = ()
     """The variable that should have held the missing data, if any."""
+    path: str = ""
+    """The file or directory that a container can bind instead, even if it was not loaded. "" if there is none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,6 +74,9 @@ class Project:
     its written form."""
     contents: Mapping[tuple[str, str], Content] = field(default_factory=dict[tuple[str, str], Content])
     """Maps ("secret" or "config", key) to the data."""
+    binding_services: frozenset[str] = frozenset()
+    """The services that bind their secrets and configs where `Content.path` allows it, as under Docker Compose. The
+    others get stored copies."""
     tree: Node = field(default_factory=lambda: Node({}), repr=False, compare=False)
     """The canonical tree with source positions, for error messages in later steps."""
     unselected: frozenset[str] = frozenset()

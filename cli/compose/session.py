@@ -162,6 +162,8 @@ def in_project(
                 await scope.refresh()
                 if guarded:
                     stack_guard.refuse_stack(scope)
+                if app.is_local:  # a user whose role may not bind paths always comes through a context
+                    scope.bind_files()
                 return await command(scope, *args, **kwargs)
 
             code = app.run(work)

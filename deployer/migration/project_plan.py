@@ -18,7 +18,7 @@ from compose.deployment import with_tag
 from compose.errors import ComposeErrors
 from compose.load import load_project
 from compose.project import Project
-from deployer.migration import container_files, project_file
+from deployer.migration import project_file
 from deployer.migration.inventory import RUNNING, Inventory
 from deployer.migration.plan import (
     Image,
@@ -126,13 +126,7 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
         if not is_running(c[0])
     ]
     reason = _why_not_own_files(stack, inventory.details)
-    # The project's own files put a secret's value into the cluster; a generated file binds the secret's file.
-    bound = (
-        mount
-        for mount in mounts
-        if mount["Type"] == "bind"
-        and (reason or not mount["Destination"].startswith(f"{container_files.SECRETS}/"))
-    )
+    bound = (mount for mount in mounts if mount["Type"] == "bind")
     if binds := sorted({each["Source"] for each in bound} - set(docker_socket.PATHS)):
         notes.append(f"the project keeps using {', '.join(binds)} in place")
     if any(mount.get("Source") in docker_socket.PATHS for mount in mounts):
@@ -249,7 +243,8 @@ def _load(stack: Stack) -> tuple[Project, StackSpecs]:
             profiles=["*"],
         )
     specs = local.select_services(
-        convert_stack(project, stack.name, one_machine=True), by_service(stack.containers)
+        convert_stack(local.with_bound_files(project), stack.name, one_machine=True),
+        by_service(stack.containers),
     )
     return project, replace(specs, services=tuple(map(with_tag, specs.services)), builds=())
 
@@ -330,7 +325,7 @@ def _compare_mounts(wanted: ContainerSpec, container: Json) -> list[str]:
         for mount in wanted.mounts
         if mount.type in ("volume", "bind") and mount.source
     }
-    # Docker Compose binds secrets and configs, which a spec does not list among its mounts.
+    # A spec does not list its stored secrets and configs among its mounts.
     files = {posixpath.join("/run/secrets", secret.target) for secret in wanted.secrets}
     files |= {posixpath.join("/", config.target) for config in wanted.configs}
     return [f"the mount at {path}" for path in sorted({path for path, _ in mounted ^ declared} - files)]

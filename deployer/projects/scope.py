@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from deployer.projects.events import Display, Status
 from deployer.projects.observed import Observed
 from deployer.projects.options import ProjectOptions
+from deployer.projects.specs import with_bound_files
 from pyswarm.stack_names import stack_filter
 
 if TYPE_CHECKING:
@@ -64,6 +65,12 @@ class Scope:
             self.client.services(self.label), self.client.tasks(self.label)
         )
         self.observed = replace(self.observed, services=services, tasks=tasks)
+
+    def bind_files(self) -> None:
+        """Let the services bind the files of their secrets and configs. Only for a client on the project's node."""
+        if self.project is not None and (self.project.secrets or self.project.configs):
+            project = with_bound_files(self.project, (service.spec for service in self.services))
+            self.observed = replace(self.observed, project=project)
 
     async def node(self) -> str:
         """Return the id of the node that runs the project, which is the connected manager's node."""

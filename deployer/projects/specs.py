@@ -109,6 +109,24 @@ def select_services(specs: StackSpecs, names: Iterable[str]) -> StackSpecs:
 # ------------------------------------------------------------------------------------------- specs
 
 
+def with_bound_files(project: Project, deployed: Iterable[ServiceSpec] = ()) -> Project:
+    """Return the project for a client on its node, where services bind the files of their secrets and configs.
+
+    A `deployed` service that has stored copies of them, from release 0.8.0 or a remote client, keeps those. Otherwise
+    an unchanged `up` would recreate its containers, whose user may be unable to read the files themselves."""
+    from compose.file_binds import (
+        has_stored_copies,
+    )  # commands without a Compose file do not import `compose`
+
+    by_name = {member_key(project.name, spec.name): spec.task.container for spec in deployed}
+    storing = {
+        name
+        for name in project.services
+        if name in by_name and has_stored_copies(project, name, by_name[name])
+    }
+    return replace(project, binding_services=frozenset(project.services.keys() - storing))
+
+
 def localized(
     specs: StackSpecs, project: Project, node_id: str, images: Mapping[str, str] | None = None
 ) -> StackSpecs:

@@ -65,14 +65,6 @@ def test_run_updates_dependencies(shop):
     assert "A=new" in shop.objects(lambda view: view.service_named("shop_db")).spec.task.container.env
 
 
-@pytest.mark.parametrize(("command", "name"), [("run -d web", "-run-"), ("restart", "web")])
-def test_an_edited_secret_takes_effect(shop, command, name):
-    Path("key").write_text("new")
-    shop("compose", *command.split())
-    (secret,) = {task.spec.container.secrets[0].source_name for task in tasks(shop, name).values()}
-    assert secret.startswith("shop_key-")
-
-
 def test_pull_always_includes_an_image_that_can_be_built(shop):
     shop("compose", "--profile", "built", "create", "--pull", "always", "built")
     assert "image.pull" in dict(shop.played.asked)
