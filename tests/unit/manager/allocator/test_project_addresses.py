@@ -54,8 +54,9 @@ def test_containers_keep_their_addresses(swarm, tmp_path):
     assert first[1] != first[2]
     up(swarm, tmp_path, stopped=True)
     assert up(swarm, tmp_path) == first
-    up(swarm, tmp_path, 2, stopped=True)
     assert up(swarm, tmp_path, 2) == first
+    up(swarm, tmp_path, 3, stopped=True)
+    assert up(swarm, tmp_path, 3) == first
 
 
 def test_a_container_that_starts_first_gets_another_address(swarm, tmp_path):
