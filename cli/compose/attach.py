@@ -27,7 +27,8 @@ from deployer.projects.containers import (
 from deployer.projects.placement import PlacementWatch
 from deployer.projects.plan.stops import stop_of
 from deployer.projects.scope import Scope
-from deployer.projects.wait import NotStarted, obstacles, signal_tasks, startup_status, unhealthy_task_ids
+from deployer.projects.startup import failed_task_ids, obstacles, startup_status
+from deployer.projects.wait import NotStarted, signal_tasks, withdrawing_starts
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.concurrency import first_result, run_concurrently, until_first
 from pyswarm.objects import Service, alive
@@ -79,11 +80,12 @@ class Foreground:
         self._printed_hooks = {(task.id, result) for task in earlier for result in task.status.hooks}
         self._interrupts = 0
         self._interrupted = asyncio.Event()
-        self._codes: dict[str, int] = {}
-        """Exit code of each task that has exited, by task id."""
+        self._exited: set[str] = set()
+        """The ids of the tasks whose exit was seen."""
         self._first_exited: Container | None = None
         """The container whose exit caused the others to be stopped."""
-        self._unhealthy = unhealthy_task_ids(scope.tasks)
+        self._earlier_failures = failed_task_ids(scope.tasks)
+        self._has_started = False
 
     async def run(self, *work: Awaitable[None]) -> int:
         """Stream the logs until the containers exit, and return the exit code.
@@ -103,7 +105,8 @@ class Foreground:
                         f"{short_name(each)}-{slot}" for each in shown for slot in range(1, slots(each) + 1)
                     )
                     click.echo(f"Attaching to {', '.join(names)}")
-                await self._watch(running, keep_running=bool(work))
+                async with withdrawing_starts(self._scope, self._ids):
+                    await self._watch(running, keep_running=bool(work))
                 if shown:
                     await log.drain(1.2)
                 return self._code()
@@ -177,19 +180,22 @@ class Foreground:
             if task.service_id == service.id and up_to_date(service, task) and followed(task, service)
         ]
         for container in (*restarted, *selected):
-            if container.task.id in self._codes or alive(container.task.status.state):
+            if container.task.id in self._exited or alive(container.task.status.state):
                 continue
             if stage(container.task) == "failed":
                 continue
-            self._codes[container.task.id] = exit_code(container.task)
+            self._exited.add(container.task.id)
             if container.task.status.timestamp and container.task.status.timestamp < self._since:
                 continue
             click.echo(f"{container.short} exited with code {exit_code(container.task)}")
             if self._first_exited is None and self._aborts_others(container):
                 self._first_exited = container
-        found = startup_status(services, self._scope.tasks, healthy=False, now=self._scope.clock.now())
-        if problems := obstacles(found, services, self._scope.tasks, self._unhealthy):
-            raise NotStarted("\n".join(problems))
+        now = self._scope.clock.now()
+        found = startup_status(services, self._scope.tasks, healthy=False, now=now)
+        if not self._has_started:  # what fails later is a matter for the restart policy
+            if problems := obstacles(found, self._scope.observed, self._earlier_failures, now):
+                raise NotStarted("\n".join(problems))
+            self._has_started = not found.waiting
         return not found.waiting and all(each.has_finished for each in selected)
 
     def _aborts_others(self, container: Container) -> bool:
@@ -226,7 +232,6 @@ class Foreground:
     async def _kill(self, ids: Sequence[str]) -> None:
         tasks = await self._scope.client.tasks(self._scope.label)
         live_tasks = [task for task in tasks if task.service_id in ids and alive(task.status.state)]
-        self._codes |= dict.fromkeys((each.id for each in live_tasks), 137)
         await signal_tasks(self._scope, live_tasks, "SIGKILL")
 
     def _code(self) -> int:
@@ -236,12 +241,11 @@ class Foreground:
         stopped the others (as with --abort-on-container-exit), or else `INTERRUPTED` after Ctrl-C, or else 0.
         """
         if self._exit_code_from:
-            selected = [
-                container
+            codes = [
+                exit_code(container.task)
                 for container in containers(self._scope.services, self._scope.tasks)
-                if container.service == self._exit_code_from
+                if container.service == self._exit_code_from and container.task.status.exit_code is not None
             ]
-            codes = [self._codes[each.task.id] for each in selected if each.task.id in self._codes]
             if self._first_exited is not None and self._first_exited.service == self._exit_code_from:
                 return exit_code(self._first_exited.task)
             return codes[0] if codes else (INTERRUPTED if self._interrupts else 143)

@@ -6,7 +6,7 @@ from __future__ import annotations
 import asyncio
 import math
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -17,7 +17,8 @@ from cli.app import warn
 from cli.commands import logs as plain
 from cli.compose.display import colour, coloured
 from cli.compose.session import ComposeCommand, in_project
-from deployer.projects.containers import containers, is_one_off, short_name, slots
+from deployer.projects.containers import containers, desired_count, is_one_off, short_name, slots
+from deployer.projects.observed import Observed
 from deployer.projects.scope import Scope
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.clock import rfc3339_nanos
@@ -25,7 +26,7 @@ from pyswarm.concurrency import end, first_result, until_first
 from pyswarm.errors import NoSuchObject, Unavailable
 from pyswarm.logs.position import Position
 from pyswarm.logs.time_options import with_times
-from pyswarm.objects import Service
+from pyswarm.objects import Service, alive
 from pyswarm.remote.resuming import log_lines
 
 if TYPE_CHECKING:
@@ -116,34 +117,61 @@ class LogFollower:
                 return
 
 
-async def _print_lines(client: Client, request: LogsRequest, printer: Printer) -> None:
-    async for message in log_lines(client, request):
+async def _print_lines(
+    client: Client, request: LogsRequest, printer: Printer, position: Position | None = None
+) -> None:
+    async for message in log_lines(client, request, position=position):
         printer.write(message)
 
 
+def _may_write(observed: Observed, service_ids: Collection[str]) -> bool:
+    """Return whether one of the services has a container that runs, or that is going to start or restart."""
+    return any(task.service_id in service_ids and alive(task.status.state) for task in observed.tasks) or any(
+        service.spec.cron or (desired_count(service) and not observed.has_finished(service))
+        for service in observed.services
+        if service.id in service_ids
+    )
+
+
 async def follow_project(scope: Scope, names: Sequence[str], request: LogsRequest, printer: Printer) -> None:
-    """Print the requested logs until they end, and those of the selected services that are created meanwhile."""
+    """Print the requested logs, and those of the selected services that are created meanwhile, until no container is
+    left that could write."""
     followed = set(request.services)
-    first = asyncio.create_task(_print_lines(scope.client, request, printer))
-    readers = {first}
+    readers: dict[asyncio.Task[None], tuple[LogsRequest, Position]] = {}
+
+    def read(wanted: LogsRequest) -> asyncio.Task[None]:
+        position = Position(wanted)
+        reader = asyncio.create_task(_print_lines(scope.client, wanted, printer, position))
+        readers[reader] = (wanted, position)
+        return reader
+
+    first = read(request)
     try:
-        while not first.done():
+        while True:
             with suppress(Unavailable):  # the log streams decide when to give up
-                await first_result(scope.wait_for_change(), until_first(*readers))
                 await scope.refresh()
-            for ended in [reader for reader in readers if reader.done()]:
-                readers.remove(ended)
-                with suppress(NoSuchObject):  # a new service may be gone before its log is opened
-                    ended.result()
             for service in scope.observed.chosen((), one_offs=not names):
                 if service.id not in followed and (not names or short_name(service) in names):
                     followed.add(service.id)
                     printer.add(service)
-                    whole_log = replace(request, services=(service.id,), tail=-1)
-                    readers.add(asyncio.create_task(_print_lines(scope.client, whole_log, printer)))
-        first.result()
+                    read(replace(request, services=(service.id,), tail=-1))
+            if not _may_write(scope.observed, followed):
+                await until_first(first, timeout=QUIET)  # a removed container's log cannot be read again
+                break
+            with suppress(Unavailable):
+                await first_result(scope.wait_for_change(), until_first(*readers))
+            if first.done():
+                first.result()
+                return
+            for ended in [reader for reader in readers if reader.done()]:
+                del readers[ended]
+                with suppress(NoSuchObject):  # a new service may be gone before its log is opened
+                    ended.result()
     finally:
         await end(*readers)
+    for wanted, position in readers.values():
+        with suppress(NoSuchObject):
+            await _print_lines(scope.client, replace(wanted, follow=False), printer, position)
 
 
 @click.command(cls=ComposeCommand)

@@ -36,8 +36,9 @@ from deployer.projects.plan.up import plan_orphans
 from deployer.projects.scope import Scope
 from deployer.projects.secret_versions import deploy_resources
 from deployer.projects.service_providers import providers
+from deployer.projects.startup import blocked, crashing, failed_task_ids, startup_status, unhealthy
 from deployer.projects.up import bring_up, run_providers
-from deployer.projects.wait import NotStarted, blocked, startup_status, unhealthy, unhealthy_task_ids
+from deployer.projects.wait import NotStarted
 from pyswarm.api import ExecStart
 from pyswarm.api.node_commands import Kill
 from pyswarm.concurrency import Background, run_concurrently, until_first
@@ -323,7 +324,7 @@ class _ProjectWatcher:
         needed = {dependency.service for dependency in created.spec.depends_on if dependency.required}
         dependencies = [service.id for service in scope.services if service.spec.name in needed]
         self._placement = PlacementWatch(scope, [created.id, *dependencies])
-        self._already_unhealthy = unhealthy_task_ids(scope.tasks)
+        self._already_unhealthy = failed_task_ids(scope.tasks)
 
     async def wait_until_started(self) -> None:
         """Wait until the container's process has started. Removes the container if it cannot start."""
@@ -351,7 +352,11 @@ class _ProjectWatcher:
         await scope.refresh()
         self._placement.check()
         involved = scope.observed.with_dependencies([self._service]) if self._service.spec.depends_on else []
-        problems = blocked(involved, scope.tasks) or unhealthy(involved, scope.tasks, self._already_unhealthy)
+        problems = (
+            blocked(involved, scope.tasks)
+            or unhealthy(involved, scope.tasks, self._already_unhealthy)
+            or crashing(involved, scope.tasks, scope.clock.now())
+        )
         if problems:
             raise NotStarted("\n".join(problems))
         return next((container.task for container in containers([self._service], scope.tasks)), None)

@@ -19,6 +19,7 @@ from cli.compose.session import (
 )
 from cli.compose.watch import watching
 from cli.consent import yes_option
+from cli.interrupts import omit_interrupt_note
 from cli.lazy import option_set
 from deployer.projects import specs as local
 from deployer.projects.apply import apply
@@ -113,6 +114,7 @@ async def _up(scope: Scope, names: tuple[str, ...], options: Mapping[str, Any]) 
     if options["no_start"] or settings().dry_run:
         return None
     if options["detach"] or options["until_healthy"]:
+        omit_interrupt_note()  # from here on, Ctrl-C withdraws the starts that wait
         timeout = options["wait_timeout"] if options["until_healthy"] else None
         await wait_until_started(
             scope, ids, healthy=bool(options["until_healthy"]), timeout=timeout, before=before
@@ -127,7 +129,7 @@ async def _up(scope: Scope, names: tuple[str, ...], options: Mapping[str, Any]) 
         prefix=not options["no_log_prefix"],
         monochrome=bool(options["no_color"]),
         timestamps=bool(options["timestamps"]),
-        abort="exit" if aborts else "failure" if options["abort_on_container_failure"] else "",
+        abort="failure" if options["abort_on_container_failure"] else "exit" if aborts else "",
         code_from=str(options["exit_code_from"]),
         grace=options["timeout"],
         named=names,
@@ -226,6 +228,7 @@ async def start(
     scope: Scope, until_healthy: bool, wait_timeout: float | None, names: tuple[str, ...]
 ) -> None:
     """Start services and their dependencies."""
+    omit_interrupt_note()
     await apply(scope, plan_start(scope.observed, names, healthy=until_healthy, timeout=wait_timeout))
 
 

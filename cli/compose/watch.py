@@ -248,9 +248,8 @@ class Watcher:
                     note(f"{work.service}: {' '.join(command)}: exit code {code}")
         if work.restart:
             click.echo(f'Restarting service "{work.service}" after changes were detected...', err=True)
-            for service in self._services(work.service):
-                restart = restart_of(self._scope.observed, service, None, rereads_files=False)
-                await apply(self._scope, [restart])
+            services = self._services(work.service)
+            await apply(self._scope, [restart_of(self._scope.observed, services, None, rereads_files=False)])
             click.echo(f'service(s) ["{work.service}"] restarted', err=True)
 
     def _services(self, name: str) -> list[Service]:

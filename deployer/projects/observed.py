@@ -128,6 +128,18 @@ class Observed:
             visit(service.spec.name)
         return found
 
+    def dependents_first(self, services: Sequence[Service]) -> list[list[Service]]:
+        """Split the services into groups that depend only on later groups. A group's members can change together."""
+        left = list(services)
+        groups: list[list[Service]] = []
+        while left:
+            needed = {other.id for service in left for other in self.with_dependencies([service])[:-1]}
+            independent = [service for service in left if service.id not in needed]
+            groups.append(independent or left)  # a cycle has no order
+            done = {service.id for service in groups[-1]}
+            left = [service for service in left if service.id not in done]
+        return groups
+
     def with_restarting_dependents(self, services: Sequence[Service]) -> list[Service]:
         """Return the services and those that were deployed to restart with them."""
         chosen = {service.spec.name: service for service in services}

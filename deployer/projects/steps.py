@@ -93,11 +93,17 @@ class Start:
 
 
 @dataclass(frozen=True, slots=True)
-class Restart:
+class ServiceRestart:
     service: Service
     running: Sequence[Container]
     start: Start | None
     """How to start the containers that do not run, if there are any."""
+
+
+@dataclass(frozen=True, slots=True)
+class Restart:
+    members: Sequence[ServiceRestart]
+    """These restart together."""
     grace: float | None
     rereads_files: bool
     """Whether an edited secret or config takes effect, which needs new containers."""
@@ -204,8 +210,8 @@ def describe(step: Action) -> list[Status]:
             return [Status("Service", name, PROVIDER_PROGRESS[command][0])]
         case Start(service=service):
             return [Status("Service", short_name(service), "Starting")]
-        case Restart(service=service):
-            return [Status("Service", short_name(service), "Restarting")]
+        case Restart(members=members):
+            return [Status("Service", short_name(each.service), "Restarting") for each in members]
         case Pause(container=container, paused=paused):
             return [Status("Container", container.name, "Pausing" if paused else "Unpausing")]
         case Signal(containers=containers):

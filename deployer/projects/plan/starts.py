@@ -9,7 +9,7 @@ from deployer.projects.containers import container_name, has_exited_container, s
 from deployer.projects.events import Status
 from deployer.projects.observed import Observed
 from deployer.projects.plan.successors import select_startable
-from deployer.projects.steps import AwaitStart, Restart, Scale, Start, Step
+from deployer.projects.steps import AwaitStart, Restart, Scale, ServiceRestart, Start, Step
 from pyswarm.errors import NotFound
 from pyswarm.objects import Service, alive
 from pyswarm.workloads import is_project_service
@@ -59,20 +59,25 @@ def plan_restart(
         if dependency.restart and dependency.required and dependency.condition == "service_healthy"
     }
     steps: list[Step] = [*warnings]
-    for service in (each for each in observed.with_dependencies(chosen) if each in chosen):
-        steps.append(restart := restart_of(observed, service, grace, rereads_files=True))
-        if service.spec.name in awaited:
-            steps.append(
-                AwaitStart([service.id], healthy=True, restarted=[each.task for each in restart.running])
-            )
+    for group in reversed(observed.dependents_first(chosen)):
+        steps.append(restart := restart_of(observed, group, grace, rereads_files=True))
+        if needed := [member for member in restart.members if member.service.spec.name in awaited]:
+            restarted = [each.task for member in needed for each in member.running]
+            steps.append(AwaitStart([each.service.id for each in needed], healthy=True, restarted=restarted))
     return steps
 
 
-def restart_of(observed: Observed, service: Service, grace: float | None, *, rereads_files: bool) -> Restart:
+def restart_of(
+    observed: Observed, services: Sequence[Service], grace: float | None, *, rereads_files: bool
+) -> Restart:
+    return Restart([_service_restart(observed, service) for service in services], grace, rereads_files)
+
+
+def _service_restart(observed: Observed, service: Service) -> ServiceRestart:
     members = observed.containers_of(service)
     running = [each for each in members if each.is_running and not service.spec.stopped]
     start = start_of(observed, service) if not running or len(running) < len(members) else None
-    return Restart(service, running, start, grace, rereads_files)
+    return ServiceRestart(service, running, start)
 
 
 def plan_scale(observed: Observed, counts: Mapping[str, int], *, no_deps: bool) -> list[Step]:

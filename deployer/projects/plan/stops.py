@@ -8,7 +8,7 @@ from deployer.projects import specs as local
 from deployer.projects.containers import containers
 from deployer.projects.observed import Observed
 from deployer.projects.service_providers import providers
-from deployer.projects.steps import Amend, Groups, Pause, Remove, RunProvider, Signal, Step, Stop
+from deployer.projects.steps import Amend, Pause, Remove, RunProvider, Signal, Step, Stop
 from pyswarm.objects import Service, TaskState
 
 
@@ -19,7 +19,7 @@ def plan_stop(observed: Observed, names: Sequence[str], grace: float | None) -> 
 def stop_of(observed: Observed, services: Sequence[Service], grace: float | None) -> Stop:
     """Return the step that stops services, dependents first. They keep their replica counts."""
     replicated = [service for service in services if service.spec.mode.kind == "replicated"]
-    return Stop(_dependents_first(observed, replicated), grace)
+    return Stop(observed.dependents_first(replicated), grace)
 
 
 def plan_removal(
@@ -31,20 +31,7 @@ def plan_removal(
     # The results of hooks are deleted with their tasks, so they must be read between the stop and the removal.
     has_hooks = any(service.spec.task.container.pre_stop for service in services)
     stops = [stop_of(observed, services, grace)] if has_hooks else []
-    return [*stops, Remove(_dependents_first(observed, services), grace, volumes)]
-
-
-def _dependents_first(observed: Observed, services: Sequence[Service]) -> Groups:
-    left = list(services)
-    groups: list[list[Service]] = []
-    while left:
-        needed = {other.id for service in left for other in observed.with_dependencies([service])[:-1]}
-        groups.append(
-            [service for service in left if service.id not in needed] or left
-        )  # a cycle has no order
-        done = {service.id for service in groups[-1]}
-        left = [service for service in left if service.id not in done]
-    return groups
+    return [*stops, Remove(observed.dependents_first(services), grace, volumes)]
 
 
 def shut_down_providers(observed: Observed, names: Sequence[str], command: str) -> list[RunProvider]:

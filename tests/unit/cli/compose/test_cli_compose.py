@@ -25,6 +25,7 @@ from compose.load import load_project
 from compose.project import Project
 from deployer.projects import containers as compose_state
 from deployer.projects import specs as compose_local
+from deployer.projects import startup
 from deployer.projects import wait as compose_wait
 from deployer.projects.anonymous_volumes import with_names
 from pyswarm.api import LogMessage
@@ -238,17 +239,17 @@ def test_progress_counts_done_waiting_and_failed_containers(project: Project, sp
     web = _service("web", specs, project)
     up = _task(web, 1, TaskState.RUNNING)
     starting = _task(web, 2, TaskState.STARTING, started_at=5.0)
-    found = compose_wait.startup_status([web], [up, starting], healthy=False, now=100.0)
+    found = startup.startup_status([web], [up, starting], healthy=False, now=100.0)
     assert (len(found.done), found.waiting, found.failed) == (2, (), ())
-    found = compose_wait.startup_status([web], [up, starting], healthy=True, now=100.0)
+    found = startup.startup_status([web], [up, starting], healthy=True, now=100.0)
     assert (len(found.done), len(found.waiting)) == (1, 1)
-    found = compose_wait.startup_status([web], [up], healthy=False, now=100.0)
+    found = startup.startup_status([web], [up], healthy=False, now=100.0)
     assert found.waiting == ("shop_web: no container yet",)
     surplus = replace(_task(web, 3, TaskState.RUNNING), desired_state=TaskState.REMOVE)
-    found = compose_wait.startup_status([web], [up, starting, surplus], healthy=False, now=100.0)
+    found = startup.startup_status([web], [up, starting, surplus], healthy=False, now=100.0)
     assert found.waiting == ("shop-web-3: stopping",)
     # a task of the previous spec does not count
-    found = compose_wait.startup_status(
+    found = startup.startup_status(
         [replace(web, spec_version=2)],
         [replace(up, spec=replace(up.spec, runtime="x"))],
         healthy=False,
@@ -256,18 +257,18 @@ def test_progress_counts_done_waiting_and_failed_containers(project: Project, sp
     )
     assert len(found.waiting) == 2
     rejected = _task(web, 2, TaskState.REJECTED, err="no such image: nginx")
-    found = compose_wait.startup_status([web], [up, rejected], healthy=False, now=100.0)
+    found = startup.startup_status([web], [up, rejected], healthy=False, now=100.0)
     assert found.failed == ("container shop-web-2: no such image: nginx",)
     ended = _task(web, 2, TaskState.COMPLETE, exit_code=0, started_at=1.0)
-    assert compose_wait.startup_status([web], [up, ended], healthy=False, now=100.0).failed == ()
-    assert compose_wait.startup_status([web], [up, ended], healthy=True, now=100.0).failed == (
+    assert startup.startup_status([web], [up, ended], healthy=False, now=100.0).failed == ()
+    assert startup.startup_status([web], [up, ended], healthy=True, now=100.0).failed == (
         "container shop-web-2 exited (0)",
     )
     once = {web.spec.name}
-    found = compose_wait.startup_status([web], [up, ended], healthy=True, now=100.0, completing=once)
+    found = startup.startup_status([web], [up, ended], healthy=True, now=100.0, completing=once)
     assert (len(found.done), found.failed) == (1, ()), "a service that others wait to complete must exit"
     ended = replace(ended, status=replace(ended.status, exit_code=3))
-    found = compose_wait.startup_status([web], [up, ended], healthy=True, now=100.0, completing=once)
+    found = startup.startup_status([web], [up, ended], healthy=True, now=100.0, completing=once)
     assert found.failed == ("container shop-web-2 exited (3)",)
 
 
@@ -277,13 +278,13 @@ def test_a_dependency_that_has_failed_blocks_its_dependents(project: Project, sp
         db, spec=replace(db.spec, task=replace(db.spec.task, restart=RestartPolicy(condition="none")))
     )
     dead = replace(_task(db, 1, TaskState.FAILED, exit_code=3, started_at=1.0), spec=db.spec.task)
-    assert compose_wait.blocked([db, web], [dead]) == [
+    assert startup.blocked([db, web], [dead]) == [
         "dependency failed to start: container shop-db-1 exited (3)"
     ]
-    assert compose_wait.blocked([db, web], [_task(db, 1, TaskState.RUNNING)]) == []
+    assert startup.blocked([db, web], [_task(db, 1, TaskState.RUNNING)]) == []
     again = replace(db.spec.task, restart=RestartPolicy(condition="any"))
     db = replace(db, spec=replace(db.spec, task=again))
-    assert compose_wait.blocked([db, web], [dead]) == [], "the managers apply the current restart policy"
+    assert startup.blocked([db, web], [dead]) == [], "the managers apply the current restart policy"
 
 
 def test_an_unhealthy_container_ends_the_wait(project: Project, specs: StackSpecs) -> None:
@@ -292,23 +293,23 @@ def test_an_unhealthy_container_ends_the_wait(project: Project, specs: StackSpec
     web = replace(web, spec=replace(web.spec, depends_on=needs))
     ill = _task(db, 1, TaskState.FAILED, 1.0, health="unhealthy", started_at=1.0)
     tasks = [ill, _task(db, 1, TaskState.READY, 2.0)]
-    assert compose_wait.unhealthy([db, web], tasks, ()) == [
+    assert startup.unhealthy([db, web], tasks, ()) == [
         "dependency failed to start: container shop-db-1 is unhealthy"
     ]
-    assert compose_wait.unhealthy([db, web], tasks, {ill.id}) == [], (
+    assert startup.unhealthy([db, web], tasks, {ill.id}) == [], (
         "a failure from before this command is ignored"
     )
-    assert compose_wait.unhealthy([db], tasks, ()) == [], "no service depends on db's health"
-    assert compose_wait.unhealthy([db], tasks, (), [db.id]) == ["container shop-db-1 is unhealthy"]
+    assert startup.unhealthy([db], tasks, ()) == [], "no service depends on db's health"
+    assert startup.unhealthy([db], tasks, (), [db.id]) == ["container shop-db-1 is unhealthy"]
 
 
 def test_a_crash_loop_ends_the_wait(project: Project, specs: StackSpecs) -> None:
     db = _service("db", specs, project)
     previous = _task(db, 1, TaskState.FAILED, 1.0)
     again = replace(_task(db, 1, TaskState.READY, 2.0), not_before=200.0, backoff=5)
-    assert compose_wait.failure_heading([again, previous], 100.0) == "these containers fail on every start:"
-    assert compose_wait.failure_heading([again, previous], 201.0) == ""
-    assert compose_wait.failure_heading([replace(again, backoff=2), previous], 100.0) == ""
+    assert startup.failure_heading([again, previous], 100.0) == "these containers fail on every start:"
+    assert startup.failure_heading([again, previous], 201.0) == ""
+    assert startup.failure_heading([replace(again, backoff=2), previous], 100.0) == ""
 
 
 def test_anonymous_volumes_stay_with_their_service(project: Project, specs: StackSpecs) -> None:
@@ -668,7 +669,11 @@ def test_services_that_are_not_recreated_are_still_started(swarm: CliManager) ->
     swarm(
         "compose", "up", "--no-recreate", "--wait", "--wait-timeout", "1", code=None
     )  # no agent starts them
-    assert swarm.objects(lambda view: [each.spec.stopped for each in view.services()]) == [False] * 3
+    assert swarm.objects(lambda view: [each.spec.stopped for each in view.services()]) == [
+        False,
+        True,
+        True,
+    ], "those that waited for the first stay created"
 
 
 def test_dependencies_restart_first_and_stop_last(swarm: CliManager) -> None:

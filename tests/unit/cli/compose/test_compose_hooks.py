@@ -1,7 +1,8 @@
 """What `pyswarm compose` makes of the hook results in a task's status."""
 
 from deployer.projects.hooks import hook_failures
-from deployer.projects.wait import obstacles, startup_status
+from deployer.projects.observed import Observed
+from deployer.projects.startup import obstacles, startup_status
 from pyswarm.objects import Meta, Service, Task, TaskState, TaskStatus
 from pyswarm.objects.tasks import HookResult
 from pyswarm.specs import ServiceSpec
@@ -37,4 +38,5 @@ def test_a_replaced_task_with_a_failed_hook_fails_only_the_wait_for_its_service(
     other = Service(id="o", spec=ServiceSpec(name="shop_db"))
     for awaited, errors in ((WEB, [f"container shop-web-1: {cause.text}"]), (other, [])):
         status = startup_status([awaited], tasks, healthy=False, now=3.0)
-        assert obstacles(status, [WEB, other], tasks, before=()) == errors
+        observed = Observed(name="shop", services=[WEB, other], tasks=tasks)
+        assert obstacles(status, observed, before=(), now=3.0) == errors
