@@ -134,8 +134,8 @@ def _may_write(observed: Observed, service_ids: Collection[str]) -> bool:
 
 
 async def follow_project(scope: Scope, names: Sequence[str], request: LogsRequest, printer: Printer) -> None:
-    """Print the requested logs, and those of the selected services that are created meanwhile, until no container is
-    left that could write."""
+    """Print the requested logs, and those of the selected services that are created meanwhile, until the last
+    container exits. If none runs at first, wait for the next start, as Docker Compose does."""
     followed = set(request.services)
     readers: dict[asyncio.Task[None], tuple[LogsRequest, Position]] = {}
 
@@ -145,7 +145,7 @@ async def follow_project(scope: Scope, names: Sequence[str], request: LogsReques
         readers[reader] = (wanted, position)
         return reader
 
-    first = read(request)
+    first, has_run = read(request), _may_write(scope.observed, followed)
     try:
         while True:
             with suppress(Unavailable):  # the log streams decide when to give up
@@ -155,7 +155,9 @@ async def follow_project(scope: Scope, names: Sequence[str], request: LogsReques
                     followed.add(service.id)
                     printer.add(service)
                     read(replace(request, services=(service.id,), tail=-1))
-            if not _may_write(scope.observed, followed):
+            if _may_write(scope.observed, followed):
+                has_run = True
+            elif has_run or not scope.services:
                 await until_first(first, timeout=QUIET)  # a removed container's log cannot be read again
                 break
             with suppress(Unavailable):

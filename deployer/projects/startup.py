@@ -20,7 +20,7 @@ from pyswarm.docker.container_state import failed_in_hook
 from pyswarm.grouping import group_by
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.rules.pending_reasons import change_key, pending_reason
-from pyswarm.rules.restarts import fails_each_time
+from pyswarm.rules.restarts import fails_each_time, followed
 from pyswarm.rules.tasks import age_order, fits_nowhere, live, slot_key
 from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.workloads import is_project_service
@@ -232,15 +232,13 @@ def _could_not_run(task: Task) -> bool:
     return has_failed and status.exit_code is None and not status.lost_at and not failed_in_hook(status)
 
 
-def _attempts(service: Service, tasks: Sequence[Task], before: Collection[str]) -> list[Task]:
-    return [t for t in tasks if t.service_id == service.id and t.id not in before and up_to_date(service, t)]
-
-
 def _failed_starts(services: Sequence[Service], tasks: Sequence[Task], before: Collection[str]) -> list[str]:
     """Return an error for each start that has failed, even if the restart policy has already begun another."""
     found: list[str] = []
     for service in services:
-        for task in _attempts(service, tasks, before):
+        for task in tasks:
+            if task.service_id != service.id or task.id in before or not up_to_date(service, task):
+                continue
             if failed_in_hook(task.status):
                 found.append(describe_failed_start(container_of(service, task)))
             elif _could_not_run(task):
@@ -267,7 +265,7 @@ def obstacles(
     return list(dict.fromkeys(problems))
 
 
-def unstarted(services: Sequence[Service], tasks: Sequence[Task], before: Collection[str]) -> list[Service]:
+def unstarted(services: Sequence[Service], tasks: Sequence[Task]) -> list[Service]:
     """Return the services of which nothing runs, and that the managers would start once an obstacle has gone.
 
     A start that is under way on the node is left to finish, and so is the restart of a container that has run."""
@@ -276,8 +274,9 @@ def unstarted(services: Sequence[Service], tasks: Sequence[Task], before: Collec
         own = [task for task in tasks if task.service_id == service.id]
         if any(stage(task) in ("started", "healthy") for task in own):
             return False
-        if any(map(_could_not_run, _attempts(service, own, before))):
-            return not all(container.has_finished for container in service_containers(service, own))
+        ended = [task for task in own if not alive(task.status.state) and up_to_date(service, task)]
+        if ended and _could_not_run(last := max(ended, key=age_order)) and followed(last, service):
+            return True
         return any(live(task) and (task.waiting_for or fits_nowhere(task)) for task in own)
 
     return [

@@ -53,15 +53,14 @@ def _progress_steps(container: Container, before: Mapping[str, Task] | None, hea
 
 
 @asynccontextmanager
-async def withdrawing_starts(scope: Scope, ids: Collection[str]) -> AsyncGenerator[set[str]]:
+async def withdrawing_starts(scope: Scope, ids: Collection[str]) -> AsyncGenerator[None]:
     """If the block fails or is interrupted, stop those of the services that have not started, so that they do not
-    start later by themselves. Yields the tasks that have failed before the block."""
-    earlier = failed_task_ids(scope.tasks)
+    start later by themselves."""
     try:
-        yield earlier
+        yield
     except (NotStarted, placement.Unschedulable, asyncio.CancelledError):
         services = [service for service in scope.services if service.id in ids]
-        for service in unstarted(services, scope.tasks, earlier):
+        for service in unstarted(services, scope.tasks):
             with suppress(NotFound):
                 await scope.amend(service, local.stopped)
         raise
@@ -83,8 +82,8 @@ async def wait_until_started(
     `before` maps container names to the tasks that they had before the command changed anything (see
     `containers.tasks_by_name`). With it, the printed lines also report which containers were created or recreated.
     """
-    async with withdrawing_starts(scope, ids) as earlier:
-        await _watch_starts(scope, ids, earlier, healthy=healthy, timeout=timeout, before=before)
+    async with withdrawing_starts(scope, ids):
+        await _watch_starts(scope, ids, healthy=healthy, timeout=timeout, before=before)
 
 
 def _awaited(scope: Scope, ids: Collection[str], names: Mapping[str, str]) -> list[Service]:
@@ -98,12 +97,12 @@ def _awaited(scope: Scope, ids: Collection[str], names: Mapping[str, str]) -> li
 async def _watch_starts(
     scope: Scope,
     ids: Sequence[str],
-    earlier: Collection[str],
     *,
     healthy: bool,
     timeout: float | None,
     before: Mapping[str, Task] | None,
 ) -> None:
+    earlier = failed_task_ids(scope.tasks)
     names = {service.id: short_name(service) for service in scope.services}
     reported: set[object] = set()
     last_progress = moved = asyncio.get_running_loop().time()

@@ -38,5 +38,9 @@ steps:
     mentions: "dependency failed to start: container failures-crashing-1"
   - run: compose up --exit-code-from tests first tests
     exits: 7
-  - run: timeout 60 compose logs --follow --no-log-prefix first
-    prints: finished
+  - run: |
+      rm shared/ready; compose start first
+      timeout 60 compose logs --follow first > log & follower=$!
+      timeout 60 sh -c 'until grep -q finished log; do sleep 0.2; done'
+      touch shared/ready; wait $follower; grep -c finished log
+    prints: 2

@@ -83,10 +83,11 @@ def test_an_unhealthy_dependency_fails_its_running_dependent_and_no_other():
 
 
 def test_only_starts_that_have_not_begun_or_have_failed_are_withdrawn():
-    assert startup.unstarted([DB, WEB], [*MISTYPED, HELD], ()) == [DB, WEB]
-    assert startup.unstarted([DB, WEB], [*crashed(3), HELD], ()) == [WEB]
-    assert startup.unstarted([DB], [task(DB, 1, TaskState.PREPARING)], ()) == []
-    assert startup.unstarted([WEB], [task(WEB, 0, TaskState.RUNNING), HELD], ()) == []
+    assert startup.unstarted([DB, WEB], [*MISTYPED, HELD]) == [DB, WEB]
+    assert startup.unstarted([DB], [replace(MISTYPED[0], desired_state=TaskState.SHUTDOWN)]) == [DB]
+    assert startup.unstarted([DB, WEB], [*crashed(3), HELD]) == [WEB]
+    assert startup.unstarted([DB], [task(DB, 1, TaskState.PREPARING)]) == []
+    assert startup.unstarted([WEB], [task(WEB, 0, TaskState.RUNNING), HELD]) == []
 
 
 def scope_with(services, tasks, **calls):
@@ -135,6 +136,7 @@ def test_followed_logs_end_with_the_last_container_and_lose_no_line(capsys):
         yield LogMessage(service_id="db", nanos=2, data=b"last")
 
     scope = scope_with([job], [task(job, 1, TaskState.COMPLETE, {"exit_code": 0})], logs=lines)
+    scope.observed = replace(scope.observed, tasks=[task(job, 1, TaskState.RUNNING)])
     request = LogsRequest(services=("db",), follow=True)
     asyncio.run(logs.follow_project(scope, (), request, logs.Printer([job], prefix=False)))
     assert capsys.readouterr().out == "first\nlast\n"
