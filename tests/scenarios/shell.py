@@ -13,15 +13,21 @@ from __future__ import annotations
 import os
 import shlex
 import subprocess
-from collections.abc import Mapping, Sequence
+import sys
+from collections.abc import Generator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import yaml
 from pydantic import BaseModel
 
 from tests.compose.differ import oracle
 from tests.e2e.cluster import until
+from tests.e2e.lab_cluster import LabCluster
+from tests.scenarios import engines
+from tests.scenarios.play import build_images
 
 COMMAND_SCENARIOS = sorted(Path(__file__).with_name("commands").glob("*.yml"))
 
@@ -45,10 +51,54 @@ class Shell:
             timeout=240,
         )
 
+    def start(
+        self, command: Sequence[str], project: Path, stdout: Path, stderr: Path
+    ) -> subprocess.Popen[bytes]:
+        """Start a command in a process group of its own, which SIGINT reaches as a terminal's Ctrl-C would."""
+        with stdout.open("wb") as output, stderr.open("wb") as errors:
+            return subprocess.Popen(
+                [*self.bash, "-c", f"exec env --default-signal=INT {shlex.join(command)}"],
+                cwd=project,
+                env=self.environment,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=errors,
+                start_new_session=True,
+            )
+
+
+@contextmanager
+def docker_shell() -> Generator[Shell]:
+    """Run a dockerd with the scenarios' images, and yield a shell whose `compose` is Docker Compose."""
+    # pytest's directories can be too long for the paths of containerd's sockets.
+    with (
+        TemporaryDirectory(prefix="scenarios-") as directory,
+        engines.docker_compose(Path(directory, "docker")) as engine,
+    ):
+        build_images(engine, Path(directory))
+        variables = install_clients(Path(directory, "clients"), [oracle()], engine.address)
+        yield Shell([*engine.inside, "bash"], os.environ | variables)
+
+
+@contextmanager
+def pyswarm_shell() -> Generator[Shell]:
+    """Run a node with the scenarios' images, and yield a shell whose `compose` is `pyswarm compose`."""
+    cluster = LabCluster("h", 1, 0)
+    try:
+        cluster.init()
+        engine = engines.Stack(cluster)
+        build_images(engine, cluster.directory)
+        compose = [sys.executable, "-m", "cli.main", "compose"]
+        variables = install_clients(cluster.directory / "clients", compose, engine.address)
+        yield Shell(cluster.first.argv(["bash"]), cluster.first.environment | variables)
+    finally:
+        cluster.leave()
+
 
 def install_clients(directory: Path, compose: Sequence[str], address: str) -> dict[str, str]:
     """Create the programs `compose` and `docker` in `directory`, and return the variables that make a shell use them
     with the Engine API at `address`."""
+    directory.mkdir(exist_ok=True)
     (directory / "compose").write_text(f'#!/bin/sh\nexec {shlex.join(compose)} "$@"\n')
     (directory / "compose").chmod(0o755)
     (directory / "docker").symlink_to(oracle("docker"))
