@@ -30,8 +30,8 @@ class _Run:
     def judge(self, case: Case) -> tuple[str, list[str]]:
         """Return the verdict, and the lines that explain it."""
         recording = self._record(case)
-        if recording.outcomes is None:
-            return "discarded", []
+        if recording.disagreement:
+            return "discarded", [f"Docker's runs disagree {recording.disagreement}"]
         if self._options.record:
             return "recorded", [self._describe_path(case)]
         difference = self._compare(case)
@@ -55,7 +55,7 @@ class _Run:
 
     def _compare(self, case: Case) -> Difference | None:
         recording = self._record(case)
-        if recording.outcomes is None:
+        if recording.disagreement:
             return None
         return replay(recording, self._shell("pyswarm"), self._options.margin)
 

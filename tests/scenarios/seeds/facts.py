@@ -45,13 +45,19 @@ def command_facts(command: Command, project: Project) -> Iterator[Fact]:
         return
     yield subject, f"exited with {command.process.returncode}"
     if command.process.returncode:
-        # Docker Compose's progress is off, so only an error or a warning can contain these words.
-        error = command.stderr.read_text()
+        error = _final_error(command.stderr.read_text())
         for culprit, word in _culprits(project).items():
             if re.search(rf"(?<![a-z0-9]){word}(?![a-z0-9])", error):
                 yield f"{subject}, {culprit}", NAMED
     elif verb in ("exec", "ps"):
         yield f"{subject}, prints", "; ".join(sorted(command.stdout.read_text().splitlines()))
+
+
+def _final_error(stderr: str) -> str:
+    """Return the error without the progress and warnings before it, which name services too."""
+    lines = stderr.strip().splitlines()
+    starts = [index for index, line in enumerate(lines) if line.startswith("Error")]
+    return "\n".join(lines[starts[-1] :] if starts else lines[-1:])
 
 
 def _culprits(project: Project) -> dict[str, str]:

@@ -17,7 +17,7 @@ ACTOR = "/control/actor"
 
 _NAMES = ("test_db", "cache", "api", "web", "worker")
 _NEIGHBOR = "app_test"
-"""With its service `db`, this project spells the same name as `app` with `test_db`."""
+"""With a service `db`, this project spells the same name as `app` with `test_db`."""
 _OBSTACLES = ("program", "user", "bind", "crashing", "unhealthy", "port")
 
 Services = Sequence[Service]
@@ -30,7 +30,7 @@ def generate(seed: int) -> Case:
     projects: dict[str, tuple[Service, ...]] = {}
     steps: list[Step] = []
     if obstacle == "port" or rng.random() < 0.12:
-        projects[_NEIGHBOR] = (Service("db", publishes=obstacle == "port"),)
+        projects[_NEIGHBOR] = (Service(rng.choice(("db", "proxy", "proxy")), publishes=obstacle == "port"),)
         steps.append(_compose("up", "-d", project=_NEIGHBOR))
     if obstacle:
         index = rng.randrange(len(services))
@@ -51,6 +51,8 @@ def _choose_services(rng: Random, *, chain: bool) -> list[Service]:
     names = _NAMES[: rng.choice((1, 2, 2, 2, 2, 3, 3, 4, 5))]
     lingering = rng.random() < 0.2
     services = [_choose_service(rng, name, lingering) for name in names]
+    if rng.random() < 0.35:  # a test run, which may abort
+        services = [replace(service, restart="no", replicas=1) for service in services]
     conditions: dict[str, str] = {}
     for index in range(1, len(services)):
         if not chain and rng.random() < (0.7 if lingering else 0.2):
@@ -127,7 +129,8 @@ def _jobs(services: Services) -> set[str]:
 
 
 def _up(rng: Random, services: Services) -> Iterator[Step]:
-    flags = rng.choice((["-d"], ["-d"], ["-d"], ["--wait"], None, None)) or _attached_flags(rng, services)
+    attached = rng.random() < (0.6 if all(map(_can_abort, services)) else 0.2)
+    flags = _attached_flags(rng, services) if attached else [rng.choice(("-d", "-d", "--wait"))]
     named = [services[-1].name] if rng.random() < 0.1 else []
     yield _compose("up", *flags, *named)
     yield from _meet_conditions(rng, services)
@@ -137,14 +140,19 @@ def _up(rng: Random, services: Services) -> Iterator[Step]:
 
 def _attached_flags(rng: Random, services: Services) -> list[str]:
     flags: list[str] = []
-    # An exit that no step triggers would abort the command in the middle of its starts.
-    if not any(service.quick or service.obstacle == "crashing" for service in services):
+    if all(map(_can_abort, services)):
         flags += rng.choice(([], ["--abort-on-container-exit"], ["--abort-on-container-failure"]))
         flags += rng.choice(([], ["--exit-code-from", services[-1].name]))
     name = rng.choice(services).name
     return flags + rng.choice(
         ([], [], [], ["--attach-dependencies"], ["--attach", name], ["--no-attach", name])
     )
+
+
+def _can_abort(service: Service) -> bool:
+    """Return whether an abort at the service's exit races with nothing: no start, restart or other replica."""
+    exits_by_itself = service.quick or service.obstacle == "crashing"
+    return not exits_by_itself and service.restart == "no" and service.replicas == 1
 
 
 def _meet_conditions(rng: Random, services: Services) -> Iterator[Step]:

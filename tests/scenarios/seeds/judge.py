@@ -29,12 +29,14 @@ _DOCKER_LIMIT = 60.0
 
 
 def record(case: Case, docker: Shell) -> Recording:
-    """Play the case twice. The recording has no outcomes if the runs disagree."""
-    outcomes = list(_play(case, docker))
-    for first, second in zip(outcomes, list(_play(case, docker)), strict=True):
-        if first.facts != second.facts:
-            return Recording(case, None)
-    return Recording(case, tuple(outcomes))
+    """Play the case twice, and note the first fact on which the runs disagree."""
+    first, second = tuple(_play(case, docker)), tuple(_play(case, docker))
+    for number, (one, other) in enumerate(zip(first, second, strict=True), 1):
+        for subject in one.facts | other.facts:
+            values = one.facts.get(subject), other.facts.get(subject)
+            if values[0] != values[1]:
+                return Recording(case, first, f"after step {number}, {subject}: {values[0]} or {values[1]}")
+    return Recording(case, first)
 
 
 def _play(case: Case, docker: Shell) -> Iterator[Outcome]:
@@ -71,7 +73,7 @@ def _quiet_period(stage: Stage, facts: Facts) -> float:
 
 def replay(recording: Recording, pyswarm: Shell, margin: float = MARGIN) -> Difference | None:
     """Play the case, and return its first difference from the recording."""
-    assert recording.outcomes is not None, "Docker's runs disagreed"
+    assert not recording.disagreement
     steps = recording.case.steps
     with staged(recording.case, pyswarm) as stage:
         for number, (step, outcome) in enumerate(zip(steps, recording.outcomes, strict=True), 1):

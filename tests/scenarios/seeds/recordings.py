@@ -25,8 +25,10 @@ class Outcome:
 @dataclass(frozen=True)
 class Recording:
     case: Case
-    outcomes: tuple[Outcome, ...] | None
-    """One for each step, or None if two runs on Docker disagreed."""
+    outcomes: tuple[Outcome, ...]
+    """One for each step."""
+    disagreement: str | None = None
+    """How a second run on Docker differed. Such a case proves nothing."""
 
 
 _FORMAT = TypeAdapter(Recording)
