@@ -50,7 +50,7 @@ def command_facts(command: Command, project: Project) -> Iterator[Fact]:
             if re.search(rf"(?<![a-z0-9]){word}(?![a-z0-9])", error):
                 yield f"{subject}, {culprit}", NAMED
     elif verb in ("exec", "ps"):
-        yield f"{subject}, prints", "; ".join(sorted(command.stdout.read_text().splitlines()))
+        yield f"{subject}, prints", "; ".join(sorted(command.stdout.read_text().splitlines())) or "nothing"
 
 
 def _final_error(stderr: str) -> str:

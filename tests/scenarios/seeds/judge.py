@@ -30,13 +30,16 @@ _DOCKER_LIMIT = 60.0
 
 def record(case: Case, docker: Shell) -> Recording:
     """Play the case twice, and note the first fact on which the runs disagree."""
-    first, second = tuple(_play(case, docker)), tuple(_play(case, docker))
+    first, second = list(_play(case, docker)), list(_play(case, docker))
+    outcomes: list[Outcome] = []
     for number, (one, other) in enumerate(zip(first, second, strict=True), 1):
-        for subject in one.facts | other.facts:
-            values = one.facts.get(subject), other.facts.get(subject)
-            if values[0] != values[1]:
-                return Recording(case, first, f"after step {number}, {subject}: {values[0]} or {values[1]}")
-    return Recording(case, first)
+        # A disturbed command fails with varying errors, so only a culprit that both name is expected.
+        common = {subject: value for subject, value in one.facts.items() if other.facts.get(subject) == value}
+        for subject in differing_facts(common, one.facts) | differing_facts(common, other.facts):
+            values = f"{one.facts.get(subject)} or {other.facts.get(subject)}"
+            return Recording(case, (), f"after step {number}, {subject}: {values}")
+        outcomes.append(Outcome(common, max(one.seconds, other.seconds)))
+    return Recording(case, tuple(outcomes))
 
 
 def _play(case: Case, docker: Shell) -> Iterator[Outcome]:
@@ -51,10 +54,11 @@ def _await_quiet(stage: Stage) -> Outcome:
     facts = stage.facts()
     while time.monotonic() < start + _DOCKER_LIMIT:
         time.sleep(_POLL)
+        quiet = _quiet_period(stage, facts)  # first, so that the facts include the end of a command
         previous, facts = facts, stage.facts()
         if facts != previous:
             changed = time.monotonic()
-        elif time.monotonic() - changed > _quiet_period(stage, facts):
+        elif time.monotonic() - changed > quiet:
             break
     return Outcome(facts, round(changed - start, 1))
 
