@@ -105,6 +105,7 @@ targets = $(addprefix test-,$(call subjects,$(1)))
 # On this machine: the command.
 host.build-seeds = $(BIN)/python -m tests.builds.seeds $(or $(SEED),1-$(or $(SEEDS),1000))
 host.compose-scenarios = $(PYTEST) tests/e2e/test_compose_scenarios.py
+host.compose-seeds = $(BIN)/python -m tests.scenarios.seeds $(or $(SEED),1-$(or $(SEEDS),300))
 host.dns = $(PYTEST) -s tests/e2e/test_dns.py
 host.encryption = $(PYTEST) -s tests/e2e/test_encryption_switch.py
 host.gitops = $(PYTEST) -q tests/e2e/test_gitops.py tests/e2e/test_followed_sources.py

@@ -1,0 +1,77 @@
+"""Replays recorded cases of `make test-compose-seeds` with `pyswarm compose`. They need no dockerd."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.e2e.cluster import DEADLINE
+from tests.scenarios.seeds.judge import MARGIN, replay
+from tests.scenarios.seeds.recordings import RECORDED, load
+from tests.scenarios.shell import Shell, pyswarm_shell
+
+pytestmark = [pytest.mark.e2e, pytest.mark.root]
+
+IN_CI = ("crash-without-dependency", "interrupt-beside-another-project", "missing-program")
+OPEN_FAULTS = {
+    "colliding-names": "a project takes over another project's service",
+    "edited-config": "a container does not see an edit of its config's file",
+    "exec-leaves-child": "`exec` waits for a background child",
+    "name-of-replicas": "a service's name does not resolve to its containers",
+    "extends-empty-service": "`extends` of an empty service is refused",
+    "exit-code-after-abort": "`--exit-code-from` returns 143, not the code of the stopped container",
+    "follow-stopped-project": "`logs -f` does not end with the last container",
+    "missing-program-with-restart": "`up -d` stalls on a missing program, and does not name it",
+    "migration-before-tests": "a successful migration aborts `up --abort-on-container-failure`",
+    "restart-independent-services": "`restart` stops independent services one after the other",
+    "recovery-after-failed-up": "a container of a failed `up` starts by itself later",
+    "down-during-wait": "`up --wait` succeeds for a removed project",
+    "crashing-dependency": "`up -d` keeps waiting for a dependency that crashes at every start",
+    "unhealthy-dependency": "a repeated `up -d` ignores an unhealthy dependency",
+}
+"""The recordings that still differ. Remove an entry with its fault."""
+
+
+class Differs(Exception):
+    """The only error that an open fault excuses."""
+
+
+@pytest.fixture(scope="module")
+def pyswarm() -> Iterator[Shell]:
+    with pyswarm_shell() as shell:
+        yield shell
+
+
+def _check(name: str, shell: Shell, margin: float = DEADLINE) -> None:
+    recording = load(RECORDED / f"{name}.json")
+    if difference := replay(recording, shell, margin):
+        raise Differs("\n".join([name, *recording.case.describe(), *difference.describe()]))
+
+
+def test_a_few_cases_agree_with_docker(pyswarm: Shell) -> None:
+    with ThreadPoolExecutor(len(IN_CI)) as pool:
+        for result in [pool.submit(_check, name, pyswarm) for name in IN_CI]:
+            result.result()
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    "name", sorted({path.stem for path in RECORDED.glob("*.json")} - {*IN_CI, *OPEN_FAULTS})
+)
+def test_a_case_agrees_with_docker(name: str, pyswarm: Shell) -> None:
+    # With a longer margin, a command that stalls and then gives up would pass.
+    _check(name, pyswarm, 2 * MARGIN)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(name, marks=pytest.mark.xfail(reason=fault, raises=Differs, strict=True))
+        for name, fault in OPEN_FAULTS.items()
+    ],
+)
+def test_the_case_of_an_open_fault_agrees_with_docker(name: str, pyswarm: Shell) -> None:
+    _check(name, pyswarm, MARGIN)
