@@ -24,7 +24,7 @@ OPEN_FAULTS = {
     "exit-code-after-abort": "`--exit-code-from` returns 143, not the code of the stopped container",
     "follow-stopped-project": "`logs -f` does not end with the last container",
     "missing-program-with-restart": "`up -d` stalls on a missing program, and does not name it",
-    "migration-before-tests": "a successful migration aborts `up --abort-on-container-failure`",
+    "success-beside-tests": "with `--exit-code-from`, a success aborts `up --abort-on-container-failure`",
     "restart-independent-services": "`restart` stops independent services one after the other",
     "recovery-after-failed-up": "a container of a failed `up` starts by itself later",
     "down-during-wait": "`up --wait` succeeds for a removed project",

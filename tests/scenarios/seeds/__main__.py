@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 import threading
+import traceback
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -29,6 +30,12 @@ class _Run:
 
     def judge(self, case: Case) -> tuple[str, list[str]]:
         """Return the verdict, and the lines that explain it."""
+        try:
+            return self._judge(case)
+        except Exception:  # a long run continues with the other seeds
+            return "crashed", [*case.describe(), *traceback.format_exc().splitlines()]
+
+    def _judge(self, case: Case) -> tuple[str, list[str]]:
         recording = self._record(case)
         if recording.disagreement:
             return "discarded", [f"Docker's runs disagree {recording.disagreement}"]
@@ -103,7 +110,7 @@ def main() -> int:
             verdicts[verdict] += 1
             print(f"{title}: {verdict}", *lines, sep="\n  ", flush=True)
     print(", ".join(f"{verdict}: {count}" for verdict, count in verdicts.items()))
-    return int("differs" in verdicts)
+    return int("differs" in verdicts or "crashed" in verdicts)
 
 
 if __name__ == "__main__":

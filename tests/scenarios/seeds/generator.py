@@ -44,6 +44,8 @@ def generate(seed: int) -> Case:
     commands = rng.randint(3, 5)
     while sum(step.action == "compose" for step in steps) < commands:
         steps += rng.choice(_EPISODES)(rng, services)
+    if rng.random() < 0.1:
+        steps.append(_conflicting_up(rng, services))
     return Case(projects, tuple(steps))
 
 
@@ -147,6 +149,14 @@ def _attached_flags(rng: Random, services: Services) -> list[str]:
     return flags + rng.choice(
         ([], [], [], ["--attach-dependencies"], ["--attach", name], ["--no-attach", name])
     )
+
+
+def _conflicting_up(rng: Random, services: Services) -> Step:
+    """Return an `up` with a flag that detaches, and one that needs it attached."""
+    name = services[-1].name
+    aborts = (["--abort-on-container-exit"], ["--abort-on-container-failure"], ["--exit-code-from", name])
+    attaches = (["--attach-dependencies"], ["--attach", name])
+    return _compose("up", rng.choice(("-d", "--wait")), *rng.choice(aborts + attaches))
 
 
 def _can_abort(service: Service) -> bool:
