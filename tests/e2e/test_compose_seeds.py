@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.e2e.cluster import DEADLINE
+from tests.scenarios.seeds.comparison import find_listed
 from tests.scenarios.seeds.judge import MARGIN, replay
 from tests.scenarios.seeds.recordings import RECORDED, load
 from tests.scenarios.shell import Shell, pyswarm_shell
@@ -16,11 +17,6 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 IN_CI = ("crash-without-dependency", "interrupt-beside-another-project", "missing-program")
 OPEN_FAULTS = {
-    "colliding-names": "a project takes over another project's service",
-    "edited-config": "a container does not see an edit of its config's file",
-    "exec-leaves-child": "`exec` waits for a background child",
-    "name-of-replicas": "a service's name does not resolve to its containers",
-    "extends-empty-service": "`extends` of an empty service is refused",
     "exit-code-after-abort": "`--exit-code-from` returns 143, not the code of the stopped container",
     "follow-stopped-project": "`logs -f` does not end with the last container",
     "missing-program-with-restart": "`up -d` stalls on a missing program, and does not name it",
@@ -46,7 +42,8 @@ def pyswarm() -> Iterator[Shell]:
 
 def _check(name: str, shell: Shell, margin: float = DEADLINE) -> None:
     recording = load(RECORDED / f"{name}.json")
-    if difference := replay(recording, shell, margin):
+    difference = replay(recording, shell, margin)
+    if difference and not find_listed(recording.case, difference):
         raise Differs("\n".join([name, *recording.case.describe(), *difference.describe()]))
 
 

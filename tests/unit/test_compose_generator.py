@@ -77,10 +77,28 @@ def test_the_order_of_stops_is_read_from_the_events(events, order, tmp_path):
     assert dict(overlap_facts("app", project, events.split(", "))) == {"app/a and b stop": order}
 
 
-def test_each_exception_is_in_its_row_of_the_manual():
-    rows = MANUAL.read_text().splitlines()
+def test_each_exception_is_in_its_place_in_the_manual():
     for listed in LISTED:
-        assert any(row.startswith(f"| {listed.row} |") and listed.sentence in row for row in rows), listed.row
+        _, _, rest = MANUAL.read_text().partition(f"\n{listed.place}")
+        text = rest.partition("\n|" if listed.place.startswith("|") else "\n#")[0]
+        assert listed.sentence in " ".join(text.split()), listed.place
+
+
+@pytest.mark.parametrize(
+    ("name", "facts", "excused"),
+    [
+        ("db", {"app/test_db containers": ("running", "none")}, True),
+        ("db", {"app_test/db containers": ("running", "none")}, False),
+        ("db", {"app/test_db containers": ("running", "created")}, False),
+        ("proxy", {"app/test_db containers": ("running", "none")}, False),
+    ],
+)
+def test_only_the_clean_refusal_of_a_taken_name_is_excused(name, facts, excused):
+    case = Case(
+        {"app_test": (Service(name),), "app": (Service("test_db"),)}, (Step("compose", ("up", "-d")),)
+    )
+    difference = Difference(1, {"`up` of step 1": ("exited with 0", "exited with 1"), **facts}, "")
+    assert bool(find_listed(case, difference)) == excused
 
 
 @pytest.mark.parametrize(

@@ -45,7 +45,7 @@ class _Run:
         if difference is None:
             return "agrees", []
         if listed := find_listed(case, difference):
-            return "differs as listed", [f"row {listed.row}: {listed.sentence}"]
+            return "differs as listed", [f"{listed.place} ... {listed.sentence}"]
         if self._options.shrink:
             case, difference = shrink(case, difference, self._compare)
             self._record(case)

@@ -36,9 +36,10 @@ def differing_facts(docker: Facts, pyswarm: Facts) -> dict[str, tuple[str | None
 
 @dataclass(frozen=True)
 class ListedDifference:
-    """A sentence in "Differences from Docker Compose" of docs/reference/compose-commands.md."""
+    """A sentence of docs/reference/compose-commands.md that describes a difference from Docker Compose."""
 
-    row: str
+    place: str
+    """The start of its table row, or its heading."""
     sentence: str
     explains: Callable[[Case, Difference], bool]
 
@@ -60,11 +61,29 @@ def _aborts_named(step: Step, name: str) -> bool:
     return not is_value and any(word.startswith(("--abort", "--exit-code")) for word in step.arguments)
 
 
+def _refuses_taken_name(case: Case, difference: Difference) -> bool:
+    """Return whether an `up` with a colliding name failed, created nothing, and left the other project alone."""
+    step, command = case.steps[difference.number - 1], f"`up` of step {difference.number}"
+    names = [f"{title}_{service.name}" for title, services in case.projects.items() for service in services]
+    if step.arguments[:1] != ("up",) or len(set(names)) == len(names):
+        return False
+    ours = {subject: value for subject, (_, value) in difference.facts.items()}
+    failed = ours.get(command, "exited with 1") == "exited with 1"  # absent if Docker's failed too
+    states = {value for subject, value in ours.items() if subject.endswith(" containers")}
+    only_own = all(subject.startswith((command, f"{step.project}/")) for subject in ours)
+    return failed and states == {"none"} and only_own
+
+
 LISTED = (
     ListedDifference(
-        "`up`",
+        "| `up` |",
         "`--abort-on-container-exit` also stops the dependencies of named services.",
         _stops_dependencies,
+    ),
+    ListedDifference(
+        "## Services with the same full name",
+        "second `up` or deploy is refused and changes nothing",
+        _refuses_taken_name,
     ),
 )
 
