@@ -17,15 +17,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 IN_CI = ("crash-without-dependency", "interrupt-beside-another-project", "missing-program")
 OPEN_FAULTS = {
-    "exit-code-after-abort": "`--exit-code-from` returns 143, not the code of the stopped container",
-    "follow-stopped-project": "`logs -f` does not end with the last container",
-    "missing-program-with-restart": "`up -d` stalls on a missing program, and does not name it",
-    "success-beside-tests": "with `--exit-code-from`, a success aborts `up --abort-on-container-failure`",
-    "restart-independent-services": "`restart` stops independent services one after the other",
-    "recovery-after-failed-up": "a container of a failed `up` starts by itself later",
-    "down-during-wait": "`up --wait` succeeds for a removed project",
-    "crashing-dependency": "`up -d` keeps waiting for a dependency that crashes at every start",
-    "unhealthy-dependency": "a repeated `up -d` ignores an unhealthy dependency",
+    "missing-program-with-restart": "a container with a restart policy is exited, not created, after a failed start",
 }
 """The recordings that still differ. Remove an entry with its fault."""
 
