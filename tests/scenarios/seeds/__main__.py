@@ -37,8 +37,8 @@ class _Run:
 
     def _judge(self, case: Case) -> tuple[str, list[str]]:
         recording = self._record(case)
-        if recording.disagreement:
-            return "discarded", [f"Docker's runs disagree {recording.disagreement}"]
+        if recording.discarded:
+            return "discarded", [recording.discarded]
         if self._options.record:
             return "recorded", [self._describe_path(case)]
         difference = self._compare(case)
@@ -62,7 +62,7 @@ class _Run:
 
     def _compare(self, case: Case) -> Difference | None:
         recording = self._record(case)
-        if recording.disagreement:
+        if recording.discarded:
             return None
         return replay(recording, self._shell("pyswarm"), self._options.margin)
 

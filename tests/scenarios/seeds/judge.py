@@ -25,19 +25,26 @@ _QUIET = 2.0
 _QUIET_WHILE_WAITING = 5.0
 """Longer than a service lingers after SIGTERM."""
 _QUIET_IN_REPLAY = 1.0
-_DOCKER_LIMIT = 60.0
+_DOCKER_LIMIT = 40.0
+
+
+class _Unsettled(Exception):
+    """A command hangs, or the facts keep changing."""
 
 
 def record(case: Case, docker: Shell) -> Recording:
-    """Play the case twice, and note the first fact on which the runs disagree."""
-    first, second = list(_play(case, docker)), list(_play(case, docker))
+    """Play the case twice, and discard it if the runs disagree or do not settle."""
+    try:
+        first, second = list(_play(case, docker)), list(_play(case, docker))
+    except _Unsettled as error:
+        return Recording(case, (), str(error))
     outcomes: list[Outcome] = []
     for number, (one, other) in enumerate(zip(first, second, strict=True), 1):
         # A disturbed command fails with varying errors, so only a culprit that both name is expected.
         common = {subject: value for subject, value in one.facts.items() if other.facts.get(subject) == value}
         for subject in differing_facts(common, one.facts) | differing_facts(common, other.facts):
             values = f"{one.facts.get(subject)} or {other.facts.get(subject)}"
-            return Recording(case, (), f"after step {number}, {subject}: {values}")
+            return Recording(case, (), f"Docker's runs disagree after step {number}, {subject}: {values}")
         outcomes.append(Outcome(common, max(one.seconds, other.seconds)))
     return Recording(case, tuple(outcomes))
 
@@ -46,10 +53,10 @@ def _play(case: Case, docker: Shell) -> Iterator[Outcome]:
     with staged(case, docker) as stage:
         for number, step in enumerate(case.steps, 1):
             stage.take(number, step)
-            yield _await_quiet(stage)
+            yield _await_quiet(stage, number)
 
 
-def _await_quiet(stage: Stage) -> Outcome:
+def _await_quiet(stage: Stage, number: int) -> Outcome:
     start = changed = time.monotonic()
     facts = stage.facts()
     while time.monotonic() < start + _DOCKER_LIMIT:
@@ -59,8 +66,9 @@ def _await_quiet(stage: Stage) -> Outcome:
         if facts != previous:
             changed = time.monotonic()
         elif time.monotonic() - changed > quiet:
-            break
-    return Outcome(facts, round(changed - start, 1))
+            return Outcome(facts, round(changed - start, 1))
+    running = [str(command.step) for command in stage.running_commands()]
+    raise _Unsettled(f"Docker does not settle after step {number}, with these commands running: {running}")
 
 
 def _quiet_period(stage: Stage, facts: Facts) -> float:
@@ -77,7 +85,7 @@ def _quiet_period(stage: Stage, facts: Facts) -> float:
 
 def replay(recording: Recording, pyswarm: Shell, margin: float = MARGIN) -> Difference | None:
     """Play the case, and return its first difference from the recording."""
-    assert not recording.disagreement
+    assert not recording.discarded
     steps = recording.case.steps
     with staged(recording.case, pyswarm) as stage:
         for number, (step, outcome) in enumerate(zip(steps, recording.outcomes, strict=True), 1):

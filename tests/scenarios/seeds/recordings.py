@@ -27,8 +27,8 @@ class Recording:
     case: Case
     outcomes: tuple[Outcome, ...]
     """One for each step."""
-    disagreement: str | None = None
-    """How a second run on Docker differed. Such a case proves nothing."""
+    discarded: str | None = None
+    """The reason why Docker's runs give no outcomes to expect."""
 
 
 _FORMAT = TypeAdapter(Recording)
