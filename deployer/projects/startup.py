@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from deployer.projects.containers import (
@@ -160,6 +160,16 @@ def healthy_dependencies(services: Sequence[Service], started: Sequence[Containe
     return [c for c in started if c.task.service_name in needed and stage(c.task) == "healthy"]
 
 
+def _must_be_healthy(services: Sequence[Service], ids: Collection[str]) -> Iterator[tuple[Service, str]]:
+    """Yield the services on whose health another one depends, and those in `ids`, each with its errors' prefix."""
+    needed = depended_on(services, "service_healthy")
+    for service in services:
+        if service.spec.name in needed:
+            yield service, "dependency failed to start: "
+        elif service.id in ids:
+            yield service, ""
+
+
 def unhealthy(
     services: Sequence[Service], tasks: Sequence[Task], before: Collection[str], ids: Collection[str] = ()
 ) -> list[str]:
@@ -169,9 +179,8 @@ def unhealthy(
 
     Ended tasks whose ids are in `before` are ignored: they were already unhealthy when the command began to wait.
     """
-    needed = depended_on(services, "service_healthy")
     found: list[str] = []
-    for service in services:
+    for service, prefix in _must_be_healthy(services, ids):
         unhealthy_tasks = [
             task
             for task in tasks
@@ -181,10 +190,7 @@ def unhealthy(
             and up_to_date(service, task)
         ]
         names = sorted({container_of(service, task).name for task in unhealthy_tasks})
-        if service.spec.name in needed:
-            found += [f"dependency failed to start: container {name} is unhealthy" for name in names]
-        elif service.id in ids:
-            found += [f"container {name} is unhealthy" for name in names]
+        found += [f"{prefix}container {name} is unhealthy" for name in names]
     return found
 
 
@@ -192,12 +198,8 @@ def crashing(
     services: Sequence[Service], tasks: Sequence[Task], now: float, ids: Collection[str] = ()
 ) -> list[str]:
     """Like `unhealthy`, for the containers that keep crashing, and now wait for their next restart."""
-    needed = depended_on(services, "service_healthy")
     found: list[str] = []
-    for service in services:
-        if service.spec.name not in needed and service.id not in ids:
-            continue
-        prefix = "dependency failed to start: " if service.spec.name in needed else ""
+    for service, prefix in _must_be_healthy(services, ids):
         for container in service_containers(service, tasks):
             task = container.task
             if (
@@ -255,7 +257,8 @@ def obstacles(
     A container must be healthy with `healthy`, or if another of the services depends on its health. `before` has
     the `failed_task_ids` from before the wait.
     """
-    tasks, ids = observed.tasks, {service.id for service in found.services if healthy}
+    tasks = observed.tasks
+    ids = {service.id for service in found.services} if healthy else ()
     problems = [*found.failed, *unhealthy(found.services, tasks, before, ids)]
     if found.waiting:
         involved = observed.with_dependencies(found.services)
