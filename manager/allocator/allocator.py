@@ -46,7 +46,7 @@ from pyswarm.objects import (
     TaskState,
     VirtualIP,
 )
-from pyswarm.rules.tasks import live, lost
+from pyswarm.rules.tasks import awaits_addresses_of, live, lost
 from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, TaskSpec, ports_of_slot
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
@@ -565,14 +565,11 @@ _Aged = TypeVar("_Aged", Network, Service)
 
 
 def _awaits_previous_addresses(view: View, task: Task) -> bool:
-    """Return whether a predecessor that is stopping still has addresses that the task should take over. Clients such
-    as nginx resolve a name only once."""
+    """Return whether a predecessor still has addresses that the task should take over."""
     return bool(task.previous_addresses) and any(
-        address in task.previous_addresses
+        awaits_addresses_of(task, old)
         for old in view.tasks_of_slot(task)
-        if holds_addresses(old) and not live(old) and not lost(view.node(old.node_id))
-        for attachment in old.networks
-        for address in attachment.addresses
+        if holds_addresses(old) and not lost(view.node(old.node_id))
     )
 
 

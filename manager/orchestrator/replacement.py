@@ -36,7 +36,10 @@ def begin(context: ServiceContext, slot: Slot, start_first: bool) -> None:
         context.put(slot, replace(new, rollout="filling", not_before=0.0))
     else:
         new = create(context, slot, "replacing" if slot.runs else "filling")
-        keep_running = start_first or _prepares_early(context, slot, new)
+        if new.previous_addresses and slot.runs and not CapacityCheck(context).fits_in_place(slot):
+            # Only the old task's node runs a preflight check. On another, the new task is prepared with new addresses.
+            new = context.put(slot, replace(new, previous_addresses=()))
+        keep_running = start_first or _prepares_early(slot, new)
         for task in slot.live:
             if task.id != new.id and not (keep_running and running(task)):
                 context.set_desired_state(slot, task, TaskState.SHUTDOWN)
@@ -49,12 +52,9 @@ def begin_move(context: ServiceContext, slot: Slot) -> None:
     context.put(slot, replace(new, rollout="moving", not_before=0.0))
 
 
-def _prepares_early(context: ServiceContext, slot: Slot, new: Task) -> bool:
-    """Return whether a new task can be prepared while the old one runs. That is impossible if both use the same
-    writable layer, as happens when a container is restarted, or if it takes over the old one's addresses."""
-    # If the node cannot run the new task, the old one stays, and the scheduler reports why.
-    if new.previous_addresses and CapacityCheck(context).fits_in_place(slot):
-        return False
+def _prepares_early(slot: Slot, new: Task) -> bool:
+    """Return whether a new task can be prepared or checked while the old one runs. That is impossible if both use the same
+    writable layer, as happens when a container is restarted."""
     return all(old.layer_owner != new.layer_owner for old in slot.live if old.id != new.id)
 
 

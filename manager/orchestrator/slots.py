@@ -513,6 +513,8 @@ def _blank(context: ServiceContext, slot: Slot) -> Task:
         dependencies=context.dependencies,
         first_start_deadline=first_start.deadline(context.service) if first else None,
     )
+    if slot.runs and context.starts_first:  # the old task needs its addresses until the new one runs
+        task = replace(task, previous_addresses=())
     return context.ports.complete(task, slot.tasks, starts_first=context.starts_first)
 
 

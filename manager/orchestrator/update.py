@@ -61,6 +61,7 @@ from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
     SELF_ENDED,
     awaited_disk,
+    awaits_addresses_of,
     awaits_data,
     ended_at,
     fits_nowhere,
@@ -703,13 +704,15 @@ def _free_capacity(context: ServiceContext, slots: Sequence[Slot]) -> bool:
 
 
 def _unplaced_successor(context: ServiceContext, slot: Slot) -> Task | None:
-    """Return the slot's replacement task if it is pending because no node has room for it, and otherwise None.
+    """Return the slot's replacement task if no node has room for it or it takes over the running task's addresses,
+    and otherwise None.
 
     Also returns None if the task is a retry after an earlier replacement with the same spec has failed. A failed
     preflight check does not count as such a failure.
     """
     for task in slot.live:
-        if task.rollout in ("replacing", "failed") and context.clean(task) and fits_nowhere(task):
+        is_unplaced = fits_nowhere(task) or any(awaits_addresses_of(task, old) for old in slot.live)
+        if task.rollout in ("replacing", "failed") and context.clean(task) and is_unplaced:
             attempts = slot.tasks[slot.tasks.index(slot.live[0]) :]
             ended = (t for t in attempts if context.clean(t) and t.status.state in SELF_ENDED)
             failed = not all(map(preflight.failed, ended))

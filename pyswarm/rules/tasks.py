@@ -154,6 +154,15 @@ def never_fits_pinned_node(task: Task) -> bool:
     return any(cause.code in (*_LASTING_REFUSALS, *elsewhere) for cause in error.causes)
 
 
+def awaits_addresses_of(task: Task, old: Task) -> bool:
+    """Return whether a new task gets its addresses only once `old`, an earlier task of its replica, has stopped.
+
+    A project's container keeps its addresses, because clients such as nginx resolve a name only once."""
+    if task.status.state != TaskState.NEW or (live(old) and task.rollout not in ("replacing", "failed")):
+        return False
+    return any(address in task.previous_addresses for each in old.networks for address in each.addresses)
+
+
 def in_preflight(task: Task) -> bool:
     """Return whether this replacement task is waiting for its preflight check. The node of the task that it will
     replace runs that check: it pulls the new image and checks the mounts."""

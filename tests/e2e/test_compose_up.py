@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -279,3 +280,31 @@ def test_watch_syncs_and_rebuilds(shared: Cluster, project: Path) -> None:
         assert typist.end() == 130
     finally:
         typist.close()
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("restart", ["no", "always"])
+def test_a_missing_bind_source_leaves_the_old_container_running(
+    shared: Cluster, project: Path, restart: str
+) -> None:
+    def up(*volumes: object):
+        web = {"image": "busybox", "stop_grace_period": "0s", "restart": restart, "volumes": volumes}
+        (project / "compose.yml").write_text(json.dumps({"services": {"web": web}}))
+        return shared.run_cli("compose", "up", "-d", cwd=project)
+
+    assert up().returncode == 0
+    (old,) = shared.running("shop_web")
+    bind = {"type": "bind", "source": "./uploads", "target": "/uploads", "bind": {"create_host_path": False}}
+    for _ in range(2):
+        refused = up(bind)
+        assert (refused.returncode, "bind source path does not exist" in refused.stderr) == (1, True), refused
+        assert [task.id for task in shared.running("shop_web")] == [old.id]
+    assert shared.cli("compose", "ps", "--format", "{{.State}}", cwd=project).split() == ["running"]
+    shared.cli("compose", "exec", "-T", "web", "true", cwd=project)
+
+    (project / "uploads").mkdir()
+    repaired = up(bind)
+    assert repaired.returncode == 0, repaired.stderr
+    shared.cli("compose", "exec", "-T", "web", "test", "-d", "/uploads", cwd=project)
+    (new,) = shared.running("shop_web")
+    assert new.networks[0].addresses == old.networks[0].addresses

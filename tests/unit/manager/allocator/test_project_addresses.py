@@ -13,8 +13,10 @@ from compose.load import load_project
 from deployer.projects.specs import localized
 from manager.routing.members import service_entries
 from pyswarm.client import Client
-from pyswarm.objects import Cluster, Network, alive
+from pyswarm.objects import Cluster, Network, PreflightResult, Task, TaskState, alive
 from pyswarm.rules.tasks import running as is_running
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from tests.unit.docker_engine import NODE1
 from tests.unit.stack_releases import NODES, pinned, running, write
 
@@ -25,16 +27,21 @@ def swarm(tmp_path):
         yield manager
 
 
-def up(swarm, directory, version=1, *, stopped=False, **more):
-    """Deploy two replicas, wait for them, and return their addresses by slot."""
+def deploy(swarm, directory, version, *, stopped=False, **more):
     write(directory, {"web": {"image": pinned(version), "scale": 2, **more}})
     loaded = load_project([directory / "compose.yml"], project_name="shop", environ={})
     specs = localized(convert_stack(loaded, "shop", one_machine=True), loaded, NODE1)
     specs = replace(specs, services=(replace(specs.services[0], stopped=stopped),))
 
-    async def deploy():
+    async def submit():
         async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
             await client.deploy(request_of(specs, resolve_image="never"))
+
+    asyncio.run(submit())
+
+
+def up(swarm, directory, version=1, *, stopped=False, **more):
+    """Deploy two replicas, wait for them, and return their addresses by slot."""
 
     def settled(view):
         tasks = [
@@ -45,7 +52,7 @@ def up(swarm, directory, version=1, *, stopped=False, **more):
             return [{task.slot: task.networks[0].addresses for task in tasks}]
         return None
 
-    asyncio.run(deploy())
+    deploy(swarm, directory, version, stopped=stopped, **more)
     return swarm.wait_for(settled)[0]
 
 
@@ -57,6 +64,47 @@ def test_containers_keep_their_addresses(swarm, tmp_path):
     assert up(swarm, tmp_path, 2) == first
     up(swarm, tmp_path, 3, stopped=True)
     assert up(swarm, tmp_path, 3) == first
+
+
+def answer_preflights(swarm, error):
+    """Wait until the node is asked to check both successors, and report the result. Returns the successors' ids."""
+
+    def asked(view):
+        tasks = [task for task in view.tasks() if task.preflight_for and is_running(task)]
+        tasks = [task for task in tasks if view.get(Task, task.preflight_for).status.state == TaskState.NEW]
+        return tasks if len(tasks) == 2 else None
+
+    def report(tx):
+        for task in asked(tx.view):
+            result = PreflightResult(task_id=task.preflight_for, error=error)
+            tx.put(replace(task, status=replace(task.status, preflight=result)))
+
+    successors = [task.preflight_for for task in swarm.wait_for(asked)]
+    swarm._call(report)
+    return successors
+
+
+def test_the_old_container_stops_only_for_one_that_passed_its_check(swarm, tmp_path):
+    def enable_checks(tx):
+        node = tx.view.node(NODE1)
+        tx.put(replace(node, description=replace(node.description, preflight=True)))
+
+    def serving(view):
+        return {
+            task.id for task in view.tasks() if is_running(task) and task.desired_state == TaskState.RUNNING
+        }
+
+    swarm._call(enable_checks)
+    addresses, old = up(swarm, tmp_path), swarm.objects(serving)
+
+    deploy(swarm, tmp_path, 2)
+    refused = answer_preflights(swarm, reason(Code.BIND_SOURCE_MISSING, detail="missing", source="/missing"))
+    swarm.wait_for(lambda view: all(view.get(Task, id).status.state == TaskState.REJECTED for id in refused))
+    assert swarm.objects(serving) == old
+
+    deploy(swarm, tmp_path, 3)
+    answer_preflights(swarm, None)
+    assert up(swarm, tmp_path, 3) == addresses
 
 
 def test_a_container_that_starts_first_gets_another_address(swarm, tmp_path):
