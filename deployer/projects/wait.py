@@ -14,6 +14,7 @@ from deployer.projects.containers import (
     short_name,
     stage,
 )
+from deployer.projects.refused_recreates import undo_refused_recreates
 from deployer.projects.scope import Scope
 from deployer.projects.startup import (
     depended_on,
@@ -63,6 +64,7 @@ async def withdrawing_starts(scope: Scope, ids: Collection[str]) -> AsyncGenerat
         for service in unstarted(services, scope.tasks):
             with suppress(NotFound):
                 await scope.amend(service, local.stopped)
+        await undo_refused_recreates(scope, ids)
         raise
 
 

@@ -53,8 +53,8 @@ def begin_move(context: ServiceContext, slot: Slot) -> None:
 
 
 def _prepares_early(slot: Slot, new: Task) -> bool:
-    """Return whether a new task can be prepared or checked while the old one runs. That is impossible if both use the same
-    writable layer, as happens when a container is restarted."""
+    """Return whether a new task can be prepared or checked while the old one runs. That is impossible if both use
+    the same writable layer, as happens when a container is restarted."""
     return all(old.layer_owner != new.layer_owner for old in slot.live if old.id != new.id)
 
 

@@ -265,6 +265,7 @@ def settle(context: ServiceContext, slot: Slot) -> None:
     _stop_for_pause(context, slot)
     _update_live_tasks(context, slot)
     _stop_surplus(context, slot)
+    _remove_withdrawn(context, slot)
     _return_to_volumes(context, slot)
     _follow_shared_volumes(context, slot)
     if _needs_successor(context, slot):
@@ -311,6 +312,15 @@ def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
     for task in slot.live:
         if task not in kept:
             context.set_desired_state(slot, task, TaskState.SHUTDOWN)
+
+
+def _remove_withdrawn(context: ServiceContext, slot: Slot) -> None:
+    """Remove the outdated successors of a project's container that never got a node. A slot's newest task stands for
+    its container, which is still the old one."""
+    for task in list(slot.tasks):
+        is_successor = bool(task.replica_container) and task.rollout in ("replacing", "failed")
+        if is_successor and not task.node_id and not live(task) and not context.clean(task):
+            context.set_desired_state(slot, task, TaskState.REMOVE)
 
 
 def _choose_tasks_to_keep(context: ServiceContext, slot: Slot) -> list[Task]:

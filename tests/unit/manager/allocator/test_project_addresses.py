@@ -102,6 +102,10 @@ def test_the_old_container_stops_only_for_one_that_passed_its_check(swarm, tmp_p
     swarm.wait_for(lambda view: all(view.get(Task, id).status.state == TaskState.REJECTED for id in refused))
     assert swarm.objects(serving) == old
 
+    deploy(swarm, tmp_path, 1)
+    swarm.wait_for(lambda view: not any(view.get(Task, id) for id in refused))
+    assert swarm.objects(serving) == old
+
     deploy(swarm, tmp_path, 3)
     answer_preflights(swarm, None)
     assert up(swarm, tmp_path, 3) == addresses
