@@ -306,7 +306,7 @@ async def restart(call: Call) -> web.Response:
     try:
         await node_client.ask(call.client, question, node=task.node_id)
     except Unavailable:
-        # An agent that has restarted since the container started cannot restart it in place. The container's files are
+        # Before 0.9.0, an agent could not restart a container that a previous agent started. The container's files are
         # kept either way.
         if container.service is None or container.auto_remove or container.is_legacy:
             raise

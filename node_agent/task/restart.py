@@ -56,16 +56,7 @@ class Restarter:
         """The number of consecutive failures, which sets the backoff of `restart_offline`."""
 
     async def request(self, overrides: StopOverrides) -> None:
-        """Ask the supervisor to stop the container's process and start it again, and wait until it has.
-
-        Raises Unavailable if the task was started before the agent last restarted, because the data needed to create
-        its container again is kept only in memory.
-        """
-        if not self._container.prepared:
-            raise Unavailable(
-                f"task {self._assigned.id} was started before the agent restarted, and cannot be restarted in place: "
-                "replace it with `pyswarm service update --force`"
-            )
+        """Ask the supervisor to stop the container's process and start it again, and wait until it has."""
         if self._request is None:
             self._request = asyncio.get_running_loop().create_future()
             self._overrides = overrides
@@ -91,8 +82,7 @@ class Restarter:
     async def _serve_remounts(self, waiter: asyncio.Future[Exit]) -> None:
         with self._container.continuing_log():
             exit_ = await self._stop_process(waiter, STOP_PER_SPEC)
-            if not self._container.prepared:  # it was started by a previous agent
-                await self._container.prepare()
+            await self._ensure_prepared()
             while self._remounts:
                 remount = self._remounts.pop(0)
                 remount.stopped.set()
@@ -102,17 +92,23 @@ class Restarter:
                 self._assigned.status.state, exit_, message="restarted on a volume's new data"
             )
 
+    async def _ensure_prepared(self) -> None:
+        """Prepare a container that a previous agent started. The data needed to create it is kept only in memory."""
+        if not self._container.prepared:
+            await self._container.prepare()
+
     async def _stop_process(self, waiter: asyncio.Future[Exit], overrides: StopOverrides) -> Exit:
         await self._pauser.resume_before_stop()
         await self._hooks.pre_stop(waiter)
         return await self._container.terminate(waiter, overrides)
 
     async def _serve_restart(self, waiter: asyncio.Future[Exit]) -> None:
-        assert self._container.prepared and self._request is not None
+        assert self._request is not None
         request, self._request = self._request, None
         try:
             with self._container.continuing_log():
                 exit_ = await self._stop_process(waiter, self._overrides)
+                await self._ensure_prepared()
                 await self._run_again(TaskState.RUNNING, exit_, message="restarted")
             request.set_result(None)
         except BaseException as error:
@@ -150,8 +146,7 @@ class Restarter:
         _log.warning(
             "task %s exited with %s and no manager is reachable: restarting it", assigned.id, exit_.code
         )
-        if not self._container.prepared:  # it was started by a previous agent
-            await self._container.prepare()
+        await self._ensure_prepared()
         message = f"restarted by its node after exit code {exit_.code}, while no manager was reachable"
         count = assigned.status.offline_restarts + 1
         with self._container.continuing_log():

@@ -965,6 +965,17 @@ async def test_a_restart_in_place_keeps_the_task(bench: Bench) -> None:
             await worker.controls.restart("t1")
 
 
+async def test_a_new_agent_restarts_an_adopted_container_in_place(bench: Bench) -> None:
+    async with bench.agent() as worker:
+        await worker.apply(full(task()))
+        await bench.reaches("t1", S.RUNNING)
+        await bench.until(lambda: (bench.paths.run / "agent" / "assignment").exists())
+    async with bench.agent() as worker:
+        await worker.controls.restart("t1", StopOverrides(grace=0.01))
+        assert (bench.last("t1").state, bench.last("t1").message) == (S.RUNNING, "restarted")
+    assert bench.machine.started_in_all == {"t1": 2}
+
+
 async def test_no_log_line_is_older_than_the_containers_start_time(bench: Bench, monkeypatch) -> None:
     """Testcontainers reads the log since `StartedAt`."""
     start, first_words = FakeRuntime.start, []
