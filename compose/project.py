@@ -116,9 +116,8 @@ class Project:
         """
         import hashlib  # imported lazily, to spare other commands OpenSSL's startup time
 
-        value = self.canonical(escape=False)["services"]
-        assert isinstance(value, dict)
-        config: dict[str, object] = dict(value[service])  # pyright: ignore[reportUnknownArgumentType]
+        node = mapping(self.tree.get("services"))[service]
+        config = _Printer(self.tree, escape=False, keep_env_files=False).print_service(node)
         for key in ("depends_on", "scale", "profiles", "pull_policy", "build"):
             config.pop(key, None)
         deploy = config.get("deploy")
@@ -223,7 +222,7 @@ class _Printer:
         name = self._tree.get("name")
         done: dict[str, object] = {
             "name": name and plain(name),
-            "services": {key: self._service(node) for key, node in sorted(services.items())},
+            "services": {key: self.print_service(node) for key, node in sorted(services.items())},
         }
         for kind in ("networks", "volumes", "secrets", "configs", "models"):
             entries = mapping(self._tree.get(kind))
@@ -238,7 +237,7 @@ class _Printer:
                 done[key] = self._plain(node, extension=True)
         return done
 
-    def _service(self, node: Node) -> dict[str, object]:
+    def print_service(self, node: Node) -> dict[str, object]:
         value = mapping(node)
         done: dict[str, object] = {"command": None, "entrypoint": None}
         for key, child in sorted(value.items()):

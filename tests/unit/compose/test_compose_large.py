@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import cProfile
 import subprocess
 import sys
 from pathlib import Path
@@ -35,6 +36,18 @@ def test_many_services_load_convert_and_plan(tmp_path: Path) -> None:
     specs = convert_stack(load_project([file], environ={}, project_name="p"), "s")
     changes = len(plan_stack(specs, StackState(), True).changes)
     assert changes == services + 4  # three networks, a volume
+
+
+def test_the_hash_of_a_service_takes_no_more_calls_in_a_larger_project() -> None:
+    def count_calls(services: int) -> int:
+        text = "services:\n" + "".join(f"  s{number}: {{image: x}}\n" for number in range(services))
+        project = load_project(["-"], environ={}, project_name="p", stdin=lambda: text)
+        project.hash("s0")  # the first call imports hashlib
+        with cProfile.Profile() as profile:
+            project.hash("s0")
+        return sum(entry.callcount for entry in profile.getstats())
+
+    assert count_calls(50) == count_calls(1)
 
 
 def test_importing_the_loader_does_not_import_grpc_code() -> None:
