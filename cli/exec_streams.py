@@ -28,6 +28,13 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 
+def terminals() -> bool:
+    """Return whether both standard input and standard output are terminals."""
+    with contextlib.suppress(OSError):
+        return os.isatty(0) and os.isatty(1)
+    return False
+
+
 @contextlib.contextmanager
 def _raw(enabled: bool) -> Generator[None]:
     """Put the terminal in raw mode (no echo or line editing), and restore it afterwards."""

@@ -99,6 +99,20 @@ class Project:
         warning about it."""
         return place(self.tree, *steps)
 
+    # These three read the tree, because the first access to a value of `services` imports pydantic and builds its
+    # models, which would make `compose ps` take 50% longer.
+
+    def dependencies(self, service: str) -> list[str]:
+        """Return the keys of a service's `depends_on`. A service that is not enabled has none."""
+        return list(mapping(below(self.tree, "services", service, "depends_on")))
+
+    def exposed_ports(self, service: str) -> list[str]:
+        """Return the entries of a service's `expose`. A service that is not enabled has none."""
+        return [entry.text() for entry in sequence(below(self.tree, "services", service, "expose"))]
+
+    def has_provider(self, service: str) -> bool:
+        return below(self.tree, "services", service, "provider") is not None
+
     def canonical(self, *, escape: bool = True, keep_env_files: bool = False) -> dict[str, object]:
         """Return the project as plain dicts and lists, in the form that `docker compose config --format json` prints.
 

@@ -24,6 +24,7 @@ from cli.commands.service import show_tasks
 from cli.completers import complete
 from cli.lazy import Entry, GoCommand, LazyGroup
 from cli.output import inspection
+from cli.output.container_command import COMMAND_WIDTH, Commands, command_line
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from cli.project import TASK, name_argument
@@ -40,7 +41,6 @@ from pyswarm.grouping import group_by
 from pyswarm.objects import Node, Task
 from pyswarm.remote.node_client import ask, ready
 from pyswarm.rules.tasks import last_made, last_runs
-from pyswarm.specs import ContainerSpec
 from pyswarm.workloads import RUN, workload_of
 
 if TYPE_CHECKING:
@@ -51,21 +51,8 @@ CONTAINERS = Layout(
     others=("CreatedAt", "State", "Labels", "Mounts", "Networks", "LocalVolumes", "Size", "Node", "Task"),
     headers={"ID": "CONTAINER ID", "RunningFor": "CREATED"},
 )
-COMMAND_WIDTH = 20
 MANAGERS = ("node", "service", "desired-state")
 """The filters that are sent to the managers. The client applies all other filters itself."""
-
-
-Commands = tuple[Sequence[str], Sequence[str]]
-"""An image's entrypoint and command."""
-
-
-def command_line(spec: ContainerSpec, image: Commands) -> Sequence[str]:
-    """Return a container's full command line."""
-    entrypoint, cmd = image
-    if spec.command:
-        return [*spec.command, *(spec.args or ())]
-    return [*entrypoint, *(spec.args or cmd)]
 
 
 def container_row(

@@ -39,7 +39,7 @@ _ENTRIES = {
     "create": Entry(f"{_UP}:create", "Create services without starting them"),
     "down": Entry("cli.compose.down:down", "Stop and remove containers, networks"),
     "events": Entry(f"{_PS}:events", "Receive real time events from containers"),
-    "exec": Entry(f"{_RUN}:exec_command", "Execute a command in a running container"),
+    "exec": Entry("cli.compose.execute:exec_command", "Execute a command in a running container"),
     "export": Entry("cli.compose.commit:export", "Write a container's files as a tar archive"),
     "images": Entry(f"{_IMAGES}:images", "List images used by the created containers"),
     "kill": Entry("cli.compose.down:kill", "Force stop service containers"),

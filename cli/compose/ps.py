@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, format_option, no_trunc_option, quiet_option
-from cli.commands import task
 from cli.compose.session import ComposeCommand, in_project, note
 from cli.compose.stack_guard import allow_stack_option, refuse_stack
+from cli.output.container_command import COMMAND_WIDTH, command_line
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from deployer.projects.containers import Container, container_of, containers, exit_code, short_name
@@ -116,11 +116,11 @@ def _default_table(rows: Sequence[Struct]) -> str:
 def _container_row(scope: Scope, container: Container, image: ImageConfig, full: bool) -> Struct:
     """Build a row of `compose ps`."""
     spec, status, now = container.task.spec.container, container.task.status, scope.clock.now()
-    command = shlex.join(task.command_line(spec, (image.get("Entrypoint") or (), image.get("Cmd") or ())))
+    command = shlex.join(command_line(spec, (image.get("Entrypoint") or (), image.get("Cmd") or ())))
     restarts = container.restarts
     state = container_state.state(container.task, again=restarts)
-    declared = scope.project.services.get(container.service) if scope.project else None
-    exposed = (*(image.get("ExposedPorts") or ()), *(declared.expose if declared else ()))
+    declared = scope.project.exposed_ports(container.service) if scope.project else ()
+    exposed = (*(image.get("ExposedPorts") or ()), *declared)
     ports = _all_ports(container, exposed if state == "running" else ())
     labels = {**spec.labels, **container.task.service_labels}
     return row(
@@ -129,7 +129,7 @@ def _container_row(scope: Scope, container: Container, image: ImageConfig, full:
         Name=container.name,
         Names=container.name,
         Image=human.image(spec.image, full).removesuffix(":latest") if not full else spec.image,
-        Command=f'"{command if full else human.ellipsis(command, task.COMMAND_WIDTH)}"',
+        Command=f'"{command if full else human.ellipsis(command, COMMAND_WIDTH)}"',
         Service=container.service,
         Project=read_stack_label(labels),
         CreatedAt=Time(rfc3339(container.task.meta.created_at)).shown(),

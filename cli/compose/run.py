@@ -1,4 +1,4 @@
-"""`pyswarm compose exec`, `attach` and `run`: run a command in an existing container or in a one-off container.
+"""`pyswarm compose run` and `attach`: run a one-off container, or attach to a running container.
 
 A one-off container is implemented as a service with one task, whose process is the command. In the
 foreground, the node delays the process until this client has attached, so that no output or input is lost.
@@ -22,7 +22,7 @@ from cli.app import warn
 from cli.compose.files import settings
 from cli.compose.session import ComposeCommand, in_project, note, specs_of
 from cli.compose.stack_guard import allow_stack_option, refuse_stack
-from cli.exec_streams import ConnectionLost, attach
+from cli.exec_streams import ConnectionLost, attach, terminals
 from cli.parsing import values
 from cli.signals import INTERRUPTS, handling
 from deployer.projects import specs as local
@@ -60,64 +60,6 @@ if TYPE_CHECKING:
 
 REPORTED = 10.0
 """Seconds to wait for a node to report how a container exited."""
-
-
-# ------------------------------------------------------------------------------------------- exec
-
-
-def terminals() -> bool:
-    """Return whether both standard input and standard output are terminals."""
-    with contextlib.suppress(OSError):
-        return os.isatty(0) and os.isatty(1)
-    return False
-
-
-@click.command("exec", cls=ComposeCommand, context_settings={"allow_interspersed_args": False})
-@click.option("-d", "--detach", is_flag=True, help="Run command in the background.")
-@click.option("-e", "--env", multiple=True, help="Set environment variables.")
-@click.option("--index", type=int, default=0, help="Index of the container if service has multiple replicas.")
-@click.option("-i", "--interactive/--no-interactive", default=True, hidden=True)
-@click.option("-T", "--no-tty", "--no-TTY", "no_tty", is_flag=True, help="Disable pseudo-TTY allocation.")
-@click.option("-t", "--tty", "want_tty", is_flag=True, hidden=True)
-@click.option("--privileged", is_flag=True, help="Give extended privileges to the process.")
-@click.option("-u", "--user", default="", help="Run the command as this user.")
-@click.option("-w", "--workdir", default="", help="Path to workdir directory for this command.")
-@click.argument("name", metavar="SERVICE")
-@click.argument("argv", nargs=-1, required=True, type=click.UNPROCESSED, metavar="COMMAND [ARGS]...")
-@in_project(guarded=False)
-async def exec_command(
-    scope: Scope,
-    detach: bool,
-    env: tuple[str, ...],
-    index: int,
-    interactive: bool,
-    no_tty: bool,
-    want_tty: bool,
-    privileged: bool,
-    user: str,
-    workdir: str,
-    name: str,
-    argv: tuple[str, ...],
-) -> int:
-    """Execute a command in a running container."""
-    tty = not no_tty and not detach and terminals()
-    if want_tty and not tty and not no_tty and not detach:
-        raise Invalid("the input device is not a TTY: omit -t")
-    container = scope.observed.running(name, index)
-    start = ExecStart(
-        task=container.task.id,
-        argv=argv,
-        env=values.environment(env, (), scope.project.environment if scope.project else os.environ),
-        user=user,
-        working_dir=workdir,
-        tty=tty,
-        stdin=interactive and not detach,
-        privileged=privileged,
-    )
-    if scope.options.dry_run:
-        scope.report("Container", container.name, "Executing")
-        return 0
-    return await attach(scope.client, start, detach=detach)
 
 
 # ------------------------------------------------------------------------------------------- run

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, current_app, show_warning, warn
-from cli.compose.run import Foreground, has_input, terminals
+from cli.compose.run import Foreground, has_input
+from cli.exec_streams import terminals
 from cli.first_run import OneOff, advise_before_deploy
 from cli.lazy import GoCommand
 from cli.parsing import values

@@ -14,12 +14,11 @@ def providers(project: Project, names: Sequence[str] | None = None) -> list[str]
     found: dict[str, None] = {}
 
     def visit(name: str) -> None:
-        service = project.services.get(name)
-        if service is None or name in found:
+        if name in found:
             return
-        for other in sorted(service.depends_on):
+        for other in sorted(project.dependencies(name)):
             visit(other)
-        if service.provider is not None:
+        if project.has_provider(name):
             found[name] = None
 
     for name in sorted(project.services if names is None else names):

@@ -42,8 +42,9 @@ def plan_clean_up(before: Observed, resources: Resources, options: DownOptions) 
         *(RemoveUnused("network", each.id, each.spec.name) for each in resources.networks),
         *(RemoveUnused("secret", each.id, each.spec.name) for each in resources.secrets),
         *(RemoveUnused("config", each.id, each.spec.name) for each in resources.configs),
-        *_remove_volumes(before, resources),
     ]
+    if options.volumes:
+        steps += _remove_volumes(before, resources)
     if options.images is not None:
         images = _images_to_remove(before, select_removed(before, options), options.names, options.images)
         steps += map(RemoveImage, sorted(images))
