@@ -1,10 +1,9 @@
-"""Connects a command in a task to this process's streams and terminal, or captures its output."""
+"""Connects a command in a task to this process's streams and terminal."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import io
 import os
 import select
 import shutil
@@ -13,7 +12,7 @@ import sys
 import termios
 import threading
 import tty
-from collections.abc import AsyncIterator, Generator, Sequence
+from collections.abc import AsyncIterator, Generator
 from concurrent.futures import CancelledError
 from dataclasses import replace
 from typing import IO, TYPE_CHECKING
@@ -139,29 +138,3 @@ def _resize(queue: asyncio.Queue[ExecInputMessage]) -> None:
     message = ExecInputMessage(kind="resize", data=f"{size.lines}x{size.columns}".encode())
     with contextlib.suppress(asyncio.QueueFull):
         queue.put_nowait(message)
-
-
-CHUNK = 64 * 1024
-
-
-async def output(
-    client: Client,
-    task: str,
-    argv: Sequence[str],
-    *,
-    stdin: IO[bytes] | None = None,
-) -> tuple[int, bytes, bytes]:
-    """Run a command in a task and return (exit code, stdout, stderr)."""
-    start = ExecStart(task=task, argv=tuple(argv), stdin=stdin is not None)
-    out, err = io.BytesIO(), io.BytesIO()
-    code = await _run(client, _feed_input(start, stdin), out, err)
-    return code, out.getvalue(), err.getvalue()
-
-
-async def _feed_input(start: ExecStart, stdin: IO[bytes] | None) -> AsyncIterator[ExecInputMessage]:
-    yield ExecInputMessage(start=start, kind="start")
-    if stdin is not None:
-        while data := stdin.read(CHUNK):
-            yield ExecInputMessage(kind="stdin", data=data)
-        yield ExecInputMessage(kind="eof")
-    await asyncio.Event().wait()

@@ -13,7 +13,6 @@ from pathlib import Path
 import click
 
 from cli.app import current_app, warn
-from cli.compose.changed_files import MAX_DELAY, is_temporary, new_tree
 from cli.interrupts import omit_interrupt_note
 from cli.output.deploy import changes_anything
 from cli.output.status_line import StatusLine
@@ -24,6 +23,7 @@ from deployer import deployment, events
 from deployer.binds.declared import project_path
 from deployer.builds.kept_listings import KeptListings
 from deployer.deployment import Options
+from deployer.file_watch import MAX_DELAY, is_temporary, new_tree
 from deployer.loading import Stack
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently, until_first

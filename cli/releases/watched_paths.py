@@ -8,10 +8,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from cli.compose.changed_files import is_temporary, is_within
 from compose.builds import Build, in_order
 from compose.start import DEFAULT_FILES, OVERRIDE_FILES
 from deployer.binds.declared import project_path
+from deployer.file_watch import is_temporary, is_within
 from deployer.loading import PREVIEW_FILES, Stack
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import Pattern, excluded, ignore_file_names, ignore_file_of, ignored_by

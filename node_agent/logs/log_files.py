@@ -16,7 +16,7 @@ from enum import Enum, auto
 from pathlib import Path
 
 from node_agent.interfaces import LogLine, LogSelection, Paths
-from node_agent.logs import inotify, log_format, rotation
+from node_agent.logs import log_format, rotation
 from node_agent.logs.exact_times import LineTimes, with_time
 from node_agent.logs.log_format import Parser, end_at, last_time, lines_backward, tail_start, time_at
 from node_agent.logs.rotation import Limits, held, numbered
@@ -24,6 +24,7 @@ from node_agent.threads import in_thread
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.concurrency import within
 from pyswarm.errors import Unavailable
+from pyswarm.host import inotify
 
 _FLOAT_ERROR = 1000
 """Nanoseconds by which a Unix time in a float can be off."""

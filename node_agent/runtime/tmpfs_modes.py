@@ -14,6 +14,7 @@ from pathlib import Path
 
 from node_agent.interfaces import BindMount
 from node_agent.storage import confined, mounts
+from pyswarm.host.statfs import filesystem_type
 
 
 def with_image_mode(mount: BindMount, rootfs: Path) -> BindMount:
@@ -45,5 +46,5 @@ def apply(pid: int, modes: Mapping[str, int]) -> None:
             suppress(OSError),
             confined.path_in_root(Path(f"/proc/{pid}/root"), target, directory=True) as path,
         ):
-            if mounts.filesystem_type(path) == mounts.TMPFS_MAGIC:
+            if filesystem_type(path) == mounts.TMPFS_MAGIC:
                 path.chmod(mode)

@@ -25,8 +25,8 @@ from io import BufferedReader
 from pathlib import Path, PurePosixPath
 from typing import BinaryIO
 
-from node_agent.storage import mounts
 from pyswarm.host import durable
+from pyswarm.host.statfs import filesystem_type
 
 REPLACED = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)
 """The errors which mean that a name was removed, or that a directory on the way to it was replaced."""
@@ -132,7 +132,7 @@ def overwrite_regular(path: Path) -> BinaryIO:
 
 def _reopen(path: Path, flags: int) -> int:
     assert path.parent == _descriptors, "only a pinned path cannot change between the check and the open"
-    if not path.is_file() or mounts.filesystem_type(path) in _KERNEL_FILESYSTEMS:
+    if not path.is_file() or filesystem_type(path) in _KERNEL_FILESYSTEMS:
         raise OSError(errno.EINVAL, "Not a regular file")
     return os.open(path, flags)
 

@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from pyswarm.errors import Fatal
 from pyswarm.host.descriptors import closing_fd
+from pyswarm.host.statfs import filesystem_type
 
 MS_RDONLY = 0x1
 MS_NOSUID = 0x2
@@ -286,17 +287,6 @@ def mount_overlay(lower: Sequence[Path], upper: Path, work: Path, target: Path, 
         if error.errno != errno.EINVAL:
             raise
         mount("overlay", target, "overlay", 0, data)
-
-
-class _StatFs(ctypes.Structure):
-    _fields_ = [("f_type", ctypes.c_long), ("rest", ctypes.c_long * 31)]
-
-
-def filesystem_type(path: Path) -> int:
-    """Return the magic number of the file system that holds `path` (statfs(2))."""
-    buffer = _StatFs()
-    _checked(_libc.statfs(os.fsencode(path), ctypes.byref(buffer)), path)
-    return int(buffer.f_type) & 0xFFFFFFFF
 
 
 def verify_tmpfs(path: Path) -> None:

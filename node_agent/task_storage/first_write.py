@@ -8,11 +8,11 @@ from itertools import chain, islice
 from pathlib import Path
 from stat import S_ISDIR
 
-from node_agent.logs import inotify
 from node_agent.storage import confined
 from node_agent.threads import in_thread
 from node_agent.volumes.store import VolumeStore
 from pyswarm.errors import Unavailable
+from pyswarm.host import inotify
 
 MAX_DIRECTORIES = 512
 """How many directories of one volume are watched. All of root's processes share the kernel's limit of watches."""

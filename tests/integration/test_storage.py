@@ -34,6 +34,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
 from pyswarm.host import tmpfs
+from pyswarm.host.statfs import filesystem_type
 from pyswarm.objects import (
     Config,
     Node,
@@ -753,7 +754,7 @@ async def test_secrets_and_configs_are_files_on_tmpfs(lab: Lab, storage: Storage
     assert (key.st_uid, key.st_gid, stat.S_IMODE(key.st_mode)) == (1000, 1001, 0o400)
     assert all("ro" in mount.options for mount in made.values())
     for mount in made.values():
-        assert mounts.filesystem_type(Path(mount.source)) == mounts.TMPFS_MAGIC
+        assert filesystem_type(Path(mount.source)) == mounts.TMPFS_MAGIC
     for path in lab.paths.state.rglob("*"):
         assert not path.is_file() or b"geheim" not in path.read_bytes()
     held = os.open(shared, os.O_DIRECTORY)
@@ -826,7 +827,7 @@ def test_the_tmpfs_is_private(lab: Lab) -> None:
     (run / "kept").touch()
     tmpfs.ensure(run)
     assert (run / "kept").exists()
-    assert mounts.filesystem_type(run) == mounts.TMPFS_MAGIC
+    assert filesystem_type(run) == mounts.TMPFS_MAGIC
     assert stat.S_IMODE(run.stat().st_mode) == 0o700
     run.chmod(0o755)
     with pytest.raises(Fatal, match="accessible to other users"):

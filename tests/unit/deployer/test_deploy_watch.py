@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from cli.compose.changed_files import PolledTree, Tree
 from cli.releases import watched_paths
 from deployer import loading
+from deployer.file_watch import PolledTree, Tree
 from manager.releases import reading
-from node_agent.storage import mounts
+from pyswarm.host import statfs
 from tests.deploy_watch import watching
 from tests.unit.stack_releases import CRASH, history, running, service, specs, write
 from tests.unit.timing import DEADLINE
@@ -193,7 +193,7 @@ async def test_a_shared_file_system_is_polled_beside_a_local_one(tmp_path, monke
     outside.touch()
     (drive / "index.html").hardlink_to(outside)
     plan9, ext4 = 0x01021997, 0xEF53
-    monkeypatch.setattr(mounts, "filesystem_type", lambda path: plan9 if path == drive else ext4)
+    monkeypatch.setattr(statfs, "filesystem_type", lambda path: plan9 if path == drive else ext4)
     with closing(Tree([str(local)])) as tree:
         tree.watch([str(drive)])
         outside.write_text("saved")

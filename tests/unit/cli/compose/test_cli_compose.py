@@ -15,17 +15,16 @@ import pytest
 
 from cli import extraction
 from cli.compose import run as compose_run
-from cli.compose import watch as compose_watch
-from cli.compose.changed_files import Tree
 from cli.compose.logs import Printer
 from cli.containers import copy
 from cli.main import run
 from compose.convert import StackSpecs, convert_stack
 from compose.load import load_project
 from compose.project import Project
+from deployer.file_watch import Tree
 from deployer.projects import containers as compose_state
 from deployer.projects import specs as compose_local
-from deployer.projects import startup
+from deployer.projects import startup, watch_rules
 from deployer.projects import wait as compose_wait
 from deployer.projects.anonymous_volumes import with_names
 from pyswarm.api import LogMessage
@@ -429,10 +428,10 @@ services:
 
 
 def test_watch_turns_changed_files_into_actions(tmp_path: Path) -> None:
-    rules = compose_watch.rules(project_of(WATCH, tmp_path))
+    rules = watch_rules.read_rules(project_of(WATCH, tmp_path), (), pytest.fail)
 
-    def plan(*paths: str) -> list[compose_watch.PendingActions]:
-        return compose_watch.plan(rules, [str(tmp_path / path) for path in paths])
+    def plan(*paths: str) -> list[watch_rules.PendingActions]:
+        return watch_rules.plan(rules, [str(tmp_path / path) for path in paths])
 
     api, web = plan("src/a/b.py")
     assert (api.service, api.restart, api.copies) == ("api", True, ())
@@ -443,8 +442,10 @@ def test_watch_turns_changed_files_into_actions(tmp_path: Path) -> None:
     (web,) = plan("conf/a.ini")
     assert web.restart and web.copies[0][1] == "/etc/conf/a.ini"
     works = plan("package.json", "conf/a.ini")
-    assert works == [compose_watch.PendingActions(service="web", rebuild=True)]
-    assert [each.service for each in compose_watch.rules(project_of(WATCH, tmp_path), ["api"])] == ["api"]
+    assert works == [watch_rules.PendingActions(service="web", rebuild=True)]
+    assert [
+        each.service for each in watch_rules.read_rules(project_of(WATCH, tmp_path), ["api"], pytest.fail)
+    ] == ["api"]
 
 
 @pytest.mark.parametrize(
@@ -457,7 +458,7 @@ def test_watch_turns_changed_files_into_actions(tmp_path: Path) -> None:
 def test_invalid_watch_rules_are_refused(tmp_path: Path, rule: str, text: str) -> None:
     project = project_of(f"name: p\nservices: {{a: {{image: x, develop: {{watch: [{rule}]}}}}}}\n", tmp_path)
     with pytest.raises(Invalid, match=text):
-        compose_watch.rules(project)
+        watch_rules.read_rules(project, (), pytest.fail)
 
 
 async def test_watch_reports_files_in_new_directories(tmp_path: Path) -> None:

@@ -5,8 +5,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.compose import attach, logs, ps, watch
+from cli.compose import attach, logs, ps
 from cli.compose.files import Sources
+from cli.compose.watch import TerminalWatchDisplay
+from deployer.projects import watch
+from deployer.projects.watch_rules import PendingActions, read_rules
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.objects import Service, Task, TaskState, TaskStatus
 from pyswarm.specs import ServiceSpec
@@ -44,13 +47,14 @@ def test_events_create_and_destroy_a_container_with_several_runs_once():
     assert [ps.record_change(known, run, removed=True) for run in runs] == ["", "destroy"]
 
 
-def test_watch_accepts_the_old_name_of_initial_sync(tmp_path, monkeypatch, capsys):
+def test_watch_accepts_the_old_name_of_initial_sync(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     write_services(
         "a: {image: a, develop: {watch: [{action: sync, path: ., target: /a, x-initialSync: true}]}}"
     )
-    (rule,) = watch.rules(Sources().project())
-    assert rule.initial and "rename it to `initial_sync`" in capsys.readouterr().err
+    warnings = []
+    (rule,) = read_rules(Sources().project(), (), warnings.append)
+    assert rule.initial and "rename it to `initial_sync`" in warnings[0]
 
 
 def test_watch_holds_a_change_until_the_container_has_started(monkeypatch):
@@ -63,15 +67,16 @@ def test_watch_holds_a_change_until_the_container_has_started(monkeypatch):
         reached.append(task)
         return 0, b"", b""
 
-    monkeypatch.setattr(watch, "output", execute)
-    monkeypatch.setattr(watch, "refuse_stack", lambda _: None)
+    monkeypatch.setattr(watch, "run_command", execute)
     client = SimpleNamespace(
         wait_for_change=lambda _: asyncio.sleep(0),
         services=lambda _: asyncio.sleep(0, [Service(id="a", spec=ServiceSpec(name="a"))]),
         tasks=read_tasks,
     )
-    watcher = watch.Watcher(scope_of(client), None, (), quiet=True)
-    asyncio.run(watcher._act(watch.PendingActions(service="a", commands=(("true",),))))
+    watcher = watch.Watcher(
+        scope_of(client), None, (), TerminalWatchDisplay(), guard=lambda _: None, quiet=True
+    )
+    asyncio.run(watcher._act(PendingActions(service="a", commands=(("true",),))))
     assert reached == ["t"]
 
 

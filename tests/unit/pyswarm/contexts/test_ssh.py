@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from cli.app import App
-from cli.compose.changed_files import PolledTree
 from cli.ssh import checks, firewall, payload, provisioning, server
 from cli.ssh.checks import Facts, Membership
+from deployer.file_watch import PolledTree
 from manager.engine_sockets import link_default_socket, unlink_default_socket
 from pyswarm import __version__
 from pyswarm.contexts import context_store, endpoint

@@ -79,7 +79,7 @@ def _walk(root: str, enters: Filter) -> Iterator[tuple[str, list[str]]]:
 
 def _is_shared(root: str) -> bool:
     """Return whether a path, which may not exist yet, is on a shared file system. Needs Linux."""
-    from node_agent.storage.mounts import filesystem_type
+    from pyswarm.host.statfs import filesystem_type
 
     for path in (Path(root), *Path(root).parents):
         with contextlib.suppress(OSError):
@@ -93,7 +93,7 @@ class Tree:
     def __init__(
         self, roots: Iterable[str], wants: Filter = _everything, enters: Filter = _everything
     ) -> None:
-        from node_agent.logs import inotify
+        from pyswarm.host import inotify
 
         self._inotify = inotify.Inotify()
         self._mask = (

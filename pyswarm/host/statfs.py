@@ -1,0 +1,22 @@
+"""statfs(2) on Linux, through the C library. `os.statvfs` omits the file system's type."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+from pathlib import Path
+
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+class _StatFs(ctypes.Structure):
+    _fields_ = [("f_type", ctypes.c_long), ("rest", ctypes.c_long * 31)]
+
+
+def filesystem_type(path: Path) -> int:
+    """Return the magic number of the file system that holds `path`. Raises OSError."""
+    buffer = _StatFs()
+    if _libc.statfs(os.fsencode(path), ctypes.byref(buffer)) < 0:
+        code = ctypes.get_errno()
+        raise OSError(code, os.strerror(code), str(path))
+    return int(buffer.f_type) & 0xFFFFFFFF
