@@ -14,6 +14,7 @@ from pathlib import Path
 import yaml
 
 from benchmarks.rounds import in_turn, report
+from tests.compose.differ import oracle
 from tests.scenarios.shell import Shell, docker_shell, pyswarm_shell
 
 COMMANDS = {
@@ -35,15 +36,20 @@ def write_project(directory: Path, size: int) -> Path:
     return project
 
 
-def play(shell: Shell, project: Path, size: int) -> dict[str, float]:
+def install_plugin(shell: Shell) -> None:
+    """Make `docker compose` work. Users run that, and it starts slower than the plugin's own binary."""
+    Path(shell.environment["DOCKER_CONFIG"], "cli-plugins/docker-compose").symlink_to(oracle())
+
+
+def play(shell: Shell, compose: str, project: Path, size: int) -> dict[str, float]:
     """Return each command's seconds."""
     seconds: dict[str, float] = {}
     for title, arguments in COMMANDS.items():
         start = time.perf_counter()
-        result = shell.run(f"compose {arguments}", project)
+        result = shell.run(f"{compose} {arguments}", project)
         seconds[f"{title}, {size} services"] = time.perf_counter() - start
         if result.returncode:
-            raise SystemExit(f"compose {arguments} failed:\n{result.stderr}")
+            raise SystemExit(f"{compose} {arguments} failed:\n{result.stderr}")
     return seconds
 
 
@@ -53,13 +59,14 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory, pyswarm_shell() as ours, docker_shell() as theirs:
-        shells = {"pyswarm": ours, "Docker": theirs}
+        install_plugin(theirs)
+        engines = {"pyswarm": (ours, "compose"), "Docker": (theirs, "docker compose")}
         for size in options.sizes:
             project = write_project(Path(directory), size)
-            results: dict[str, list[dict[str, float]]] = {title: [] for title in shells}
+            results: dict[str, list[dict[str, float]]] = {title: [] for title in engines}
             for number in range(options.rounds):
-                for title in in_turn(shells, number):
-                    results[title].append(play(shells[title], project, size))
+                for title in in_turn(engines, number):
+                    results[title].append(play(*engines[title], project, size))
             report(results, "seconds")
 
 
