@@ -10,7 +10,7 @@ from cli.app import current_app, warn
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError
 from pyswarm.objects.anonymous_volumes import ANONYMOUS
-from pyswarm.rules.stopping import describe_kill
+from pyswarm.rules.stopping import describe_kill, kill_warning
 from pyswarm.rules.tasks import ended_at
 from pyswarm.stack_names import stack_filter, stack_of
 from pyswarm.volume_owners import display_name
@@ -34,7 +34,7 @@ async def reporting_kills(client: Client, stacks: Collection[str]) -> AsyncGener
                     continue
                 if ended_at(task) >= began_at and (kill := describe_kill(task)):
                     reported.add(task.service_id)
-                    warn(f"warning: {task.service_name}: a task was {kill}")
+                    warn(f"warning: {kill_warning(task.service_name, kill)}")
 
     async with run_concurrently(report()):
         yield

@@ -18,13 +18,14 @@ from dataclasses import replace
 
 from manager.orchestrator import replacement, shutdowns
 from manager.orchestrator.capacity import CapacityCheck
-from manager.orchestrator.slots import ROLLED_OUT, ServiceContext, Slot, settle, update_settings
+from manager.orchestrator.slots import ROLLED_OUT, ServiceContext, Slot, settle
 from manager.orchestrator.volume_users import local_volumes
 from manager.scheduler.volume_affinity import Homes
 from manager.state import Plan, View
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState
 from pyswarm.rules import restarts
 from pyswarm.rules.configured_waits import waits_end
+from pyswarm.rules.rollouts import update_settings
 from pyswarm.rules.tasks import SELF_ENDED, ended_at, fits_nowhere, live, running, running_since, updating
 from pyswarm.workloads import FOLLOWS_AVAILABILITY
 

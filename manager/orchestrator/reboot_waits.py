@@ -7,7 +7,6 @@ from dataclasses import replace
 
 from manager.orchestrator import drain, rebalance
 from manager.orchestrator.depends import unmet
-from manager.orchestrator.slots import update_settings
 from manager.routing.members import healthy
 from manager.scheduler.filters import reason_against, request_of
 from manager.scheduler.usage import Usage
@@ -15,6 +14,7 @@ from manager.state import View
 from pyswarm.diagnosis.dns import withdrawal
 from pyswarm.objects import DnsAddress, DnsName, Node, NodeReboot, Reason, Service, Task
 from pyswarm.rules.reboots import is_present
+from pyswarm.rules.rollouts import update_settings
 from pyswarm.rules.stopping import has_long_stop, shutdown_time
 from pyswarm.rules.tasks import (
     WENT_WRONG,

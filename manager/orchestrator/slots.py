@@ -22,6 +22,7 @@ from manager.state import Key, Plan, View
 from pyswarm.container_ids import hexadecimal
 from pyswarm.objects import Reason, Service, Task, TaskState, Volume, alive
 from pyswarm.rules import canary, restarts
+from pyswarm.rules.rollouts import rollout_config, update_settings
 from pyswarm.rules.stopping import KILL_MARGIN, configured_grace_period, stop_time
 from pyswarm.rules.tasks import (
     SELF_ENDED,
@@ -40,7 +41,7 @@ from pyswarm.rules.tasks import (
     wanted,
 )
 from pyswarm.rules.up_to_date import Matcher, up_to_date
-from pyswarm.specs import Canary, UpdateConfig, update_config
+from pyswarm.specs import Canary
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, same, task_waiting, with_waiting
 from pyswarm.workloads import keeps_replica_containers
@@ -705,22 +706,6 @@ def probation_end(service: Service, task: Task) -> float:
         return 0.0
     starting = max(0.0, task.status.running_since - task.status.started_at) if task.status.started_at else 0.0
     return running_since(task) - starting + min(MAX_PROBATION, monitor_period(service) / 2)
-
-
-def rollout_config(service: Service) -> UpdateConfig:
-    """Return the rollback settings during a rollback, and otherwise the update settings."""
-    status = service.update_status
-    if status is not None and status.state.startswith("rollback"):
-        return update_config(service.spec.rollback)
-    return update_settings(service)
-
-
-def update_settings(service: Service) -> UpdateConfig:
-    if service.outgoing_routes and not service.spec.domains and service.previous_spec is not None:
-        # The default order `start-first` has left the spec with the last domain, which the service still serves.
-        previous = update_config(service.previous_spec.update)
-        return replace(update_config(service.spec.update), order=previous.order)
-    return update_config(service.spec.update)
 
 
 def failed_rollout(context: ServiceContext, task: Task) -> bool:

@@ -49,7 +49,6 @@ from manager.orchestrator.slots import (
     is_failed_attempt,
     monitor_period,
     probation_end,
-    rollout_config,
 )
 from manager.routing.previews import read_routed_specs
 from manager.state import View
@@ -57,6 +56,7 @@ from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus
 from pyswarm.rules import canary, startup
 from pyswarm.rules.configured_waits import waits_end
 from pyswarm.rules.exposure import keep_protection
+from pyswarm.rules.rollouts import rollout_config
 from pyswarm.rules.tasks import (
     PAUSED_UPDATE,
     SELF_ENDED,

@@ -9,13 +9,13 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from manager.orchestrator.drain import patience
-from manager.orchestrator.slots import update_settings
 from manager.orchestrator.volume_users import users
 from manager.scheduler.usage import volumes_of
 from manager.scheduler.volume_affinity import in_final_sync
 from manager.state import View
 from pyswarm.objects import Service, Task, Volume
 from pyswarm.rules.configured_waits import waits_end
+from pyswarm.rules.rollouts import update_settings
 from pyswarm.rules.tasks import by_slot, fits_nowhere, live, running, running_since
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
+from typing import NamedTuple
 
 from pyswarm.api import LogMessage
 from pyswarm.logs.batches import batch
@@ -16,23 +17,37 @@ def replica_of(message: LogMessage) -> Replica:
     return message.service_id, message.slot or message.node_id
 
 
+class Position(NamedTuple):
+    """Where a piece lies in its line."""
+
+    source: tuple[str, bytes]
+    """The task's id and the stream."""
+    begins_line: bool
+    ends_line: bool
+
+
 class LineStarts:
     """Tells where lines begin among the consecutive pieces of logs, in the format of `pyswarm.logs.batches`."""
 
     def __init__(self) -> None:
         self._unfinished: set[tuple[str, bytes]] = set()
 
-    def begins_line(self, task_id: str, piece: bytes) -> bool:
+    def locate(self, task_id: str, piece: bytes) -> Position | None:
+        """Return the position of a task's next piece, or None if it is malformed."""
         fields = piece.split(b" ", 3)
         if len(fields) < 4:
-            return False
+            return None
         source = task_id, fields[1]
-        begins = source not in self._unfinished
-        if fields[2].startswith(b"P"):
-            self._unfinished.add(source)
-        else:
+        position = Position(source, source not in self._unfinished, not fields[2].startswith(b"P"))
+        if position.ends_line:
             self._unfinished.discard(source)
-        return begins
+        else:
+            self._unfinished.add(source)
+        return position
+
+    def begins_line(self, task_id: str, piece: bytes) -> bool:
+        position = self.locate(task_id, piece)
+        return position is not None and position.begins_line
 
 
 class Tails:
@@ -84,14 +99,13 @@ class Tails:
         return self._announced[replica] - self._dropped[replica] > self._length
 
     def _stays(self, replica: Replica, task_id: str, piece: bytes) -> bool:
-        fields = piece.split(b" ", 3)
-        if len(fields) < 4:
+        position = self._starts.locate(task_id, piece)
+        if position is None:
             return False
-        source = task_id, fields[1]
-        if self._starts.begins_line(task_id, piece) and self._has_surplus(replica):
+        if position.begins_line and self._has_surplus(replica):
             self._dropped[replica] += 1
-            self._dropping.add(source)
-        stays = source not in self._dropping
-        if not fields[2].startswith(b"P"):
-            self._dropping.discard(source)
+            self._dropping.add(position.source)
+        stays = position.source not in self._dropping
+        if position.ends_line:
+            self._dropping.discard(position.source)
         return stays

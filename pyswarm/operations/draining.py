@@ -27,7 +27,7 @@ from pyswarm.operations.events import (
 from pyswarm.risks.data_loss import drain_notices
 from pyswarm.risks.held_images import name_images
 from pyswarm.risks.held_volumes import held_volumes, move_progress, move_remedy, refusal, tasks_to_drain
-from pyswarm.rules.stopping import describe_kill
+from pyswarm.rules.stopping import describe_kill, kill_warning
 from pyswarm.rules.tasks import ended_at
 from pyswarm.specs import NodeSpec
 
@@ -133,7 +133,7 @@ async def _list_kills(client: Client, node_id: str, since: float) -> list[str]:
     """Return one warning for each service that had a task on the node killed at its stop."""
     ended = (task for task in await client.tasks([("node", node_id)]) if ended_at(task) >= since)
     kills = {task.service_name: kill for task in ended if (kill := describe_kill(task))}
-    return [f"{service}: a task was {kill}" for service, kill in sorted(kills.items())]
+    return [kill_warning(service, kill) for service, kill in sorted(kills.items())]
 
 
 async def _wait_for_images(client: Client, node: Node, on_event: OnDrainEvent) -> list[str]:

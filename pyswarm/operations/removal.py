@@ -97,10 +97,16 @@ def _stop_timeout(tasks: Sequence[Task]) -> float:
 
 async def on_live_nodes(client: Client, tasks: Sequence[Task]) -> list[Task]:
     """Return the tasks except those on nodes that are down, whose state is unknown."""
-    if not tasks:
-        return []
-    nodes = {node.id: node for node in await client.nodes()}
-    return [task for task in tasks if not task.node_id or not lost(nodes.get(task.node_id))]
+    reachable, _ = await _drop_lost(client, tasks)
+    return reachable
+
+
+async def _drop_lost(client: Client, tasks: Sequence[Task]) -> tuple[list[Task], list[str]]:
+    """Return the tasks except those on nodes that are down or removed, and the hostnames of the nodes that are down."""
+    nodes = {node.id: node for node in await client.nodes()} if tasks else {}
+    lost_ids = {task.node_id for task in tasks if task.node_id and lost(nodes.get(task.node_id))}
+    hostnames = sorted(nodes[id].description.hostname or id for id in lost_ids if id in nodes)
+    return [task for task in tasks if task.node_id not in lost_ids], hostnames
 
 
 async def _remaining(client: Client, stack: str, ids: Collection[str] | None) -> Remaining:
@@ -108,11 +114,10 @@ async def _remaining(client: Client, stack: str, ids: Collection[str] | None) ->
     services, tasks = await asyncio.gather(client.services(label), client.tasks(label))
     networks = await client.networks(label) if ids is None else ()
     selected = [task for task in tasks if ids is None or task.service_id in ids]
-    nodes = {node.id: node for node in await client.nodes()} if selected else {}
-    down = {each.node_id for each in selected if each.node_id and lost(nodes.get(each.node_id))}
+    reachable, down = await _drop_lost(client, selected)
     return Remaining(
         services=tuple(sorted(service.spec.name for service in services if ids is None or service.id in ids)),
-        tasks=tuple(each for each in selected if each.node_id not in down),
+        tasks=tuple(reachable),
         networks=tuple(sorted(network.spec.name for network in networks)),
-        down=tuple(sorted(nodes[id].description.hostname or id for id in down if id in nodes)),
+        down=tuple(down),
     )

@@ -17,7 +17,7 @@ from pyswarm.errors import Disconnected, PyswarmError
 from pyswarm.objects import Node, Reason, Service, Task, TaskState, alive
 from pyswarm.printable import plain_lines
 from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
-from pyswarm.rules.stopping import describe_kill
+from pyswarm.rules.stopping import describe_kill, kill_warning
 from pyswarm.rules.up_to_date import Known
 from pyswarm.status.wording import advice, plain_text
 from pyswarm.url_passwords import mask_passwords
@@ -366,7 +366,7 @@ def warnings(found: Sequence[Progress]) -> list[str]:
 
 def kill_warnings(found: Sequence[Progress]) -> list[str]:
     """Return one line for each service that had a task killed at its stop."""
-    return [f"{each.name}: a task was {each.kill}" for each in found if each.kill is not None]
+    return [kill_warning(each.name, each.kill) for each in found if each.kill is not None]
 
 
 def closing_lines(found: Sequence[Progress]) -> list[str]:

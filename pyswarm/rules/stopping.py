@@ -75,6 +75,11 @@ def describe_kill(task: Task) -> Reason | None:
     return reason(Code.KILLED_AT_STOP, period=_format_period(seconds)) if seconds else None
 
 
+def kill_warning(service_name: str, kill: Reason) -> str:
+    """Return the line that reports a `describe_kill` result for a service."""
+    return f"{service_name}: a task was {kill}"
+
+
 def _format_period(seconds: float) -> str:
     """Format a period as in a Compose file: `30m`, `1m30s`."""
     return duration_text(round(seconds * 1e9)).replace("m0s", "m").replace("h0m", "h")

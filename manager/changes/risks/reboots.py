@@ -6,11 +6,11 @@ from collections.abc import Iterable, Iterator
 
 from manager.changes.risks.staged import Staged
 from manager.orchestrator.reboot_waits import can_move
-from manager.orchestrator.slots import update_settings
 from manager.state import View
 from pyswarm.docker import human
 from pyswarm.objects import Node, NodeReboot, Reason, Service
 from pyswarm.rules.reboots import sort_for_reboot
+from pyswarm.rules.rollouts import update_settings
 from pyswarm.rules.tasks import is_job, live, running
 from pyswarm.status.risks import RiskCode, new_risk
 

@@ -26,6 +26,7 @@ from pyswarm.rules import jobs, startup
 from pyswarm.rules.configured_waits import waits_end
 from pyswarm.rules.pending_reasons import end_reason, pending_reason, restart_delay
 from pyswarm.rules.restarts import STABLE, fails_each_time, followed, is_step
+from pyswarm.rules.rollouts import rollout_config
 from pyswarm.rules.steps import find_completion, find_steps
 from pyswarm.rules.stopping import describe_finishing
 from pyswarm.rules.tasks import (
@@ -180,9 +181,7 @@ def monitor(service: Service) -> float:
 
 def batch_time(service: Service) -> float:
     """Return the `delay` plus the `monitor` period of the service's update, or of its rollback if one has begun."""
-    status = service.update_status
-    rolling_back = status is not None and status.state.startswith("rollback")
-    config = update_config(service.spec.rollback if rolling_back else service.spec.update)
+    config = rollout_config(service)
     return config.delay + max(monitor(service), config.monitor or 0.0)
 
 
