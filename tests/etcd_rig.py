@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import itertools
 import os
+import random
 import signal
 import socket
 import time
@@ -20,6 +23,7 @@ from manager.store.etcd_client import EtcdClient
 from pyswarm.errors import Unavailable
 from pyswarm.transport.pki import KeyPair, Subject, create_root, issue
 from pyswarm.transport.rpc import TLS
+from tests import lane
 from tests.unit.timing import DEADLINE
 
 CLUSTER = "testcluster"
@@ -27,10 +31,17 @@ CLUSTER = "testcluster"
 T = TypeVar("T")
 
 
+_ports = itertools.cycle(random.sample(lane.SERVER_PORTS, len(lane.SERVER_PORTS)))
+
+
 def free_port(address: str = "127.0.0.1") -> int:
-    with socket.socket() as probe:
-        probe.bind((address, 0))
-        return probe.getsockname()[1]
+    """Return an unused port of this lane. The kernel could give an ephemeral port to another socket before the caller's
+    server binds it, or while that restarts."""
+    for port in itertools.islice(_ports, len(lane.SERVER_PORTS)):
+        with socket.socket() as probe, contextlib.suppress(OSError):
+            probe.bind((address, port))
+            return port
+    raise AssertionError(f"no port of {lane.SERVER_PORTS} is free on {address}")
 
 
 def manager_tls(root: KeyPair, name: str, *addresses: str) -> TLS:

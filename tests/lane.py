@@ -14,6 +14,8 @@ LANE = (int(os.environ.get("PYSWARM_LANE", "0")) + int(_worker)) % LANES
 
 FIRST_PORT = 21000 + 900 * LANE
 """One-node clusters take ten ports each from here on; the last lane ends below the kernel's ephemeral ports."""
+SERVER_PORTS = range(10000 + 900 * LANE, 10900 + 900 * LANE)
+"""For single servers, such as etcd."""
 
 
 def lab(letter: str) -> tuple[str, str]:
