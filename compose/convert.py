@@ -571,7 +571,8 @@ class _Converter:
                 mounts.append(tmpfs(entry))
             except Invalid as error:
                 self._report.error(str(error), self._at(name, "tmpfs", index)[0], self._at(name, "tmpfs")[1])
-        mounts += file_binds.convert(self._project, name, {mount.target for mount in mounts}, self._report)
+        mounts += file_binds.convert(self._project, name, {mount.target for mount in mounts})
+        file_binds.warn_of_ignored_owners(self._project, name, self._report)
         known = {mount.target for mount in mounts}
         for mount in self._mounts_from(name, service, frozenset((name,))):
             if mount.target not in known:
@@ -603,6 +604,8 @@ class _Converter:
             elif source not in seen:
                 other = self._services[source]
                 inherited = [self._mount(mount) for mount in other.volumes]
+                taken = file_binds.stored_targets(self._project, name) | {each.target for each in inherited}
+                inherited += file_binds.convert(self._project, source, taken)
                 inherited += self._mounts_from(source, other, seen | {source})
                 anonymous = any(mount.type == "volume" and not mount.source for mount in inherited)
                 shared = self._one_machine or (self._compose_style and can_share(other, service))

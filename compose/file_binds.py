@@ -66,21 +66,36 @@ def stored_entries(project: Project, name: str, kind: FileKind) -> list[model.Fi
     return [entry for entry in entries if not (binds and project.contents[kind, entry.source].path)]
 
 
-def convert(project: Project, name: str, taken: Collection[str], report: Report) -> list[Mount]:
+def stored_targets(project: Project, name: str) -> set[str]:
+    """Return the paths at which a service gets stored copies."""
+    return {
+        _full_target(kind, entry.target or entry.source)
+        for kind in _DIRECTORIES
+        for entry in stored_entries(project, name, kind)
+    }
+
+
+def convert(project: Project, name: str, taken: Collection[str]) -> list[Mount]:
     """Return the binds of a service's secrets and configs. Its other mounts keep their targets, which are `taken`."""
     if name not in project.binding_services:
         return []
-    mounts: dict[str, Mount] = {}
+    paths = {bindable.target: bindable.content.path for bindable in _find_bindable(project, name)}
+    return [
+        Mount(type="bind", source=paths[target], target=target, read_only=True, bind_create_host_path=False)
+        for target in sorted(paths)
+        if target not in taken
+    ]
+
+
+def warn_of_ignored_owners(project: Project, name: str, report: Report) -> None:
+    """Warn of each bound secret or config of a service that sets an owner or a mode."""
+    if name not in project.binding_services:
+        return
     for bindable in _find_bindable(project, name):
-        entry, target, path = bindable.entry, bindable.target, bindable.content.path
+        entry, path = bindable.entry, bindable.content.path
         if entry.uid or entry.gid or entry.mode is not None:
             report.warn(
                 f'"uid", "gid" and "mode" have no effect: the container gets {path} with its owner and mode',
                 *project.place("services", name, f"{bindable.kind}s", bindable.index),
                 note_code=NoteCode.SETTING_IGNORED,
             )
-        if target not in taken:
-            mounts[target] = Mount(
-                type="bind", source=path, target=target, read_only=True, bind_create_host_path=False
-            )
-    return [mounts[target] for target in sorted(mounts)]

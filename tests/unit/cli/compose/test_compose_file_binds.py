@@ -80,6 +80,28 @@ def test_a_volume_keeps_its_target(shop):
     assert [mount.source for mount in container(shop).mounts] == [str(Path("other").absolute())]
 
 
+def test_volumes_from_shares_the_binds(shop, monkeypatch):
+    monkeypatch.setenv("TOKEN", "value")
+    services = {
+        "web": {"secrets": [{"source": "key", "uid": "7"}, "token"], "configs": ["text"]},
+        "side": {"volumes_from": ["web"]},
+        "chained": {"volumes_from": ["side:rw"]},
+        "own": {"volumes_from": ["web"], "secrets": [{"source": "token", "target": "key"}]},
+    }
+    project = {
+        "name": "shop",
+        "services": {name: {"image": "web", **service} for name, service in services.items()},
+        "secrets": {"key": {"file": "key"}, "token": {"environment": "TOKEN"}},
+        "configs": {"text": {"file": "key"}},
+    }
+    Path("compose.yml").write_text(json.dumps(project))
+    assert shop("compose", "up", "-d").stderr.count("have no effect") == 1
+    for name in ("web", "side", "chained"):
+        assert container(shop, name).mounts == (bind("key", "/run/secrets/key"), bind("key", "/text"))
+    assert container(shop, "side").secrets == ()
+    assert container(shop, "own").mounts == (bind("key", "/text"),)
+
+
 def test_what_only_the_cluster_can_provide_stays_stored(shop, monkeypatch):
     monkeypatch.setenv("TOKEN", "value")
     domain = {"host": "shop.example.com", "port": 80, "tls": "cluster", "basic_auth": "users"}
