@@ -116,3 +116,33 @@ def test_a_users_context_and_session_are_limited_by_their_role(shared: Cluster, 
     until(lambda: not page(), "nobody serves the page any more")
     output = shared.cli("events", "--since", "10m", "--until", "0s", "--filter", "type=user")
     assert "user remove" in output and "by=root" in output, output
+
+
+@pytest.mark.extended
+def test_an_operator_manages_a_projects_service_once_its_bound_secret_is_a_copy(
+    shared: Cluster, tmp_path: Path
+) -> None:
+    web = {"image": "busybox", "stop_grace_period": "0s", "secrets": ["key"]}
+    file = tmp_path / "compose.yml"
+    file.write_text(
+        json.dumps({"name": "keys", "services": {"web": web}, "secrets": {"key": {"file": "key"}}})
+    )
+    (tmp_path / "key").write_text("secret")
+    compose = ("compose", "-f", str(file))
+    read_key = (*compose, "exec", "-T", "web", "cat", "/run/secrets/key")
+    shared.cli("user", "create", "olga", "--role", "operator=keys")
+    try:
+        home = context_of(shared, "olga", tmp_path)
+        shared.cli(*compose, "up", "-d")
+        refused = remote_cli(home, "service", "update", "--env-add", "A=1", "keys_web")
+        assert refused.returncode == 1 and f"(bind {tmp_path}/key)" in refused.stderr, refused
+        refused = remote_cli(home, *read_key)
+        assert refused.returncode == 1 and "admin" in refused.stderr, refused
+
+        replaced = remote_cli(home, *compose, "up", "-d")
+        assert replaced.returncode == 0, replaced.stderr
+        shared.cli(*compose, "up", "-d")
+        assert remote_cli(home, *read_key).stdout == "secret"
+    finally:
+        shared.run_cli(*compose, "down")
+        shared.cli("user", "rm", "olga")
