@@ -367,10 +367,15 @@ class Client:
         return await self._update_unless_changed(obj, request, "spec")
 
     async def amend(
-        self, service: Service, change: Callable[[ServiceSpec], ServiceSpec], *, force: bool = False
+        self,
+        service: Service,
+        change: Callable[[ServiceSpec], ServiceSpec],
+        *,
+        force: bool = False,
+        commanded: bool = False,
     ) -> Service:
         """Apply `change` to the service's latest spec, retrying after concurrent writes. The image stays pinned to its
-        digest."""
+        digest. `commanded` is as in UpdateRequest."""
 
         def request(now: Service) -> api.UpdateRequest:
             return api.UpdateRequest(
@@ -380,6 +385,7 @@ class Client:
                 spec=box(change(now.spec)),
                 force=force,
                 resolve_image="never",
+                commanded=commanded,
             )
 
         return await self._write(service, request)
@@ -418,8 +424,9 @@ class Client:
         return cast("Service", unbox(await self._send_write(methods.UPDATE, request)))
 
     async def release_replica(self, task: Task) -> Service:
-        """Start the replica that a task belongs to, if `hold_replica` has stopped it."""
-        request = api.UpdateRequest(kind="service", id=task.service_id, release_task=task.id)
+        """Start the replica that a task belongs to, if `hold_replica` has stopped it, or if it is a project's
+        container that has exited. That start is `Task.commanded`."""
+        request = api.UpdateRequest(kind="service", id=task.service_id, release_task=task.id, commanded=True)
         return cast("Service", unbox(await self._send_write(methods.UPDATE, request)))
 
     async def set_external_addrs(

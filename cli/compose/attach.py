@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Sequence
-from typing import Literal
+from typing import Any, Literal
 
 import click
 
@@ -22,15 +22,14 @@ from deployer.projects.containers import (
     exit_code,
     short_name,
     slots,
-    stage,
 )
-from deployer.projects.placement import PlacementWatch
 from deployer.projects.plan.stops import stop_of
 from deployer.projects.scope import Scope
-from deployer.projects.startup import failed_task_ids, obstacles, startup_status
-from deployer.projects.wait import NotStarted, signal_tasks, withdrawing_starts
+from deployer.projects.steps import Start
+from deployer.projects.stopping import signal_tasks
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.concurrency import first_result, run_concurrently, until_first
+from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.docker.container_state import began
 from pyswarm.objects import Service, alive
 from pyswarm.rules.restarts import followed
 from pyswarm.rules.up_to_date import up_to_date
@@ -47,7 +46,7 @@ class Foreground:
     def __init__(
         self,
         scope: Scope,
-        ids: Sequence[str],
+        start: Start,
         shown: Sequence[str],
         *,
         since: float,
@@ -60,9 +59,9 @@ class Foreground:
         named: Sequence[str] = (),
     ) -> None:
         self._named = named
-        """The services on the command line. If there are any, Ctrl-C leaves their dependencies running."""
+        """The services on the command line. If there are any, Ctrl-C and an abort leave their dependencies running."""
         self._scope = scope
-        self._ids = frozenset(ids)
+        self._start = start
         self._shown = frozenset(shown)
         self._since = since - MARGIN
         self._abort = abort
@@ -80,12 +79,10 @@ class Foreground:
         self._printed_hooks = {(task.id, result) for task in earlier for result in task.status.hooks}
         self._interrupts = 0
         self._interrupted = asyncio.Event()
-        self._exited: set[str] = set()
-        """The ids of the tasks whose exit was seen."""
+        self._exited: set[str] = {task.id for task in scope.tasks if not alive(task.status.state)}
+        """The ids of the tasks whose exit was seen, or came before this command's starts."""
         self._first_exited: Container | None = None
         """The container whose exit caused the others to be stopped."""
-        self._earlier_failures = failed_task_ids(scope.tasks)
-        self._has_started = False
 
     async def run(self, *work: Awaitable[None]) -> int:
         """Stream the logs until the containers exit, and return the exit code.
@@ -105,49 +102,53 @@ class Foreground:
                         f"{short_name(each)}-{slot}" for each in shown for slot in range(1, slots(each) + 1)
                     )
                     click.echo(f"Attaching to {', '.join(names)}")
-                async with withdrawing_starts(self._scope, self._ids):
-                    await self._watch(running, keep_running=bool(work))
+                await self._watch(running, keep_running=bool(work))
                 if shown:
                     await log.drain(1.2)
                 return self._code()
 
     def _services(self) -> list[Service]:
-        return [service for service in self._scope.services if service.id in self._ids]
+        return [service for service in self._scope.services if service.id in self._start.members]
 
     def _interrupt(self) -> None:
         self._interrupts += 1
         self._interrupted.set()
 
     async def _watch(self, running: Sequence[asyncio.Future[None]], *, keep_running: bool) -> None:
-        """Report container exits until `compose up` should end.
+        """Start the containers, and report their exits until `compose up` should end.
 
         On Ctrl-C, or when a container's exit triggers an option such as --abort-on-container-exit, stop the services
         and return. Unless `keep_running` is set, also return once every container has exited and none will be
         restarted.
         """
-        placement = PlacementWatch(self._scope, self._ids)
-        while True:
-            await self._scope.refresh()
-            if self._interrupts:
-                click.echo("\nGracefully stopping... (press Ctrl+C again to force)", err=True)
-                await self._stop(self._named)
-                return
-            placement.check()
-            self._print_hook_output()
-            all_exited = self._report_exits()
-            if self._first_exited is not None:
-                click.echo("Aborting on container exit...", err=True)
-                await self._stop()
-                return
-            if all_exited and not keep_running:
-                return
-            for work in running:
-                if work.done():
-                    work.result()
-            await self._tick()
+        async with run_concurrently(apply(self._scope, [self._start])) as (starting,):
+            while not self._interrupts:
+                self._print_hook_output()
+                all_exited = self._report_exits()
+                if self._first_exited is not None:
+                    break
+                for work in (starting, *running):
+                    if work.done():
+                        work.result()
+                if all_exited and starting.done() and not keep_running:
+                    return
+                await self._tick(starting)
+        if self._interrupts:
+            click.echo("\nGracefully stopping... (press Ctrl+C again to force)", err=True)
+        else:
+            click.echo("Aborting on container exit...", err=True)
+        await self._scope.refresh()
+        await self._stop()
 
-    async def _tick(self) -> None:
-        await first_result(self._interrupted.wait(), self._scope.wait_for_change())
+    async def _tick(self, starting: asyncio.Future[Any]) -> None:
+        """Wait for a new snapshot, for Ctrl-C, or for the end of the starts."""
+        async with run_concurrently(self._scope.await_snapshot(), self._interrupted.wait()) as (
+            snapshot,
+            pressed,
+        ):
+            await until_first(snapshot, pressed, *([] if starting.done() else [starting]))
+            if snapshot.done():
+                snapshot.result()
         self._interrupted.clear()
 
     def _print_hook_output(self) -> None:
@@ -169,8 +170,7 @@ class Foreground:
                     )
 
     def _report_exits(self) -> bool:
-        """Report the containers that exited since the last check, and return whether all have exited. Raises
-        NotStarted."""
+        """Report the containers that exited since the last check, and return whether all have exited."""
         services = self._services()
         selected = containers(services, self._scope.tasks)
         restarted = [
@@ -182,21 +182,13 @@ class Foreground:
         for container in (*restarted, *selected):
             if container.task.id in self._exited or alive(container.task.status.state):
                 continue
-            if stage(container.task) == "failed":
+            if not began(container.task.status):
                 continue
             self._exited.add(container.task.id)
-            if container.task.status.timestamp and container.task.status.timestamp < self._since:
-                continue
             click.echo(f"{container.short} exited with code {exit_code(container.task)}")
             if self._first_exited is None and self._aborts_others(container):
                 self._first_exited = container
-        now = self._scope.clock.now()
-        found = startup_status(services, self._scope.tasks, healthy=False, now=now)
-        if not self._has_started:  # what fails later is a matter for the restart policy
-            if problems := obstacles(found, self._scope.observed, self._earlier_failures, now):
-                raise NotStarted("\n".join(problems))
-            self._has_started = not found.waiting
-        return not found.waiting and all(each.has_finished for each in selected)
+        return all(each.has_finished for each in selected)
 
     def _aborts_others(self, container: Container) -> bool:
         """Return whether this container's exit should stop the others."""
@@ -204,8 +196,9 @@ class Foreground:
             return False  # an unattached dependency, such as a migration
         return self._abort == "exit" or (self._abort == "failure" and exit_code(container.task) != 0)
 
-    async def _stop(self, names: Sequence[str] = ()) -> None:
-        """Stop these services, or all, and kill them if Ctrl-C is pressed again."""
+    async def _stop(self) -> None:
+        """Stop the named services, or all, and kill them if Ctrl-C is pressed again."""
+        names = self._named
         services = [service for service in self._services() if not names or short_name(service) in names]
         exited = [
             container for container in containers(services, self._scope.tasks) if container.has_finished

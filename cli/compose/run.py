@@ -28,7 +28,8 @@ from cli.signals import INTERRUPTS, handling
 from deployer.projects import specs as local
 from deployer.projects.anonymous_volumes import with_shared
 from deployer.projects.apply import apply
-from deployer.projects.containers import containers, exit_code, stack_services, stage
+from deployer.projects.containers import container_of, containers, exit_code, stack_services, stage
+from deployer.projects.errors import NotStarted
 from deployer.projects.images import prepare
 from deployer.projects.options import UpOptions
 from deployer.projects.placement import PlacementWatch, Unschedulable
@@ -36,12 +37,12 @@ from deployer.projects.plan.up import plan_orphans
 from deployer.projects.scope import Scope
 from deployer.projects.secret_versions import deploy_resources
 from deployer.projects.service_providers import providers
-from deployer.projects.startup import blocked, crashing, failed_task_ids, startup_status, unhealthy
+from deployer.projects.startup import has_started
 from deployer.projects.up import bring_up, run_providers
-from deployer.projects.wait import NotStarted
+from deployer.projects.waiter import Waiter
 from pyswarm.api import ExecStart
 from pyswarm.api.node_commands import Kill
-from pyswarm.concurrency import Background, run_concurrently, until_first
+from pyswarm.concurrency import Background, run_all, run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.generated_values import refuse_placeholders
 from pyswarm.objects import Service, Task, TaskState, alive
@@ -129,10 +130,10 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
         note("-t is ignored, because standard input or output is not a terminal")
     stdin = bool(options["interactive"] and (options["detach"] or has_input()))
     spec = local.one_off(base, project.name, _overrides(scope, project, service, argv, options, tty, stdin))
-    if not options["no_deps"]:
-        spec = replace(spec, depends_on=base.depends_on)
     if not scope.begin(spec.name, "Creating"):
         return 0
+    if not options["no_deps"]:
+        await run_all(map(Waiter(scope).until_met, base.depends_on))
     if not options["detach"]:
         spec = without_logging(spec)
     elif options["remove"]:
@@ -263,10 +264,7 @@ class _ProjectWatcher:
     def __init__(self, scope: Scope, created: Service) -> None:
         self._scope = scope
         self._service = created
-        needed = {dependency.service for dependency in created.spec.depends_on if dependency.required}
-        dependencies = [service.id for service in scope.services if service.spec.name in needed]
-        self._placement = PlacementWatch(scope, [created.id, *dependencies])
-        self._already_unhealthy = failed_task_ids(scope.tasks)
+        self._placement = PlacementWatch(scope, [created.id])
 
     async def wait_until_started(self) -> None:
         """Wait until the container's process has started. Removes the container if it cannot start."""
@@ -282,25 +280,12 @@ class _ProjectWatcher:
         task = await self.task()
         if all(service.id != self._service.id for service in self._scope.services):
             raise NotStarted(f"container {self._service.spec.name} was removed before it had started")
-        if task is None:
-            return False
-        status = startup_status([self._service], [task], healthy=False, now=self._scope.clock.now())
-        if status.failed:
-            raise NotStarted("\n".join(status.failed))
-        return bool(status.done)
+        return task is not None and has_started(container_of(self._service, task), ())
 
     async def task(self) -> Task | None:
         scope = self._scope
         await scope.refresh()
         self._placement.check()
-        involved = scope.observed.with_dependencies([self._service]) if self._service.spec.depends_on else []
-        problems = (
-            blocked(involved, scope.tasks)
-            or unhealthy(involved, scope.tasks, self._already_unhealthy)
-            or crashing(involved, scope.tasks, scope.clock.now())
-        )
-        if problems:
-            raise NotStarted("\n".join(problems))
         return next((container.task for container in containers([self._service], scope.tasks)), None)
 
     async def wait_for_change(self) -> None:

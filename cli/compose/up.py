@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -23,14 +24,12 @@ from cli.interrupts import omit_interrupt_note
 from cli.lazy import option_set
 from deployer.projects import specs as local
 from deployer.projects.apply import apply
-from deployer.projects.containers import tasks_by_name
 from deployer.projects.options import UpOptions
 from deployer.projects.placement import removing_unscheduled
 from deployer.projects.plan.starts import plan_restart, plan_scale, plan_start
 from deployer.projects.scope import Scope
 from deployer.projects.service_providers import providers
-from deployer.projects.up import bring_up
-from deployer.projects.wait import wait_until_started
+from deployer.projects.up import create_containers
 from pyswarm.errors import Invalid
 from pyswarm.generated_values import refuse_placeholders
 
@@ -109,21 +108,21 @@ async def _up(scope: Scope, names: tuple[str, ...], options: Mapping[str, Any]) 
     started_at = scope.clock.now()
     specs = _selected(scope, names, bool(options["no_deps"]))
     selected = [] if options["no_deps"] and names else names or list(scope.observed.loaded().services)
-    before = tasks_by_name(scope.services, scope.tasks)
-    ids = await bring_up(scope, specs, UpOptions.from_flags(names=names, providers=selected, **options))
-    if options["no_start"] or settings().dry_run:
+    start = await create_containers(
+        scope, specs, UpOptions.from_flags(names=names, providers=selected, **options)
+    )
+    if options["no_start"]:
         return None
-    if options["detach"] or options["until_healthy"]:
-        omit_interrupt_note()  # from here on, Ctrl-C withdraws the starts that wait
-        timeout = options["wait_timeout"] if options["until_healthy"] else None
-        await wait_until_started(
-            scope, ids, healthy=bool(options["until_healthy"]), timeout=timeout, before=before
-        )
+    if options["until_healthy"]:
+        start = replace(start, healthy=True, timeout=options["wait_timeout"])
+    if options["detach"] or options["until_healthy"] or settings().dry_run:
+        omit_interrupt_note()  # from here on, Ctrl-C leaves nothing to go on by itself
+        await apply(scope, [start])
         return None
     shown = _logged_services(scope, names, options)
     view = Foreground(
         scope,
-        ids,
+        start,
         shown,
         since=started_at,
         prefix=not options["no_log_prefix"],
@@ -211,7 +210,7 @@ async def create(scope: Scope, names: tuple[str, ...], **options: Any) -> None:
     """Create containers without starting them."""
     if options["build"] and options["no_build"]:
         raise Invalid("--build and --no-build are incompatible")
-    await bring_up(
+    await create_containers(
         scope, _selected(scope, names, False), UpOptions.from_flags(names=names, no_start=True, **options)
     )
 

@@ -19,7 +19,6 @@ from deployer.projects import specs as local
 from deployer.projects.options import UpOptions
 from deployer.projects.scope import Scope
 from deployer.projects.up import bring_up
-from deployer.projects.wait import wait_until_started
 from deployer.projects.watch import Watcher
 from deployer.projects.watch_rules import PendingActions, Rule, read_rules
 from pyswarm.generated_values import refuse_placeholders
@@ -85,8 +84,7 @@ async def watch(scope: Scope, no_up: bool, prune: bool, quiet: bool, names: tupl
     refuse_placeholders(specs)
     if not no_up:
         wanted = local.select_services(specs, local.closure(project, names)) if names else specs
-        ids = await bring_up(scope, wanted, UpOptions(quiet_build=quiet, quiet_pull=True))
-        await wait_until_started(scope, ids)
+        await bring_up(scope, wanted, UpOptions(quiet_build=quiet, quiet_pull=True))
     asyncio.get_running_loop().add_signal_handler(signal.SIGINT, _exit_now)
     await _new_watcher(scope, specs, rules, quiet=quiet).run()
 

@@ -23,7 +23,6 @@ class Outcome:
     hook_failures: list[str] = field(default_factory=list[str])
     provided: provider.Provided = field(default_factory=provider.Provided)
     deployed: Deployed | None = None
-    """None in a dry run, after which no later plan can be made."""
 
 
 async def apply(scope: Scope, plan: Sequence[Step]) -> Outcome:
@@ -39,7 +38,7 @@ async def apply(scope: Scope, plan: Sequence[Step]) -> Outcome:
         elif not scope.options.dry_run:
             await _run(scope, step, outcome)
         elif isinstance(step, steps.Deploy):
-            await deploy(scope, step, only_check=True)
+            outcome.deployed = await deploy(scope, step, only_check=True)
         else:
             for status in steps.describe(step):
                 scope.display.show(status)
@@ -48,14 +47,16 @@ async def apply(scope: Scope, plan: Sequence[Step]) -> Outcome:
 
 def _risky_writes(scope: Scope, step: Step) -> Iterator[Write]:
     match step:
-        case steps.Remove(groups=groups):
-            yield from (
-                RemoveRequest(kind="service", ref=service.id) for group in groups for service in group
-            )
+        case steps.Remove(order=order):
+            yield from (RemoveRequest(kind="service", ref=id) for id in order)
         case steps.Deploy(checkable=specs):
             yield scope.request(specs)
-        case steps.Scale(service=service, count=count):
-            yield update_request(service, local.with_replicas(service.spec, count))
+        case steps.Start(members=members):
+            for member in members.values():
+                if member.count is not None:
+                    yield update_request(
+                        member.service, local.with_replicas(member.service.spec, member.count)
+                    )
         case _:
             pass
 
@@ -75,14 +76,10 @@ async def _run(scope: Scope, step: steps.Action, outcome: Outcome) -> None:
             outcome.deployed = await deploy(scope, step, only_check=False)
         case steps.Amend():
             await scope.amend(step.service, step.change, force=step.force)
-        case steps.Scale(service=service, count=count):
-            await scope.amend(service, lambda spec: local.with_replicas(local.started(spec), count))
         case steps.Start():
             await starts.start(scope, step)
         case steps.Restart():
             await starts.restart(scope, step)
-        case steps.AwaitStart():
-            await starts.await_start(scope, step)
         case steps.Pause():
             await stops.pause(scope, step)
         case steps.Signal():

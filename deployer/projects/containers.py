@@ -139,14 +139,6 @@ def service_containers(service: Service, tasks: Sequence[Task]) -> list[Containe
     ]
 
 
-def has_exited_container(service: Service, tasks: Sequence[Task]) -> bool:
-    """Return whether a service that should be running has a container that exited and will not restart. `up` and
-    `start` start it again."""
-    return desired_count(service) > 0 and any(
-        container.has_finished for container in service_containers(service, tasks)
-    )
-
-
 def stack_services(services: Sequence[Service]) -> set[str]:
     """Return the ids of those services of a project that belong to a stack."""
     # `compose` and `migrate` set the project label on a project's services. A stack may have it on containers only.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pyswarm.errors import NotFound
+from pyswarm.errors import NotFound, PyswarmError
 
 
 class UnknownService(NotFound):
@@ -10,3 +10,7 @@ class UnknownService(NotFound):
 
     def __init__(self, name: str) -> None:
         super().__init__(f"no such service: {name}")
+
+
+class NotStarted(PyswarmError):
+    """A container failed to start or to become healthy. The message names the container and the reason."""

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, cast
 
 from deployer.projects.containers import Container, containers, is_one_off, service_containers, short_name
 from deployer.projects.errors import UnknownService
 from pyswarm.docker import container_state
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Config, Network, Secret, Service, Task, Volume
+from pyswarm.specs import Dependency
 from pyswarm.stack_names import member_name
 
 if TYPE_CHECKING:
     from compose.project import Project
+
+Order = Mapping[str, Collection[str]]
+"""For the id of each service, the ids of those whose turn comes first. The keys are in such an order too."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,6 +32,8 @@ class Resources:
     """Those of the whole cluster."""
     all_services: Sequence[Service] = ()
     """Those of the whole cluster, any of which may have joined one of the project's networks."""
+    missing_paths: Collection[str] = ()
+    """Those of the bind sources that must exist, which the project's node lacks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,6 +116,22 @@ class Observed:
         Those of a stack, or from a release up to 0.7.0, have to be replaced."""
         return all(container.task.replica_container for container in self.containers_of(service))
 
+    def dependencies(self, service: Service) -> list[Dependency]:
+        """Return the service's `depends_on` as it was deployed, and the file's other entries: `up --no-deps` stores
+        none."""
+        found, own = list(service.spec.depends_on), short_name(service)
+        stored = {dependency.service for dependency in found}
+        for key in self.project.dependencies(own) if self.project else ():
+            if (name := member_name(self.name, key)) not in stored:
+                entry = self.loaded().services[own].depends_on[key]  # slow at first: it builds the models
+                condition = cast("Any", entry.condition)
+                found.append(
+                    Dependency(
+                        service=name, condition=condition, restart=entry.restart, required=entry.required
+                    )
+                )
+        return found
+
     def with_dependencies(self, services: Sequence[Service]) -> list[Service]:
         """Return the services and their dependencies within the project, dependencies first."""
         left = {each.spec.name: each for each in (*self.services, *services)}
@@ -117,28 +139,27 @@ class Observed:
 
         def visit(name: str) -> None:
             if (service := left.pop(name, None)) is not None:
-                for dependency in service.spec.depends_on:
+                for dependency in self.dependencies(service):
                     visit(dependency.service)
-                declared = self.project.services.get(short_name(service)) if self.project else None
-                for key in declared.depends_on if declared else ():  # `up --no-deps` stores none
-                    visit(member_name(self.name, key))
                 found.append(service)
 
         for service in reversed(services):
             visit(service.spec.name)
         return found
 
-    def dependents_first(self, services: Sequence[Service]) -> list[list[Service]]:
-        """Split the services into groups that depend only on later groups. A group's members can change together."""
-        left = list(services)
-        groups: list[list[Service]] = []
-        while left:
-            needed = {other.id for service in left for other in self.with_dependencies([service])[:-1]}
-            independent = [service for service in left if service.id not in needed]
-            groups.append(independent or left)  # a cycle has no order
-            done = {service.id for service in groups[-1]}
-            left = [service for service in left if service.id not in done]
-        return groups
+    def start_order(self, services: Sequence[Service]) -> Order:
+        """Put each service after those that it depends on, directly or through others. A cycle is cut anywhere."""
+        ids = {service.id for service in services}
+        order: dict[str, set[str]] = {}
+        for service in self.with_dependencies(services):
+            if service.id in ids:
+                order[service.id] = {each.id for each in self.with_dependencies([service])} & order.keys()
+        return order
+
+    def stop_order(self, services: Sequence[Service]) -> Order:
+        """Put each service after those that depend on it."""
+        starts = self.start_order(services)
+        return {id: {other for other in starts if id in starts[other]} for id in reversed(list(starts))}
 
     def with_restarting_dependents(self, services: Sequence[Service]) -> list[Service]:
         """Return the services and those that were deployed to restart with them."""

@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager, suppress
 from deployer.projects.containers import Container, containers, is_one_off, short_name, stack_services
 from deployer.projects.scope import Scope
 from pyswarm.diagnosis.convergence.deadline import BLOCKED_TIMEOUT
+from pyswarm.docker.container_state import began
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import TaskState
 from pyswarm.rules.tasks import fits_nowhere, never_fits_pinned_node
@@ -67,7 +68,10 @@ async def removing_unscheduled(scope: Scope) -> AsyncGenerator[None]:
     try:
         yield
     except Unschedulable:
-        kept = existing | {task.service_id for task in scope.tasks if task.status.state >= TaskState.STARTING}
+        begun = (
+            task for task in scope.tasks if task.status.state == TaskState.STARTING or began(task.status)
+        )
+        kept = existing | {task.service_id for task in begun}
         for service in scope.services:
             if service.id not in kept and not is_one_off(service):
                 with suppress(NotFound):

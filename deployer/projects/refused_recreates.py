@@ -1,4 +1,6 @@
-"""Undoes a recreate whose new container the node has refused while the old one kept running."""
+"""Undoes a recreate whose new container the node has refused while the old one kept running.
+
+That happens where the managers replace the containers: in a service with a domain or `start-first`."""
 
 from __future__ import annotations
 

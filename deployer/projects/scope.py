@@ -34,6 +34,9 @@ class Scope:
     observed: Observed
     """Replaced by each `refresh`."""
     _node: str = field(default="", repr=False)
+    _written: dict[str, Service] = field(default_factory=dict[str, "Service"], repr=False)
+    """The services as this command has changed them, by id."""
+    _reading: asyncio.Lock = field(default_factory=asyncio.Lock, repr=False)
 
     @property
     def name(self) -> str:
@@ -66,6 +69,14 @@ class Scope:
         )
         self.observed = replace(self.observed, services=services, tasks=tasks)
 
+    async def await_snapshot(self) -> None:
+        """Wait until the project may have changed, and refresh. Concurrent callers share one refresh."""
+        seen = self.observed
+        async with self._reading:
+            if self.observed is seen:
+                await self.wait_for_change()
+                await self.refresh()
+
     def bind_files(self) -> None:
         """Let the services bind the files of their secrets and configs. Only for a client on the project's node."""
         if self.project is not None and (self.project.secrets or self.project.configs):
@@ -79,23 +90,33 @@ class Scope:
         return self._node
 
     async def amend(
-        self, service: Service, change: Callable[[ServiceSpec], ServiceSpec], *, force: bool = False
+        self,
+        service: Service,
+        change: Callable[[ServiceSpec], ServiceSpec],
+        *,
+        force: bool = False,
+        commanded: bool = False,
     ) -> None:
         """Update a service's spec. Does nothing if the spec is unchanged, unless `force` is set."""
         service = self.latest(service)
         if force or change(service.spec) != service.spec:
-            await self.client.amend(service, change, force=force)
+            self._written[service.id] = await self.client.amend(
+                service, change, force=force, commanded=commanded
+            )
 
     def latest(self, service: Service) -> Service:
         """Return the newest known record of a service. Earlier steps may have changed it since the plan was made."""
         known = (each for each in self.services if each.id == service.id)
-        return max((service, *known), key=lambda each: each.meta.version)
+        return max(
+            (self._written.get(service.id, service), service, *known), key=lambda each: each.meta.version
+        )
 
     def request(self, specs: StackSpecs) -> DeployRequest:
         """Return the request that deploys the specs, or in a dry run only checks them."""
         from compose.deployment import request_of  # slow to import, and most commands deploy nothing
 
-        return replace(request_of(specs, resolve_image="never"), dry_run=self.options.dry_run)
+        request = request_of(specs, resolve_image="never")
+        return replace(request, dry_run=self.options.dry_run, without_start=True)
 
     def report(self, kind: str, name: str, text: str) -> None:
         self.display.show(Status(kind, name, text))

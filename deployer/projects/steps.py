@@ -8,15 +8,13 @@ from typing import TYPE_CHECKING
 
 from deployer.projects.containers import Container, short_name
 from deployer.projects.events import Status
+from deployer.projects.observed import Order
 from deployer.projects.service_images import ServiceImage
 from pyswarm.objects import Kind, Network, Service, Task, Volume
-from pyswarm.specs import ServiceSpec
+from pyswarm.specs import Dependency, ServiceSpec
 
 if TYPE_CHECKING:
     from compose.convert import Build, StackSpecs
-
-Groups = Sequence[Sequence[Service]]
-"""Services in the order in which they stop. Those of one group stop together."""
 
 PROVIDER_PROGRESS = {
     "up": ("Creating", "Created"),
@@ -61,11 +59,11 @@ class RunProvider:
 
 @dataclass(frozen=True, slots=True)
 class Deploy:
+    """Creates and recreates containers, without starting them."""
+
     specs: StackSpecs
     checkable: StackSpecs
     """The specs as the managers can check them before the plan's earlier steps have run."""
-    forced: Collection[str]
-    """The services whose containers are recreated even if nothing has changed."""
     grace: float | None
 
 
@@ -77,47 +75,53 @@ class Amend:
     """Replace the containers even if the spec stays the same."""
 
 
-@dataclass(frozen=True, slots=True)
-class Scale:
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServiceStart:
+    """One service's part of a `Start` or a `Restart`."""
+
     service: Service
-    count: int
+    conditions: Sequence[Dependency]
+    """What has to hold first."""
+    is_needed: bool
+    """Whether the managers have to start anything. Otherwise the starts that are under way are only awaited."""
+    starting: Sequence[str]
+    """The names of the containers that start."""
+    running: Sequence[Container]
+    exited: Sequence[Task]
+    """The containers that have exited by themselves, and can start one by one."""
+    earlier: Collection[str]
+    """The ids of the tasks for which this start does not answer."""
+    replaces: bool = False
+    """Replace the containers, because they cannot start again."""
+    rereads_files: bool = False
+    """Let an edited secret or config take effect, which needs new containers."""
+    count: int | None = None
+    """A new number of replicas."""
 
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    service: Service
-    resumes: bool
-    """Whether its containers can start again. Otherwise they are replaced."""
-    only: Sequence[Task] | None = None
-    """The exited containers, if others still run."""
+    members: Mapping[str, ServiceStart]
+    """By the service's id."""
+    order: Order
+    healthy: bool = False
+    """Wait at the end until all containers are healthy, or have completed if a service awaits that."""
+    timeout: float | None = None
 
-
-@dataclass(frozen=True, slots=True)
-class ServiceRestart:
-    service: Service
-    running: Sequence[Container]
-    start: Start | None
-    """How to start the containers that do not run, if there are any."""
+    @property
+    def services(self) -> list[Service]:
+        return [self.members[id].service for id in self.order]
 
 
 @dataclass(frozen=True, slots=True)
 class Restart:
-    members: Sequence[ServiceRestart]
-    """These restart together."""
+    """Restarts the running containers, and starts the others."""
+
+    members: Mapping[str, ServiceStart]
+    order: Order
     grace: float | None
     rereads_files: bool
-    """Whether an edited secret or config takes effect, which needs new containers."""
-
-
-@dataclass(frozen=True, slots=True)
-class AwaitStart:
-    service_ids: Sequence[str]
-    healthy: bool = False
-    timeout: float | None = None
-    before: Mapping[str, Task] | None = None
-    """The containers' tasks before the command, by name. With them, new and recreated containers are reported."""
-    restarted: Sequence[Task] = ()
-    """Tasks that were just restarted. Until the managers know of that, they show the previous processes' health."""
+    """Let an edited secret or config take effect in running containers too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,13 +138,16 @@ class Signal:
 
 @dataclass(frozen=True, slots=True)
 class Stop:
-    groups: Groups
+    services: Mapping[str, Service]
+    """By id."""
+    order: Order
     grace: float | None
 
 
 @dataclass(frozen=True, slots=True)
 class Remove:
-    groups: Groups
+    services: Mapping[str, Service]
+    order: Order
     grace: float | None
     volumes: bool
     """Delete the containers' anonymous volumes too."""
@@ -180,10 +187,8 @@ Action = (
     | RunProvider
     | Deploy
     | Amend
-    | Scale
     | Start
     | Restart
-    | AwaitStart
     | Pause
     | Signal
     | Stop
@@ -208,18 +213,18 @@ def describe(step: Action) -> list[Status]:
             return [Status("Image", name, "Pushing")]
         case RunProvider(service=name, command=command):
             return [Status("Service", name, PROVIDER_PROGRESS[command][0])]
-        case Start(service=service):
-            return [Status("Service", short_name(service), "Starting")]
-        case Restart(members=members):
-            return [Status("Service", short_name(each.service), "Restarting") for each in members]
+        case Start(members=members, order=order):
+            return [Status("Container", name, "Starting") for id in order for name in members[id].starting]
+        case Restart(members=members, order=order):
+            return [Status("Service", short_name(members[id].service), "Restarting") for id in order]
         case Pause(container=container, paused=paused):
             return [Status("Container", container.name, "Pausing" if paused else "Unpausing")]
         case Signal(containers=containers):
             return [Status("Container", container.name, "Killing") for container in containers]
-        case Stop(groups=groups):
-            return [Status("Service", short_name(each), "Stopping") for group in groups for each in group]
-        case Remove(groups=groups):
-            return [Status("Service", short_name(each), "Removing") for group in groups for each in group]
+        case Stop(services=services, order=order):
+            return [Status("Service", short_name(services[id]), "Stopping") for id in order]
+        case Remove(services=services, order=order):
+            return [Status("Service", short_name(services[id]), "Removing") for id in order]
         case RemoveNetwork(network=network):
             return [Status("Network", network.spec.name, "Removing")]
         case RemoveUnused(kind=kind, name=name):
@@ -228,5 +233,5 @@ def describe(step: Action) -> list[Status]:
             return [Status("Volume", volume.spec.name, "Removing")]
         case RemoveImage(name=name):
             return [Status("Image", name, "Removing")]
-        case Deploy() | Amend() | Scale() | AwaitStart():
+        case Deploy() | Amend():
             return []

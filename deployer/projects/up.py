@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -13,38 +13,52 @@ from deployer.projects.images import prepare
 from deployer.projects.observed import Resources
 from deployer.projects.options import UpOptions
 from deployer.projects.plan.networks import find_outdated
-from deployer.projects.plan.up import changes_node, plan_after_deploy, plan_up, with_flags
+from deployer.projects.plan.up import (
+    as_deployed,
+    changes_node,
+    plan_after_deploy,
+    plan_starts,
+    plan_up,
+    required_paths,
+    with_flags,
+)
 from deployer.projects.provider import with_provider_variables
 from deployer.projects.scope import Scope
 from deployer.projects.service_providers import providers
-from deployer.projects.steps import RunProvider
-from pyswarm.errors import NotFound
+from deployer.projects.steps import RunProvider, Start
+from pyswarm.api.node_commands import ProbePaths
+from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.remote import node_client
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
 
 
-async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str]:
-    """Do the work of `compose up`, and return the ids of the services; none in a dry run.
+async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> None:
+    """Do the work of `compose up -d`."""
+    await apply(scope, [await create_containers(scope, specs, options)])
+
+
+async def create_containers(scope: Scope, specs: StackSpecs, options: UpOptions) -> Start:
+    """Do the work of `compose create`, and return the step that starts the containers.
 
     Images and providers come first, because the specs need their ids and variables."""
     await _check_external_networks(scope, specs)
     specs = await _resolve(scope, specs, options)
     if not specs.services and not scope.observed.loaded().all_resources:
-        return []
+        return plan_starts(scope.observed, specs)
     specs = with_flags(scope.observed, specs, options, scope.options)
     resources = await _read_resources(scope, specs, options)
-    deployed = (
-        await apply(scope, plan_up(scope.observed, resources, specs, options, scope.options))
-    ).deployed
-    if deployed is None:
-        return []
-    names = {spec.name for spec in specs.services}
-    ids = [service.id for service in scope.services if service.spec.name in names]
-    if rest := plan_after_deploy(scope.observed, deployed.before, specs, options, deployed.recreated):
-        await apply(scope, rest)
+    outcome = await apply(scope, plan_up(scope.observed, resources, specs, options, scope.options))
+    assert outcome.deployed is not None, "the plan of `up` ends with its deploy"
+    before, recreated = outcome.deployed.before, outcome.deployed.recreated
+    if scope.options.dry_run:
+        scope.observed = as_deployed(scope.observed, specs, recreated)
+    rest = plan_after_deploy(scope.observed, before, specs, options, recreated)
+    await apply(scope, rest)
+    if rest and not scope.options.dry_run:
         await scope.refresh()
-    return ids
+    return plan_starts(scope.observed, specs)
 
 
 async def run_providers(scope: Scope, specs: StackSpecs, names: Sequence[str]) -> StackSpecs:
@@ -71,7 +85,21 @@ async def _read_resources(scope: Scope, specs: StackSpecs, options: UpOptions) -
         networks=networks,
         all_services=await scope.client.services() if find_outdated(networks, specs) else (),
         volumes=await scope.client.volumes() if moves else (),
+        missing_paths=await _find_missing(
+            scope, {path for spec in specs.services for path in required_paths(scope.observed, spec, options)}
+        ),
     )
+
+
+async def _find_missing(scope: Scope, paths: Collection[str]) -> list[str]:
+    """Ask the project's node which of the paths it lacks. If it does not tell, a container fails at its start."""
+    if not paths:
+        return []
+    try:
+        found = await node_client.ask(scope.client, ProbePaths(paths=tuple(paths)), node=await scope.node())
+    except PyswarmError:
+        return []
+    return [path for path in paths if not found.get(path)]
 
 
 async def _check_external_networks(scope: Scope, specs: StackSpecs) -> None:

@@ -17,7 +17,6 @@ from deployer.projects.plan.starts import restart_of
 from deployer.projects.scope import Scope
 from deployer.projects.sync import run_command, sync_files
 from deployer.projects.up import bring_up
-from deployer.projects.wait import wait_until_started
 from deployer.projects.watch_rules import PendingActions, Rule, plan
 from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
@@ -155,6 +154,5 @@ class Watcher:
         up_options = UpOptions(
             build=True, quiet_build=self._quiet, quiet_pull=True, scales=(f"{name}={running}",)
         )
-        ids = await bring_up(self._scope, local.select_services(self._specs, [name]), up_options)
-        await wait_until_started(self._scope, ids)
+        await bring_up(self._scope, local.select_services(self._specs, [name]), up_options)
         self._display.rebuilt(name)

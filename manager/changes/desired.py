@@ -13,7 +13,7 @@ from manager import one_offs, query
 from manager.allocator import check_ports
 from manager.changes import handover
 from manager.changes.domains import check_domains
-from manager.changes.holds import start_project_service
+from manager.changes.holds import start_on_command, start_project_service
 from manager.changes.retry import retry_failed
 from manager.orchestrator.autoscale import carried_status
 from manager.orchestrator.canary import promoted
@@ -49,7 +49,13 @@ from pyswarm.stack_names import has_stack_label, stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.validation import validate
-from pyswarm.workloads import CAN_BE_RENAMED, ONE_OFF, keeps_replica_containers, workload_of
+from pyswarm.workloads import (
+    CAN_BE_RENAMED,
+    ONE_OFF,
+    is_project_service,
+    keeps_replica_containers,
+    workload_of,
+)
 
 DEFAULT_NETWORK = "bridge"
 """The network for services that specify none, which gives them outbound access as in Docker."""
@@ -154,13 +160,15 @@ def new_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
     return service
 
 
-def update_service(tx: Transaction, service: Service, spec: ServiceSpec, *, force: bool = False) -> Service:
+def update_service(
+    tx: Transaction, service: Service, spec: ServiceSpec, *, force: bool = False, commanded: bool = False
+) -> Service:
     """Update a service's spec. Raises Conflict if a published port is taken.
 
     The service gets a new version even if the spec is unchanged, so that the client can see that its update was
-    accepted.
+    accepted. `commanded` is as in UpdateRequest.
     """
-    changed = changed_service(tx, service, spec, force=force)
+    changed = changed_service(tx, service, spec, force=force, commanded=commanded)
     if changed is service:
         changed = replace(service, same_updates=service.same_updates + 1)
         tx.put(changed)
@@ -170,7 +178,9 @@ def update_service(tx: Transaction, service: Service, spec: ServiceSpec, *, forc
     return changed
 
 
-def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, force: bool = False) -> Service:
+def changed_service(
+    tx: Transaction, service: Service, spec: ServiceSpec, *, force: bool = False, commanded: bool = False
+) -> Service:
     validate.service(spec, service.spec)
     if service.pending_delete:
         raise RemovalPending(f"service {service.spec.name} is being removed", service)
@@ -191,8 +201,11 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
         spec = replace(spec, task=replace(spec.task, force_update=service.spec.task.force_update + 1))
     if spec != service.spec:
         changed = _with_new_spec(tx, service, spec)
-        if service.spec.stopped and not spec.stopped and keeps_replica_containers(spec):
-            start_project_service(tx, changed)
+        if keeps_replica_containers(spec) and not spec.stopped:
+            if commanded:
+                start_on_command(tx, changed)
+            elif service.spec.stopped:
+                start_project_service(tx, changed)
         # New ingress ports or a new login replace no task, but can be what a failed one needs to start.
         if (
             spec.endpoint != service.spec.endpoint
@@ -230,14 +243,20 @@ def _with_new_spec(
         spec.task.container != service.spec.task.container
     ):  # scaling or a restart does not excuse a canary's errors
         changed = replace(changed, canary_requests=0, canary_errors=0)
-    unfinished = service.update_status is not None and service.update_status.state in ("updating", "paused")
-    if rollback is not None or not unfinished or service.previous_spec is None:
-        changed = replace(changed, previous_spec=service.spec, previous_spec_version=service.spec_version)
-    else:
-        previous = restored_spec(service.previous_spec, [(service.spec, spec)])
-        changed = replace(changed, previous_spec=previous)
+    # Stopping or starting a project's containers makes no version to roll back to.
+    is_same_version = is_project_service(spec) and replace(service.spec, stopped=spec.stopped) == spec
+    if not is_same_version:
+        changed = _with_previous_spec(changed, service, rolling_back=rollback is not None)
     tx.put(changed)
     return changed
+
+
+def _with_previous_spec(changed: Service, service: Service, *, rolling_back: bool) -> Service:
+    unfinished = service.update_status is not None and service.update_status.state in ("updating", "paused")
+    if rolling_back or not unfinished or service.previous_spec is None:
+        return replace(changed, previous_spec=service.spec, previous_spec_version=service.spec_version)
+    previous = restored_spec(service.previous_spec, [(service.spec, changed.spec)])
+    return replace(changed, previous_spec=previous)
 
 
 def with_login(spec: ServiceSpec, service: Service | None) -> ServiceSpec:

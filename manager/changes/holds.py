@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from manager.orchestrator.replicated import new_slots
 from manager.orchestrator.slots import ServiceContext, Slot, create, fill, group
 from manager.planner import Transaction
 from pyswarm.errors import Conflict, Invalid, NotFound
@@ -30,7 +31,7 @@ def hold(tx: Transaction, service: Service, task_id: str) -> None:
         tx.put(replace(task, held=True, held_by=tx.by))
 
 
-def release(tx: Transaction, service: Service, task_id: str) -> None:
+def release(tx: Transaction, service: Service, task_id: str, *, commanded: bool = False) -> None:
     """Give the replica that a task belongs to a new task, if it is held or is a Compose project's and has exited."""
     context, slot = _slot_of(tx, service, task_id)
     has_exited = is_project_service(service.spec) and not is_job(service) and slot.tasks and not slot.live
@@ -38,6 +39,9 @@ def release(tx: Transaction, service: Service, task_id: str) -> None:
         return
     if service.spec.stopped:
         raise Conflict(f"service {service.spec.name} is stopped: start the service instead")
+    if commanded and is_project_service(service.spec):
+        tx.put(replace(create(context, slot), commanded=True))
+        return
     fill(context, slot)
     for task in context.puts.values():
         tx.put(task)
@@ -61,6 +65,16 @@ def start_project_service(tx: Transaction, service: Service) -> None:
         if slot.newest is not None and not slot.live and context.clean(slot.newest):
             # The orchestrator lets it start, once this transaction has also restarted its dependencies.
             tx.put(create(context, slot))
+
+
+def start_on_command(tx: Transaction, service: Service) -> None:
+    """Start each container of a project's service that does not run, and create those that are missing."""
+    context = ServiceContext(tx.view, service, tx.now)
+    slots = group(tx.view.tasks_of_service(service.id))
+    existing = [slot for slot in slots.values() if slot.tasks]
+    for slot in (*existing, *new_slots(context, slots, service.replicas - len(existing))):
+        if slot.number <= service.replicas and not slot.live:
+            tx.put(replace(create(context, slot), commanded=True))
 
 
 def _slot_of(tx: Transaction, service: Service, task_id: str) -> tuple[ServiceContext, Slot]:

@@ -29,6 +29,7 @@ from manager.changes.schedules import ended_pauses, schedule_warnings
 from manager.changes.volume_notes import volume_warnings
 from manager.changes.volumes import with_new_spec
 from manager.orchestrator.config_gc import versions
+from manager.orchestrator.slots import group
 from manager.planner import Transaction
 from manager.state import View, base_name
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse
@@ -47,6 +48,8 @@ from pyswarm.objects import (
     StoredBundle,
     Volume,
 )
+from pyswarm.rules.tasks import live
+from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import (
     PROJECT_LABEL,
     VERSION_OF_LABEL,
@@ -65,7 +68,7 @@ from pyswarm.status.risks import OPENINGS
 from pyswarm.validation import validate, volume_groups
 from pyswarm.validation.group_settings import own_spec, with_own_spec
 from pyswarm.volume_titles import describe_volume
-from pyswarm.workloads import ONE_OFF, is_project_service, workload_of
+from pyswarm.workloads import ONE_OFF, is_project_service, keeps_replica_containers, workload_of
 
 
 def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> DeployResponse:
@@ -102,9 +105,10 @@ def deploy(tx: Transaction, factory: ObjectFactory, request: DeployRequest) -> D
         attempt(lambda spec=secret: _deploy_file(tx, factory, Secret, spec, names, followed))
     for config in request.configs:
         attempt(lambda spec=config: _deploy_file(tx, factory, Config, spec, names))
+    deploy_service = _deploy_without_start if request.without_start else _deploy_service
     for service in request.services:
         renamed = _renamed(_without_networks(service, refused), names)
-        attempt(lambda spec=renamed: _deploy_service(tx, request.stack, spec))
+        attempt(lambda spec=renamed: deploy_service(tx, request.stack, spec))
     deployed = [tx.view.get(Service, action.id) for action in actions if action.kind == "service"]
     existing = [service for service in deployed if service is not None]
     if request.prune:  # first, so that a renamed service can keep its ports and domains
@@ -384,6 +388,27 @@ def _deploy_service(tx: Transaction, stack: str, spec: ServiceSpec) -> DeployAct
         return replace(done, id=found.id, action="update")
     retry = retry_failed(tx, found)
     return replace(done, id=found.id, action="update" if retry else "unchanged", retry=retry)
+
+
+def _deploy_without_start(tx: Transaction, stack: str, spec: ServiceSpec) -> DeployAction:
+    """Deploy a project's service, and leave it stopped unless its containers run and stay."""
+    if not keeps_replica_containers(spec):
+        return _deploy_service(tx, stack, spec)
+    found = tx.view.by_name(Service, spec.name)
+    tasks = list(tx.view.tasks_of_service(found.id)) if found else []
+    is_active = found is not None and not found.spec.stopped and any(map(live, tasks))
+    action = _deploy_service(tx, stack, replace(spec, stopped=not is_active))
+    service = tx.view.get(Service, action.id)
+    containers = (slot.newest for slot in group(tasks).values() if slot.newest is not None)
+    if found is None or service is None or all(up_to_date(service, task) for task in containers):
+        return action
+    if not (_updates_while_serving(found.spec) or _updates_while_serving(spec)):
+        changed_service(tx, service, replace(service.spec, stopped=True))
+    return replace(action, recreates=True)
+
+
+def _updates_while_serving(spec: ServiceSpec) -> bool:
+    return bool(spec.domains) or (spec.update is not None and spec.update.order == "start-first")
 
 
 def _of_stack(view: View, kind: Kind, stack: str) -> list[Object]:

@@ -259,7 +259,7 @@ class ObjectService:
             holds.hold(tx, service, request.hold_task)
             return service
         if request.release_task:
-            holds.release(tx, service, request.release_task)
+            holds.release(tx, service, request.release_task, commanded=request.commanded)
             return service
         if request.schedule_paused is not None:
             return schedules.set_paused(tx, service, request.schedule_paused)
@@ -268,7 +268,7 @@ class ObjectService:
         if request.spec.service is None:
             raise Invalid("the request to update the service contains no service spec")
         service, spec = scaling.scale_by_hand(tx, service, request.spec.service)
-        return desired.update_service(tx, service, spec, force=request.force)
+        return desired.update_service(tx, service, spec, force=request.force, commanded=request.commanded)
 
     async def refill(self, request: RefillRequest, peer: Peer) -> RefillResponse:
         def stage(tx: Transaction) -> RefillResponse:

@@ -25,7 +25,6 @@ from manager.orchestrator.tasks import node_lost, paused
 from manager.state import View
 from pyswarm.grouping import group_by
 from pyswarm.objects import Reason, Service, Task, TaskState
-from pyswarm.objects.tasks import Interruption
 from pyswarm.rules.steps import find_completion
 from pyswarm.rules.tasks import (
     age_order,
@@ -44,7 +43,7 @@ from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.validation.volume_groups import namespace_owners
-from pyswarm.workloads import DEPENDS_ON_HEALTH
+from pyswarm.workloads import DEPENDS_ON_HEALTH, is_project_service
 
 _CONDITIONS = {
     "service_started": "started",
@@ -75,17 +74,17 @@ def find_pause(view: View, service: Service) -> Reason | None:
     return None
 
 
-def unmet(view: View, service: Service, after: Interruption | None = None) -> Reason | None:
+def unmet(view: View, service: Service, task: Task | None = None) -> Reason | None:
     """Return a reason that lists the service's unmet `depends_on` conditions, or None if its tasks may start.
 
     A renamed service first waits for the tasks that it had under its old name. `volumes_from` also waits for
-    the volumes that it shares. `after` is the task's `resumes_after`."""
+    the volumes that it shares. A particular `task` may have to wait for less."""
     if pause := find_pause(view, service):
         return pause
-    replaced = (task for id in service.replaces for task in view.tasks_of_service(id))
-    if any(holds_resources(task) and not node_lost(view, task.node_id) for task in replaced):
+    replaced = (old for id in service.replaces for old in view.tasks_of_service(id))
+    if any(holds_resources(old) and not node_lost(view, old.node_id) for old in replaced):
         return reason(Code.WAITING_FOR_PREVIOUS_TASK)
-    awaited = (dep for dep in service.spec.depends_on if _is_awaited(view, service, dep, after))
+    awaited = (dep for dep in service.spec.depends_on if _is_awaited(view, service, dep, task))
     causes = [cause for dep in awaited if (cause := _unmet(view, dep))] or [
         reason(Code.DEPENDENCY_UNMET, service=name, condition=_CONDITIONS["service_started"])
         for name in shared_volumes.awaited(view, service)
@@ -93,7 +92,10 @@ def unmet(view: View, service: Service, after: Interruption | None = None) -> Re
     return reason(Code.WAITING_FOR_DEPENDENCIES, *causes) if causes else None
 
 
-def _is_awaited(view: View, service: Service, dep: Dependency, after: Interruption | None) -> bool:
+def _is_awaited(view: View, service: Service, dep: Dependency, task: Task | None) -> bool:
+    if task is not None and task.commanded:
+        return False
+    after = task.resumes_after if task is not None else None
     # A container cannot start without the one whose namespace it joins.
     if after is None or dep.service in namespace_owners(service.spec.task):
         return True
@@ -132,7 +134,9 @@ def _unmet(view: View, dep: Dependency) -> Reason | None:
 
 def met(view: View, service: Service, dep: Dependency) -> bool:
     if dep.condition == "service_completed_successfully":
-        return completed(view, service)
+        # `compose up` stops a step that has run, and then runs it again.
+        is_due = service.spec.stopped and is_project_service(service.spec)
+        return not is_due and completed(view, service)
     tasks = _current_tasks(view, service)
     if dep.condition == "service_healthy":
         return any(running(t) and t.status.health != "unhealthy" for t in tasks if wanted(t))

@@ -165,9 +165,9 @@ class ServiceContext:
 
     def find_wait(self, task: Task) -> Reason | None:
         """Return what keeps this task from starting. `waiting_for` applies to a start that a user asked for."""
-        if self.waiting_for is None or task.resumes_after is None:
+        if self.waiting_for is None or not (task.resumes_after or task.commanded):
             return self.waiting_for
-        return unmet(self.view, self.service, task.resumes_after)
+        return unmet(self.view, self.service, task)
 
     @cached_property
     def dependencies(self) -> tuple[str, ...]:

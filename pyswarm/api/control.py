@@ -205,6 +205,9 @@ class UpdateRequest(Message):
     present group."""
     loaded: bool = False
     """For volumes: the client has loaded the data onto `node` from a backup file."""
+    commanded: bool = False
+    """For a Compose project's service, with `spec` or `release_task`: see `Task.commanded`. Leaders before 0.9.0 ignore
+    this."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -291,6 +294,9 @@ class DeployRequest(Message):
     unbuilt_images: tuple[str, ...] = ()
     """The images whose builds the deploy skips. No unused build of another deploy replaces the running ones. Leaders
     before 0.8.0 ignore this."""
+    without_start: bool = False
+    """For a Compose project: only create the new containers, so that the client can start them. A service is left
+    stopped unless its containers run and stay. Leaders before 0.9.0 ignore this, and follow `ServiceSpec.stopped`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -303,6 +309,9 @@ class DeployAction(Message):
     """For a service: its image, with the digest that the deploy pinned it to."""
     retry: bool = False
     """For a service: its spec is unchanged, and the deploy retries its failed tasks."""
+    recreates: bool = False
+    """For a service, with `DeployRequest.without_start`: its containers are replaced. A new label or replica count
+    does not do that."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

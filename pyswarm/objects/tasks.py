@@ -308,6 +308,9 @@ class Task(Message):
     """Whether the task never ran, and is COMPLETE because a rollback has skipped its step."""
     raised_grace_period: float = 0.0
     """The service's `stop_grace_period` if that is longer than the one in `spec`, which it then replaces; else 0."""
+    commanded: bool = False
+    """Whether a client has asked for this start of a project's container, and reports its result. The task waits for
+    no `depends_on`, and is not restarted if its process fails to start."""
 
     @property
     def kept_container(self) -> str:

@@ -85,7 +85,7 @@ def should_restart(task: Task, service: Service) -> bool:
     The service's restart policy, including its time `window`, is evaluated as of the time at which the task ended. The
     result therefore does not change as time passes."""
     policy = service.spec.task.restart
-    if task.held:
+    if task.held or (task.commanded and _failed_to_start(task)):
         return False
     if policy.condition == "none":
         if task.stopped_by_refill:
@@ -99,6 +99,12 @@ def should_restart(task: Task, service: Service) -> bool:
     if not policy.max_attempts or task.status.state not in SELF_ENDED:
         return True
     return _attempts(task, policy, ended_at(task))[1] < policy.max_attempts
+
+
+def _failed_to_start(task: Task) -> bool:
+    status = task.status
+    had_process = bool(status.started_at) or status.exit_code is not None
+    return status.state in SELF_ENDED and not had_process and not lost_in_reboot(task)
 
 
 def returns_after_eviction(task: Task) -> bool:

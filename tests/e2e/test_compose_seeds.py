@@ -15,15 +15,7 @@ from tests.scenarios.shell import Shell, pyswarm_shell
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
-IN_CI = ("crash-without-dependency", "interrupt-beside-another-project", "missing-program")
-OPEN_FAULTS = {
-    "missing-program-with-restart": "a container with a restart policy is exited, not created, after a failed start",
-}
-"""The recordings that still differ. Remove an entry with its fault."""
-
-
-class Differs(Exception):
-    """The only error that an open fault excuses."""
+IN_CI = ("crash-without-dependency", "interrupt-beside-another-project", "missing-program-with-restart")
 
 
 @pytest.fixture(scope="module")
@@ -35,8 +27,9 @@ def pyswarm() -> Iterator[Shell]:
 def _check(name: str, shell: Shell, margin: float = DEADLINE) -> None:
     recording = load(RECORDED / f"{name}.json")
     difference = replay(recording, shell, margin)
-    if difference and not find_listed(recording.case, difference):
-        raise Differs("\n".join([name, *recording.case.describe(), *difference.describe()]))
+    assert not difference or find_listed(recording.case, difference), "\n".join(
+        [name, *recording.case.describe(), *difference.describe()]
+    )
 
 
 def test_a_few_cases_agree_with_docker(pyswarm: Shell) -> None:
@@ -46,21 +39,7 @@ def test_a_few_cases_agree_with_docker(pyswarm: Shell) -> None:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(
-    "name", sorted({path.stem for path in RECORDED.glob("*.json")} - {*IN_CI, *OPEN_FAULTS})
-)
+@pytest.mark.parametrize("name", sorted({path.stem for path in RECORDED.glob("*.json")} - set(IN_CI)))
 def test_a_case_agrees_with_docker(name: str, pyswarm: Shell) -> None:
     # With a longer margin, a command that stalls and then gives up would pass.
     _check(name, pyswarm, 2 * MARGIN)
-
-
-@pytest.mark.extended
-@pytest.mark.parametrize(
-    "name",
-    [
-        pytest.param(name, marks=pytest.mark.xfail(reason=fault, raises=Differs, strict=True))
-        for name, fault in OPEN_FAULTS.items()
-    ],
-)
-def test_the_case_of_an_open_fault_agrees_with_docker(name: str, pyswarm: Shell) -> None:
-    _check(name, pyswarm, MARGIN)

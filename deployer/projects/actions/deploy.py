@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from deployer.projects import steps
 from deployer.projects.containers import container_name
-from deployer.projects.events import Status
 from deployer.projects.observed import Observed
 from deployer.projects.scope import Scope
-from deployer.projects.wait import temporary_stop_timeout
+from deployer.projects.stopping import find_unreachable, temporary_stop_timeout, wait_until_stopped
 from pyswarm.api import DeployAction
+from pyswarm.concurrency import run_all
 from pyswarm.objects import alive
-from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import ServiceSpec
 
 _PROGRESS_VERBS = {"create": "Created", "update": "Recreated", "remove": "Removed"}
+_DONE = {"Creating": "Created", "Recreate": "Recreated"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,26 +27,39 @@ class Deployed:
 
 
 async def deploy(scope: Scope, step: steps.Deploy, *, only_check: bool) -> Deployed:
+    """Create the containers, and wait until those that they replace have exited."""
     before, specs = scope.observed, step.checkable if only_check else step.specs
     wanted = {spec.name: spec for spec in specs.services}
     async with temporary_stop_timeout(scope, wanted, None if only_check else step.grace):
         response = await scope.client.deploy(scope.request(specs))
     await scope.refresh()
-    recreated: set[str] = set()
+    recreated = {action.name for action in response.actions if action.recreates}
+    changes = {
+        name: list(_find_changes(before, spec, recreated=name in recreated)) for name, spec in wanted.items()
+    }
     for action in response.actions:
         if action.kind != "service":
             _report(scope, action)
-        elif (spec := wanted.get(action.name)) is not None:
-            changed = action.action != "unchanged"
-            if action.name in step.forced or (
-                changed and _is_recreated(before, scope.observed, spec, only_check)
-            ):
-                recreated.add(action.name)
-            for status in _describe_containers(before, spec, recreated=action.name in recreated):
-                scope.display.show(status)
+    for container, status in (change for found in changes.values() for change in found):
+        scope.report("Container", container, status)
     for text in (*map(str, response.image_warnings), *response.other_warnings, *map(str, response.left_data)):
         scope.display.warn(text)
+    if not only_check:
+        await _finish_creating(scope, changes)
     return Deployed(before, recreated)
+
+
+async def _finish_creating(scope: Scope, changes: Mapping[str, Sequence[tuple[str, str]]]) -> None:
+    """Wait until the stopped services have freed their ports and volumes, and report their new containers."""
+    stopped = [service for service in scope.services if service.spec.name in changes and service.spec.stopped]
+    ids = {service.id for service in stopped}
+    if any(task.service_id in ids and alive(task.status.state) for task in scope.tasks):
+        unreachable = await find_unreachable(scope)
+        await run_all(wait_until_stopped(scope, service, unreachable) for service in stopped)
+    for service in stopped:
+        for container, status in changes[service.spec.name]:
+            if status in _DONE:
+                scope.report("Container", container, _DONE[status])
 
 
 def _report(scope: Scope, action: DeployAction) -> None:
@@ -56,26 +69,12 @@ def _report(scope: Scope, action: DeployAction) -> None:
         scope.report(action.kind.capitalize(), action.name, _PROGRESS_VERBS[action.action])
 
 
-def _is_recreated(before: Observed, after: Observed, spec: ServiceSpec, only_checked: bool) -> bool:
-    """Return whether a changed service's containers are replaced. A new label or replica count does not do that."""
-    old, new = before.deployed(spec.name), after.deployed(spec.name)
-    if old is None or new is None:
-        return False
-    if only_checked:  # the managers have stored nothing to compare with
-        return old.spec.task != spec.task
-    return not all(up_to_date(new, container.task) for container in before.containers_of(old))
-
-
-def _describe_containers(before: Observed, spec: ServiceSpec, *, recreated: bool) -> Iterator[Status]:
-    """Say what happens to each container of a service. For a stopped service, that is complete already."""
+def _find_changes(before: Observed, spec: ServiceSpec, *, recreated: bool) -> Iterator[tuple[str, str]]:
+    """Yield the name and the status of each container that is new, is replaced, or goes on running."""
     previous = before.deployed(spec.name)
     tasks = {each.task.slot: each.task for each in before.containers_of(previous)} if previous else {}
     for slot in range(1, spec.mode.replicas + 1):
-        name = container_name(spec, slot)
         if slot not in tasks or recreated:
-            begun, done = ("Recreate", "Recreated") if slot in tasks else ("Creating", "Created")
-            yield Status("Container", name, begun)
-            if spec.stopped:
-                yield Status("Container", name, done)
-        elif not spec.stopped:
-            yield Status("Container", name, "Running" if alive(tasks[slot].status.state) else "Starting")
+            yield container_name(spec, slot), "Recreate" if slot in tasks else "Creating"
+        elif alive(tasks[slot].status.state):
+            yield container_name(spec, slot), "Running"

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from deployer.projects import anonymous_volumes, steps
 from deployer.projects import specs as local
 from deployer.projects.containers import containers
 from deployer.projects.hooks import hook_failures
 from deployer.projects.scope import Scope
-from deployer.projects.wait import set_stop_timeout, signal_tasks, wait_until_stopped
+from deployer.projects.stopping import find_unreachable, set_stop_timeout, signal_tasks, wait_until_stopped
+from deployer.projects.walk import walk
 from pyswarm.api.node_commands import Pause
+from pyswarm.errors import NotFound
 from pyswarm.objects import Service, alive
 from pyswarm.operations.removal import wait_until_gone
 from pyswarm.remote import node_client
@@ -30,33 +33,41 @@ async def signal(scope: Scope, step: steps.Signal) -> None:
 
 
 async def stop(scope: Scope, step: steps.Stop) -> list[str]:
-    """Stop each group once the one before has exited, and return the errors of the containers' hooks."""
+    """Stop each service once its dependents have exited, and return the errors of the containers' hooks."""
     running = {task.id for task in scope.tasks if alive(task.status.state)}
-    for group in step.groups:
-        for name in _exited(scope, group):
+    unreachable = await find_unreachable(scope)
+
+    async def visit(id: str) -> None:
+        service = step.services[id]
+        for name in _exited(scope, [service]):
             scope.report("Container", name, "Stopped")
-        ids = {service.id for service in group}
-        await set_stop_timeout(scope, ids, step.grace)
-        for service in group:
+        await set_stop_timeout(scope, [id], step.grace)
+        with suppress(NotFound):  # another command has removed it
             await scope.amend(service, local.stopped)
-        await wait_until_stopped(scope, ids, grace=step.grace, verb="Stopped")
-    services = [service for group in step.groups for service in group]
-    return hook_failures(services, (task for task in scope.tasks if task.id in running))
+        await wait_until_stopped(scope, scope.latest(service), unreachable, grace=step.grace, verb="Stopped")
+
+    await walk(step.order, visit)
+    return hook_failures(list(step.services.values()), (task for task in scope.tasks if task.id in running))
 
 
 async def remove(scope: Scope, step: steps.Remove) -> None:
-    """Remove each group once the one before has exited, and wait until the nodes have deleted the containers."""
-    services = [service for group in step.groups for service in group]
-    all_ids = {service.id for service in services}
-    tasks, exited = [task for task in scope.tasks if task.service_id in all_ids], _exited(scope, services)
-    for group in step.groups:
-        ids = {service.id for service in group}
-        await set_stop_timeout(scope, ids, step.grace)
-        for service in group:
-            await scope.client.remove("service", service.id)
-        await wait_until_stopped(scope, ids, grace=step.grace, verb="Removed")
-    await wait_until_gone(scope.client, scope.name, scope.display.explain, scope.clock, services=all_ids)
+    """Remove each service once its dependents have exited, and wait until the nodes have deleted the containers."""
+    services = list(step.services.values())
+    tasks = [task for task in scope.tasks if task.service_id in step.services]
+    exited, unreachable = _exited(scope, services), await find_unreachable(scope)
+
+    async def visit(id: str) -> None:
+        await set_stop_timeout(scope, [id], step.grace)
+        with suppress(NotFound):  # another command has removed it
+            await scope.client.remove("service", id)
+        await wait_until_stopped(scope, step.services[id], unreachable, grace=step.grace, verb="Removed")
+
+    await walk(step.order, visit)
+    await wait_until_gone(
+        scope.client, scope.name, scope.display.explain, scope.clock, services=step.services
+    )
     await node_client.removal(scope.client, tasks)
+    await scope.refresh()
     if step.volumes:
         await anonymous_volumes.remove(scope, services, tasks)
     for name in exited:

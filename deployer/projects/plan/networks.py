@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from deployer.projects.containers import has_exited_container, is_one_off
+from deployer.projects.containers import is_one_off
 from deployer.projects.observed import Observed, Resources
 from deployer.projects.steps import RemoveNetwork
 from pyswarm.errors import Conflict
@@ -44,7 +44,7 @@ def plan_replacements(
             and any(attachment.target == network.id for attachment in service.spec.task.networks)
         ]
         for service in services:
-            is_finished_run = is_one_off(service) and has_exited_container(service, observed.tasks)
+            is_finished_run = is_one_off(service) and observed.has_finished(service)
             if service.spec.name not in selected and not is_finished_run:
                 raise Conflict(
                     f"network {network.spec.name} has changed and must be replaced, but is also used by "

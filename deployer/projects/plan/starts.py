@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from deployer.projects import specs as local
-from deployer.projects.containers import container_name, has_exited_container, short_name, tasks_by_name
+from deployer.projects.containers import container_name, short_name, slots, tasks_by_name
 from deployer.projects.events import Status
 from deployer.projects.observed import Observed
 from deployer.projects.plan.successors import select_startable
-from deployer.projects.steps import AwaitStart, Restart, Scale, ServiceRestart, Start, Step
+from deployer.projects.startup import find_current
+from deployer.projects.steps import Restart, ServiceStart, Start, Step
 from pyswarm.errors import NotFound
 from pyswarm.objects import Service, alive
+from pyswarm.rules.tasks import live
+from pyswarm.specs import Dependency
+from pyswarm.validation.volume_groups import namespace_owners
 from pyswarm.workloads import is_project_service
 
 
@@ -22,62 +27,98 @@ def plan_start(
     chosen, warnings = select_startable(observed, names)
     if not chosen:
         raise NotFound(f"project {observed.name} has no containers to start: create them with `compose up`")
-    services = observed.with_dependencies(chosen)
-    ids = [service.id for service in services]
-    return [*warnings, *_start_exited(observed, services), AwaitStart(ids, healthy, timeout)]
+    start = start_of(observed, observed.with_dependencies(chosen), rereads_files=True)
+    return [*warnings, replace(start, healthy=healthy, timeout=timeout)]
 
 
-def _start_exited(observed: Observed, services: Sequence[Service]) -> Iterator[Start]:
+def start_of(
+    observed: Observed,
+    services: Sequence[Service],
+    *,
+    rereads_files: bool = False,
+    counts: Mapping[str, int] | None = None,
+) -> Start:
+    """Return the step that starts these services' containers, and gives them the `counts`, by short name.
+
+    A dependency that is not among them is not awaited, unless it has no containers at all: that fails the step."""
+    names = {service.spec.name for service in services}
+    members: dict[str, ServiceStart] = {}
     for service in services:
-        if service.spec.stopped or has_exited_container(service, observed.tasks):
-            yield start_of(observed, service)
+        conditions = [
+            dependency
+            for dependency in observed.dependencies(service)
+            if dependency.service in names or _is_missing(observed, service, dependency)
+        ]
+        count = (counts or {}).get(short_name(service))
+        members[service.id] = _service_start(observed, service, conditions, rereads_files, count)
+    return Start(members, observed.start_order(services))
 
 
-def start_of(observed: Observed, service: Service) -> Start:
-    """Return the step that starts a service's containers that have exited or were stopped."""
-    members = observed.containers_of(service)
-    some_run = any(container.is_running for container in members) and not service.spec.stopped
-    exited = [container.task for container in members if container.has_finished]
-    only = exited if some_run and is_project_service(service.spec) else None
-    return Start(service, observed.can_resume(service), only)
+def _is_missing(observed: Observed, service: Service, dependency: Dependency) -> bool:
+    is_awaited = dependency.required and dependency.condition != "service_started"
+    return is_awaited and dependency in service.spec.depends_on and not observed.deployed(dependency.service)
+
+
+def _service_start(
+    observed: Observed,
+    service: Service,
+    conditions: Sequence[Dependency],
+    rereads_files: bool,
+    count: int | None = None,
+) -> ServiceStart:
+    is_stopped = service.spec.stopped
+    members = find_current(service, observed.tasks)
+    running = [each for each in members if each.is_running and not is_stopped]
+    exited = [each for each in members if each.has_finished]
+    # These run, or the managers are starting them.
+    active = {each.task.slot for each in members if not (each.has_finished or is_stopped)}
+    numbers = range(1, (slots(service) if count is None else count) + 1)
+    is_needed = is_stopped or bool(exited) or count is not None
+    own = (task for task in observed.tasks if task.service_id == service.id)
+    return ServiceStart(
+        service=service,
+        conditions=conditions,
+        is_needed=is_needed,
+        starting=[container_name(service.spec, slot) for slot in numbers if is_needed and slot not in active],
+        running=running,
+        exited=[each.task for each in exited if is_project_service(service.spec)],
+        earlier={task.id for task in own if is_stopped or not live(task)},
+        replaces=(is_stopped or bool(exited)) and not observed.can_resume(service),
+        rereads_files=rereads_files and not running,
+        count=count,
+    )
 
 
 def plan_restart(
     observed: Observed, names: Sequence[str], *, no_deps: bool, grace: float | None
 ) -> list[Step]:
-    """Restart services, dependencies first. A dependent with `restart: true` waits for their health."""
     chosen, warnings = select_startable(observed, names)
     if observed.project is not None and names and not no_deps:
         dependents = local.dependents(observed.project, names)
         chosen = [each for each in observed.chosen(()) if short_name(each) in dependents]
     elif names and not no_deps:
         chosen = observed.with_restarting_dependents(chosen)
-    awaited = {
-        dependency.service
-        for service in chosen
-        for dependency in service.spec.depends_on
-        if dependency.restart and dependency.required and dependency.condition == "service_healthy"
-    }
-    steps: list[Step] = [*warnings]
-    for group in reversed(observed.dependents_first(chosen)):
-        steps.append(restart := restart_of(observed, group, grace, rereads_files=True))
-        if needed := [member for member in restart.members if member.service.spec.name in awaited]:
-            restarted = [each.task for member in needed for each in member.running]
-            steps.append(AwaitStart([each.service.id for each in needed], healthy=True, restarted=restarted))
-    return steps
+    return [*warnings, restart_of(observed, chosen, grace, rereads_files=True)]
 
 
 def restart_of(
     observed: Observed, services: Sequence[Service], grace: float | None, *, rereads_files: bool
 ) -> Restart:
-    return Restart([_service_restart(observed, service) for service in services], grace, rereads_files)
-
-
-def _service_restart(observed: Observed, service: Service) -> ServiceRestart:
-    members = observed.containers_of(service)
-    running = [each for each in members if each.is_running and not service.spec.stopped]
-    start = start_of(observed, service) if not running or len(running) < len(members) else None
-    return ServiceRestart(service, running, start)
+    """Restart services together. One waits only for a dependency with `restart: true`, or whose namespace it joins."""
+    ids = {service.spec.name: service.id for service in services}
+    members: dict[str, ServiceStart] = {}
+    order: dict[str, set[str]] = {}
+    for id, dependencies in observed.start_order(services).items():
+        service = next(each for each in services if each.id == id)
+        conditions = [
+            dependency
+            for dependency in observed.dependencies(service)
+            if ids.get(dependency.service) in dependencies
+            and (dependency.restart or dependency.service in namespace_owners(service.spec.task))
+        ]
+        members[id] = _service_start(observed, service, conditions, rereads_files)
+        order[id] = {ids[dependency.service] for dependency in conditions}
+    return Restart(members, order, grace, rereads_files)
 
 
 def plan_scale(observed: Observed, counts: Mapping[str, int], *, no_deps: bool) -> list[Step]:
@@ -87,18 +128,16 @@ def plan_scale(observed: Observed, counts: Mapping[str, int], *, no_deps: bool) 
         raise NotFound(f"service {missing[0]} has no containers yet: create them with `compose up --scale`")
     involved = chosen if no_deps else observed.with_dependencies(chosen)
     counts = {**({} if no_deps else _restored_counts(observed, involved)), **counts}
-    scaled = [service for service in involved if short_name(service) in counts]
-    linked = [service for service in involved if service not in scaled]
-    before = tasks_by_name(observed.services, observed.tasks)
-    steps: list[Step] = []
-    for service in scaled:
-        count = counts[short_name(service)]
-        for name in (container_name(service.spec, slot) for slot in range(1, count + 1)):
-            is_running = name in before and alive(before[name].status.state)
-            steps.append(Status("Container", name, "Running" if is_running else "Creating"))
-        steps.append(Scale(service, count))
-    ids = [service.id for service in (*scaled, *linked)]
-    return [*steps, *_start_exited(observed, linked), AwaitStart(ids, before=before)]
+    existing = tasks_by_name(observed.services, observed.tasks)
+    statuses: list[Step] = []
+    for service in involved:
+        for slot in range(1, counts.get(short_name(service), 0) + 1):
+            name = container_name(service.spec, slot)
+            if name not in existing:
+                statuses.append(Status("Container", name, "Creating"))
+            elif alive(existing[name].status.state):
+                statuses.append(Status("Container", name, "Running"))
+    return [*statuses, start_of(observed, involved, rereads_files=True, counts=counts)]
 
 
 def _restored_counts(observed: Observed, services: Sequence[Service]) -> dict[str, int]:

@@ -19,7 +19,7 @@ def plan_stop(observed: Observed, names: Sequence[str], grace: float | None) -> 
 def stop_of(observed: Observed, services: Sequence[Service], grace: float | None) -> Stop:
     """Return the step that stops services, dependents first. They keep their replica counts."""
     replicated = [service for service in services if service.spec.mode.kind == "replicated"]
-    return Stop(observed.dependents_first(replicated), grace)
+    return Stop({each.id: each for each in replicated}, observed.stop_order(replicated), grace)
 
 
 def plan_removal(
@@ -31,7 +31,10 @@ def plan_removal(
     # The results of hooks are deleted with their tasks, so they must be read between the stop and the removal.
     has_hooks = any(service.spec.task.container.pre_stop for service in services)
     stops = [stop_of(observed, services, grace)] if has_hooks else []
-    return [*stops, Remove(observed.dependents_first(services), grace, volumes)]
+    return [
+        *stops,
+        Remove({each.id: each for each in services}, observed.stop_order(services), grace, volumes),
+    ]
 
 
 def shut_down_providers(observed: Observed, names: Sequence[str], command: str) -> list[RunProvider]:

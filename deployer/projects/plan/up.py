@@ -1,4 +1,4 @@
-"""The plan of `up`, in two parts: the deploy, and then the steps that depend on what it has recreated."""
+"""The plan of `up`, in two parts: the deploy that creates containers, and then their starts."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ from deployer.projects import specs as local
 from deployer.projects.containers import (
     containers,
     desired_count,
-    has_exited_container,
     is_one_off,
     short_name,
 )
@@ -26,10 +25,9 @@ from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Service
 from pyswarm.objects.anonymous_volumes import ANONYMOUS, SLOT
 from pyswarm.rules.node_paths import pinned_node
-from pyswarm.rules.tasks import last_runs
-from pyswarm.rules.up_to_date import up_to_date
 from pyswarm.specs import ServiceSpec
 from pyswarm.stack_names import member_key, member_name
+from pyswarm.validation import docker_socket
 from pyswarm.workloads import is_project_service
 
 if TYPE_CHECKING:
@@ -43,8 +41,7 @@ def with_flags(
     specs = local.scaled(specs, local.parse_scales(options.scales))
     if general.compatibility:
         specs = replace(specs, services=tuple(map(local.with_compose_v1_name, specs.services)))
-    if options.no_start:
-        specs = replace(specs, services=tuple(_spec_for_create(observed, each) for each in specs.services))
+    specs = replace(specs, services=tuple(_without_start(observed, each, options) for each in specs.services))
     return _without_changes(observed, specs) if options.no_recreate else specs
 
 
@@ -55,20 +52,19 @@ def plan_up(
     steps: list[Step] = [] if options.no_start else [*_check_left_out(observed, specs)]
     for spec in specs.services:
         _refuse_leaving_data(observed, resources, spec)
+        if missing := [
+            path for path in required_paths(observed, spec, options) if path in resources.missing_paths
+        ]:
+            raise NotFound(
+                f"{member_key(observed.name, spec.name)}: bind source path does not exist: {missing[0]}"
+            )
     steps += plan_orphans(observed, options, general)
     removed = _leftovers(observed) if options.remove_orphans else []
     replaced = networks.plan_replacements(observed, resources, specs, removed)
     for removal in replaced:
         steps += (stop_of(observed, removal.services, options.timeout), removal)
-    names = {spec.name for spec in specs.services}
-    if not options.no_start:
-        steps += _mark_finished_as_stopped(observed, names)
-    restarting = _with_restarts(observed, specs, options)
-    forced = {name for name in names if options.forces(name, observed.name)}
-    return [
-        *steps,
-        Deploy(restarting, networks.with_old_settings(restarting, replaced), forced, options.timeout),
-    ]
+    specs = _with_forced_updates(observed, specs, options)
+    return [*steps, Deploy(specs, networks.with_old_settings(specs, replaced), options.timeout)]
 
 
 def plan_orphans(observed: Observed, options: UpOptions, general: ProjectOptions) -> list[Step]:
@@ -110,6 +106,21 @@ def _check_left_out(observed: Observed, specs: StackSpecs) -> Iterator[Warn]:
             )
 
 
+def required_paths(observed: Observed, spec: ServiceSpec, options: UpOptions) -> list[str]:
+    """Return the bind sources that must exist for the service to get new containers. An unchanged one needs none."""
+    old, container = observed.deployed(spec.name), spec.task.container
+    # The labels have the hash of the configuration, and the image's id.
+    same_labels = old and (old.spec.labels, old.spec.task.container.labels) == (spec.labels, container.labels)
+    if same_labels and not options.forces(spec.name, observed.name):
+        return []
+    binds = (mount for mount in container.mounts if mount.type == "bind" and not mount.bind_create_host_path)
+    return [
+        mount.source
+        for mount in binds
+        if mount.source not in docker_socket.PATHS and "{{" not in mount.source
+    ]
+
+
 def changes_node(observed: Observed, spec: ServiceSpec) -> bool:
     """Return whether the spec would move a project's service to another node."""
     old = observed.deployed(spec.name)
@@ -133,10 +144,12 @@ def _refuse_leaving_data(observed: Observed, resources: Resources, spec: Service
         raise Conflict(f"{spec.name} has the data of {paths[0]} on node {home}: connect to that manager")
 
 
-def _spec_for_create(observed: Observed, spec: ServiceSpec) -> ServiceSpec:
-    """Return the spec as `create` deploys it: unchanged if the service is already running, and stopped otherwise."""
-    running = observed.deployed(spec.name)
-    is_running = running is not None and desired_count(running) and not observed.has_finished(running)
+def _without_start(observed: Observed, spec: ServiceSpec, options: UpOptions) -> ServiceSpec:
+    """Mark the spec as stopped unless the service runs. A scheduled job has nothing to start, so `up` enables it."""
+    if spec.cron is not None:
+        return replace(spec, stopped=options.no_start)
+    deployed = observed.deployed(spec.name)
+    is_running = deployed is not None and desired_count(deployed) and not observed.has_finished(deployed)
     return spec if is_running else local.stopped(spec)
 
 
@@ -151,85 +164,65 @@ def _without_changes(observed: Observed, specs: StackSpecs) -> StackSpecs:
     return replace(specs, services=services)
 
 
-def _mark_finished_as_stopped(observed: Observed, names: Collection[str]) -> Iterator[Amend]:
-    """Make the coming deploy start the services whose containers have all exited. If they started after it, a
-    migration's previous run would meanwhile let its dependents start."""
-    for service in observed.services:
-        if service.spec.name in names and observed.has_finished(service) and observed.can_resume(service):
-            yield Amend(service, local.stopped)
+def _with_forced_updates(observed: Observed, specs: StackSpecs, options: UpOptions) -> StackSpecs:
+    """Return specs that replace the containers of `--force-recreate`, even if nothing else has changed."""
 
+    def forced(spec: ServiceSpec) -> ServiceSpec:
+        deployed = observed.deployed(spec.name)
+        if deployed is None or not options.forces(spec.name, observed.name):
+            return spec
+        return replace(spec, task=replace(spec.task, force_update=deployed.spec.task.force_update + 1))
 
-def _with_restarts(observed: Observed, specs: StackSpecs, options: UpOptions) -> StackSpecs:
-    """Return specs that also replace forced containers, and exited dependencies that cannot resume (see
-    `_mark_finished_as_stopped`)."""
-    wanted = {spec.name: spec for spec in specs.services}
-    awaited = {dependency.service for spec in specs.services for dependency in spec.depends_on}
-    for service in observed.services:
-        name, members = service.spec.name, observed.containers_of(service)
-        reruns = (
-            not options.no_start
-            and name in awaited
-            and observed.has_finished(service)
-            and not observed.can_resume(service)
-        )
-        if members and name in wanted and (reruns or options.forces(name, observed.name)):
-            task = replace(wanted[name].task, force_update=service.spec.task.force_update + 1)
-            wanted[name] = replace(wanted[name], task=task)
-    return replace(specs, services=tuple(wanted.values()))
+    return replace(specs, services=tuple(map(forced, specs.services)))
 
 
 # ------------------------------------------------------------------------------------------- after the deploy
 
 
+def as_deployed(observed: Observed, specs: StackSpecs, recreated: Collection[str]) -> Observed:
+    """Return the project as a dry run's deploy would have left it."""
+    services = {service.spec.name: service for service in observed.services}
+    for spec in specs.services:
+        if spec.name not in services or spec.name in recreated or spec.stopped:
+            id = services[spec.name].id if spec.name in services else spec.name
+            services[spec.name] = Service(id=id, spec=local.stopped(spec))
+    return replace(observed, services=list(services.values()))
+
+
 def plan_after_deploy(
     observed: Observed, before: Observed, specs: StackSpecs, options: UpOptions, recreated: Collection[str]
 ) -> list[Step]:
-    """Return what the deploy of `specs` has left to do. `before` is the snapshot from just before it."""
+    """Return what has to precede the starts after the deploy of `specs`. `before` is the snapshot from before it."""
     wanted, counts = {spec.name: spec for spec in specs.services}, local.parse_scales(options.scales)
-    selected = [service for service in observed.services if service.spec.name in wanted]
+    selected = _deployed_services(observed, specs)
     steps: list[Step] = [*record_successors(observed, selected)]
     for service in selected:
         if limits := service.spec.autoscale:  # the deploy has kept its count, even if that is 0
             first = limits.limited(wanted[service.spec.name].mode.replicas)
             count = counts.get(short_name(service), service.replicas or first)
             steps.append(Amend(service, partial(local.with_replicas, count=count)))
-    if options.no_start:
-        return steps
-    previous = {task.id for task in before.tasks}
-    steps += (step for service in selected for step in _start_kept(observed, service, previous, options))
-    kept = [
+        if options.forces(service.spec.name, observed.name) and _was_not_forced(service, before):
+            steps.append(Amend(service, lambda spec: spec, force=True))
+    running = {each.task.service_id for each in containers(selected, observed.tasks) if each.is_running}
+    dependents = [
         service
         for service in selected
-        if before.deployed(service.spec.name) and service.spec.name not in recreated
+        if service.id in running and service.spec.name not in recreated and restarts_with(service, recreated)
     ]
-    return [*steps, *_restart_dependents(observed, kept, recreated, options.timeout)]
+    return [*steps, stop_of(observed, dependents, options.timeout)] if dependents else steps
 
 
-def _start_kept(
-    observed: Observed, service: Service, previous: Collection[str], options: UpOptions
-) -> Iterator[Step]:
-    """Start the exited containers that the deploy has kept, or recreate all if `options` force that.
-
-    `previous` holds the task ids from before the deploy. Managers before 0.7.0 ignore `_with_restarts`."""
-    tasks = (task for task in observed.tasks if task.service_id == service.id and task.id in previous)
-    if not any(up_to_date(service, task) for task in tasks):
-        return
-    if options.forces(service.spec.name, observed.name):
-        yield Amend(service, lambda spec: spec, force=True)
-    elif has_exited_container(service, [task for task in last_runs(observed.tasks) if task.id in previous]):
-        yield start_of(observed, service)
+def _was_not_forced(service: Service, before: Observed) -> bool:
+    """Managers before 0.7.0 ignore `_with_forced_updates`."""
+    old = before.deployed(service.spec.name)
+    return old is not None and old.spec.task.force_update == service.spec.task.force_update
 
 
-def _restart_dependents(
-    observed: Observed, kept: Collection[Service], recreated: Collection[str], grace: float | None
-) -> Iterator[Step]:
-    """Restart the services that depend on a recreated one with `restart: true`. The managers would do so only after
-    the command has returned."""
-    running = {
-        each.task.service_id for each in containers(observed.services, observed.tasks) if each.is_running
-    }
-    if dependents := [
-        service for service in kept if service.id in running and restarts_with(service, recreated)
-    ]:
-        yield stop_of(observed, dependents, grace)
-        yield from (Start(service, observed.can_resume(service)) for service in dependents)
+def plan_starts(observed: Observed, specs: StackSpecs) -> Start:
+    """Start the services that `specs` have deployed."""
+    return start_of(observed, _deployed_services(observed, specs))
+
+
+def _deployed_services(observed: Observed, specs: StackSpecs) -> list[Service]:
+    names = {spec.name for spec in specs.services}
+    return [service for service in observed.services if service.spec.name in names]

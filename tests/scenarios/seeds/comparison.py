@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from tests.scenarios.seeds.cases import Case, Step
+from tests.scenarios.seeds.cases import Case
 from tests.scenarios.seeds.facts import NAMED, Facts
 
 
@@ -44,21 +44,17 @@ class ListedDifference:
     explains: Callable[[Case, Difference], bool]
 
 
-def _stops_dependencies(case: Case, difference: Difference) -> bool:
-    """Return whether an `up` of a named service was aborted, and only the other services differ."""
-    last = case.steps[difference.number - 1]
-    name = case.projects[last.project][-1].name  # the generator names no other service in `up`
-    aborting = any(_aborts_named(step, name) for step in case.steps[: difference.number])
-    others = [f"{last.project}/{service.name} " for service in case.projects[last.project][:-1]]
-    only_others = all(subject.startswith(tuple(others)) for subject in difference.facts)
-    return last.action == "exit" and aborting and only_others
-
-
-def _aborts_named(step: Step, name: str) -> bool:
-    if step.arguments[:1] != ("up",) or step.arguments[-1] != name:
-        return False
-    is_value = step.arguments[-2] in ("--exit-code-from", "--attach", "--no-attach")
-    return not is_value and any(word.startswith(("--abort", "--exit-code")) for word in step.arguments)
+def _creates_nothing_without_bind(case: Case, difference: Difference) -> bool:
+    """Return whether an `up` failed on a bind source as Docker's did, and only lacks Docker's created containers."""
+    step = case.steps[difference.number - 1]
+    lacks_source = any(service.obstacle == "bind" for service in case.projects[step.project])
+    is_repaired = any(earlier.action == "repair" for earlier in case.steps[: difference.number])
+    states = {
+        state for pair in difference.facts.values() for value in pair for state in (value or "").split(", ")
+    }
+    return (
+        step.arguments[:1] == ("up",) and lacks_source and not is_repaired and states == {"created", "none"}
+    )
 
 
 def _refuses_taken_name(case: Case, difference: Difference) -> bool:
@@ -77,8 +73,8 @@ def _refuses_taken_name(case: Case, difference: Difference) -> bool:
 LISTED = (
     ListedDifference(
         "| `up` |",
-        "`--abort-on-container-exit` also stops the dependencies of named services.",
-        _stops_dependencies,
+        "If a bind source is missing, no container is created.",
+        _creates_nothing_without_bind,
     ),
     ListedDifference(
         "## Services with the same full name",

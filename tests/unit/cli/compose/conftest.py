@@ -26,6 +26,7 @@ def shop(tmp_path, monkeypatch):
         }
         manager.stopping, done = [], threading.Event()
         manager.exit_code = None
+        manager.statuses = {}
         agent = threading.Thread(target=act_as_agent, args=(manager, done))
         agent.start()
         try:

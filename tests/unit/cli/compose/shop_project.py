@@ -25,6 +25,7 @@ secrets: {key: {file: key}}
 
 
 def act_as_agent(manager, done):
+    """`manager.statuses` has, by service, the fields of the status in which its starts end."""
     while not done.wait(0.02):
         tasks = manager.objects(lambda view: [task for task in view.tasks() if alive(task.status.state)])
         manager.stopping.append({t.service_name for t in tasks if t.desired_state > TaskState.RUNNING})
@@ -38,6 +39,8 @@ def act_as_agent(manager, done):
                     status = replace(
                         status, state=TaskState.FAILED if code else TaskState.COMPLETE, exit_code=code
                     )
+                if state == TaskState.RUNNING:
+                    status = replace(status, **manager.statuses.get(task.service_name, {}))
                 manager.report(task, status)
 
 

@@ -24,15 +24,14 @@ from compose.project import Project
 from deployer.file_watch import Tree
 from deployer.projects import containers as compose_state
 from deployer.projects import specs as compose_local
-from deployer.projects import startup, watch_rules
-from deployer.projects import wait as compose_wait
+from deployer.projects import stopping, watch_rules
 from deployer.projects.anonymous_volumes import with_names
 from pyswarm.api import LogMessage
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Cluster, Meta, Node, Service, Task, TaskState, TaskStatus
-from pyswarm.specs import Dependency, Mount, RestartPolicy
+from pyswarm.specs import Mount
 from tests.unit import docker_engine
 from tests.unit.cli.compose.shop_project import scope_of
 from tests.unit.cli_manager import CliManager
@@ -234,83 +233,6 @@ def test_a_slots_container_is_its_newest_task(project: Project, specs: StackSpec
     ]
 
 
-def test_progress_counts_done_waiting_and_failed_containers(project: Project, specs: StackSpecs) -> None:
-    web = _service("web", specs, project)
-    up = _task(web, 1, TaskState.RUNNING)
-    starting = _task(web, 2, TaskState.STARTING, started_at=5.0)
-    found = startup.startup_status([web], [up, starting], healthy=False, now=100.0)
-    assert (len(found.done), found.waiting, found.failed) == (2, (), ())
-    found = startup.startup_status([web], [up, starting], healthy=True, now=100.0)
-    assert (len(found.done), len(found.waiting)) == (1, 1)
-    found = startup.startup_status([web], [up], healthy=False, now=100.0)
-    assert found.waiting == ("shop_web: no container yet",)
-    surplus = replace(_task(web, 3, TaskState.RUNNING), desired_state=TaskState.REMOVE)
-    found = startup.startup_status([web], [up, starting, surplus], healthy=False, now=100.0)
-    assert found.waiting == ("shop-web-3: stopping",)
-    # a task of the previous spec does not count
-    found = startup.startup_status(
-        [replace(web, spec_version=2)],
-        [replace(up, spec=replace(up.spec, runtime="x"))],
-        healthy=False,
-        now=100.0,
-    )
-    assert len(found.waiting) == 2
-    rejected = _task(web, 2, TaskState.REJECTED, err="no such image: nginx")
-    found = startup.startup_status([web], [up, rejected], healthy=False, now=100.0)
-    assert found.failed == ("container shop-web-2: no such image: nginx",)
-    ended = _task(web, 2, TaskState.COMPLETE, exit_code=0, started_at=1.0)
-    assert startup.startup_status([web], [up, ended], healthy=False, now=100.0).failed == ()
-    assert startup.startup_status([web], [up, ended], healthy=True, now=100.0).failed == (
-        "container shop-web-2 exited (0)",
-    )
-    once = {web.spec.name}
-    found = startup.startup_status([web], [up, ended], healthy=True, now=100.0, completing=once)
-    assert (len(found.done), found.failed) == (1, ()), "a service that others wait to complete must exit"
-    ended = replace(ended, status=replace(ended.status, exit_code=3))
-    found = startup.startup_status([web], [up, ended], healthy=True, now=100.0, completing=once)
-    assert found.failed == ("container shop-web-2 exited (3)",)
-
-
-def test_a_dependency_that_has_failed_blocks_its_dependents(project: Project, specs: StackSpecs) -> None:
-    db, web = _service("db", specs, project), _service("web", specs, project)
-    db = replace(
-        db, spec=replace(db.spec, task=replace(db.spec.task, restart=RestartPolicy(condition="none")))
-    )
-    dead = replace(_task(db, 1, TaskState.FAILED, exit_code=3, started_at=1.0), spec=db.spec.task)
-    assert startup.blocked([db, web], [dead]) == [
-        "dependency failed to start: container shop-db-1 exited (3)"
-    ]
-    assert startup.blocked([db, web], [_task(db, 1, TaskState.RUNNING)]) == []
-    again = replace(db.spec.task, restart=RestartPolicy(condition="any"))
-    db = replace(db, spec=replace(db.spec, task=again))
-    assert startup.blocked([db, web], [dead]) == [], "the managers apply the current restart policy"
-
-
-def test_an_unhealthy_container_ends_the_wait(project: Project, specs: StackSpecs) -> None:
-    db, web = _service("db", specs, project), _service("web", specs, project)
-    needs = (Dependency(service=db.spec.name, condition="service_healthy"),)
-    web = replace(web, spec=replace(web.spec, depends_on=needs))
-    ill = _task(db, 1, TaskState.FAILED, 1.0, health="unhealthy", started_at=1.0)
-    tasks = [ill, _task(db, 1, TaskState.READY, 2.0)]
-    assert startup.unhealthy([db, web], tasks, ()) == [
-        "dependency failed to start: container shop-db-1 is unhealthy"
-    ]
-    assert startup.unhealthy([db, web], tasks, {ill.id}) == [], (
-        "a failure from before this command is ignored"
-    )
-    assert startup.unhealthy([db], tasks, ()) == [], "no service depends on db's health"
-    assert startup.unhealthy([db], tasks, (), [db.id]) == ["container shop-db-1 is unhealthy"]
-
-
-def test_a_crash_loop_ends_the_wait(project: Project, specs: StackSpecs) -> None:
-    db = _service("db", specs, project)
-    previous = _task(db, 1, TaskState.FAILED, 1.0)
-    again = replace(_task(db, 1, TaskState.READY, 2.0), not_before=200.0, backoff=5)
-    assert startup.failure_heading([again, previous], 100.0) == "these containers fail on every start:"
-    assert startup.failure_heading([again, previous], 201.0) == ""
-    assert startup.failure_heading([replace(again, backoff=2), previous], 100.0) == ""
-
-
 def test_anonymous_volumes_stay_with_their_service(project: Project, specs: StackSpecs) -> None:
     bare = _service("db", specs, project).spec
     mounts = (*bare.task.container.mounts, Mount(target="/cache"), Mount(source="own", target="/own"))
@@ -331,16 +253,6 @@ def test_anonymous_volumes_stay_with_their_service(project: Project, specs: Stac
     assert again.task.container.mounts == first.task.container.mounts
     assert with_names(bare, bare, ["/data/"]) == bare, (
         "a container from before anonymous volumes had names is not replaced"
-    )
-
-
-def test_up_restarts_services_whose_containers_have_exited(project: Project, specs: StackSpecs) -> None:
-    web, db = _service("web", specs, project), _service("db", specs, project)
-    done = _task(web, 1, TaskState.COMPLETE, exit_code=0, started_at=1.0)
-    assert compose_state.has_exited_container(web, [done])
-    assert not compose_state.has_exited_container(web, [_task(web, 1, TaskState.RUNNING)])
-    assert not compose_state.has_exited_container(
-        db, [_task(db, 1, TaskState.FAILED, exit_code=1, started_at=1.0)]
     )
 
 
@@ -655,13 +567,12 @@ async def test_the_kill_at_the_end_of_the_grace_period_is_not_missed(
     async def kill(*_: object) -> None:
         killed.set()
 
-    monkeypatch.setattr(compose_wait, "signal_tasks", kill)
+    monkeypatch.setattr(stopping, "signal_tasks", kill)
     monkeypatch.setattr("pyswarm.transport.change_notifier.LATEST", 3600.0)
     async with Client.local(swarm.run_dir / "pyswarm.sock") as client, asyncio.timeout(DEADLINE):
         scope = scope_of(client)
         await scope.refresh()
-        ids = [each.id for each in scope.services]
-        async with run_concurrently(compose_wait.wait_until_stopped(scope, ids, grace=1.0, verb="Stopped")):
+        async with run_concurrently(stopping.wait_until_stopped(scope, scope.services[0], (), grace=1.0)):
             await killed.wait()
 
 

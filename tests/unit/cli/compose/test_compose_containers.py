@@ -58,7 +58,8 @@ def test_up_runs_an_exited_container_once_more_and_create_does_not(shop):
     write_services("step: {image: app, command: exit 0}")
     for command in ("up -d", "up -d", "create"):
         shop("compose", *command.split())
-    runs = shop.objects(lambda view: [task for task in view.tasks() if task.service_name == "shop_step"])
+    own = shop.objects(lambda view: [task for task in view.tasks() if task.service_name == "shop_step"])
+    runs = [task for task in own if task.status.started_at]
     assert len(runs) == 2 and len(listed(shop, "shop-step-1")) == 1
 
 

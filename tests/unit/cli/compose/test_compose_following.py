@@ -81,7 +81,7 @@ def test_watch_holds_a_change_until_the_container_has_started(monkeypatch):
 
 
 def test_ctrl_c_leaves_the_dependencies_of_named_services_running(shop, monkeypatch):
-    async def press_ctrl_c(foreground):
+    async def press_ctrl_c(foreground, starting):
         foreground._interrupt()
 
     monkeypatch.setattr(attach.Foreground, "_tick", press_ctrl_c)

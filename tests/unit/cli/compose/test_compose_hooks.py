@@ -1,8 +1,11 @@
 """What `pyswarm compose` makes of the hook results in a task's status."""
 
+import pytest
+
+from deployer.projects.containers import container_of
+from deployer.projects.errors import NotStarted
 from deployer.projects.hooks import hook_failures
-from deployer.projects.observed import Observed
-from deployer.projects.startup import obstacles, startup_status
+from deployer.projects.startup import find_attempts, has_started
 from pyswarm.objects import Meta, Service, Task, TaskState, TaskStatus
 from pyswarm.objects.tasks import HookResult
 from pyswarm.specs import ServiceSpec
@@ -20,7 +23,7 @@ def started(**status) -> Task:
 def test_a_container_has_not_started_until_its_post_start_hooks_have_succeeded() -> None:
     for awaits in (True, False):
         task = started(state=TaskState.STARTING, awaits_post_start=awaits)
-        assert bool(startup_status([WEB], [task], healthy=False, now=2.0).waiting) == awaits
+        assert has_started(container_of(WEB, task), [task]) != awaits
 
 
 def test_a_failed_hook_is_named_with_its_output() -> None:
@@ -31,12 +34,10 @@ def test_a_failed_hook_is_named_with_its_output() -> None:
     ]
 
 
-def test_a_replaced_task_with_a_failed_hook_fails_only_the_wait_for_its_service() -> None:
+def test_a_failed_hook_fails_the_start_although_a_restart_follows() -> None:
     cause = reason(Code.HOOK_FAILED, detail="post_start[0] exited with code 3")
     failed = started(state=TaskState.FAILED, reason=cause, err=cause.text)
     tasks = [failed, Task(id="u", service_id="s", slot=1, meta=Meta(created_at=2.0), restarts=1)]
-    other = Service(id="o", spec=ServiceSpec(name="shop_db"))
-    for awaited, errors in ((WEB, [f"container shop-web-1: {cause.text}"]), (other, [])):
-        status = startup_status([awaited], tasks, healthy=False, now=3.0)
-        observed = Observed(name="shop", services=[WEB, other], tasks=tasks)
-        assert obstacles(status, observed, before=(), now=3.0) == errors
+    (attempt,) = find_attempts(WEB, tasks, ())
+    with pytest.raises(NotStarted, match=r"container shop-web-1: .*post_start\[0\] exited with code 3"):
+        has_started(attempt, tasks)

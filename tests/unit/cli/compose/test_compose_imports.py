@@ -30,3 +30,8 @@ def test_ps_and_exec_import_nothing_that_only_changes_a_project(shop):
         modules = imported_by(shop, *arguments)
         assert "compose.load" in modules
         assert unneeded & modules == set(), arguments
+
+
+def test_restart_and_down_build_no_models_of_the_file(shop):
+    for command in ("restart", "down"):
+        assert "pydantic" not in imported_by(shop, command), command

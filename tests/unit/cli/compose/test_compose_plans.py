@@ -28,10 +28,12 @@ def test_a_dry_run_prints_the_steps_that_the_command_runs(shop, monkeypatch, com
     )
     shop("compose", "up", "-d", "--remove-orphans")
     shop.played.answers |= {verb: {} for verb in ("task.kill", "task.pause", "task.restart")}
-    before, ran = records(shop), []
+    before, ran, run = records(shop), [], apply._run
 
     async def record(scope, step, outcome):
         ran.append(step)
+        if command[0] == "up":  # its starts are planned from the result of its deploy
+            await run(scope, step, outcome)
 
     printed = shop("compose", "--dry-run", *command).stderr
     assert [each.spec for each in records(shop)] == [each.spec for each in before]
