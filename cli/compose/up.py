@@ -18,7 +18,6 @@ from cli.compose.session import (
     removes_orphans,
     specs_of,
 )
-from cli.compose.watch import watching
 from cli.consent import yes_option
 from cli.interrupts import omit_interrupt_note
 from cli.lazy import option_set
@@ -32,6 +31,7 @@ from deployer.projects.service_providers import providers
 from deployer.projects.up import create_containers
 from pyswarm.errors import Invalid
 from pyswarm.generated_values import refuse_placeholders
+from pyswarm.stack_names import member_key
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -107,6 +107,7 @@ async def _up(scope: Scope, names: tuple[str, ...], options: Mapping[str, Any]) 
     aborts = options["abort_on_container_exit"] or options["exit_code_from"]
     started_at = scope.clock.now()
     specs = _selected(scope, names, bool(options["no_deps"]))
+    shown = _logged_services(scope, specs, names, options)
     selected = [] if options["no_deps"] and names else names or list(scope.observed.loaded().services)
     start = await create_containers(
         scope, specs, UpOptions.from_flags(names=names, providers=selected, **options)
@@ -119,7 +120,6 @@ async def _up(scope: Scope, names: tuple[str, ...], options: Mapping[str, Any]) 
         omit_interrupt_note()  # from here on, Ctrl-C leaves nothing to go on by itself
         await apply(scope, [start])
         return None
-    shown = _logged_services(scope, names, options)
     view = Foreground(
         scope,
         start,
@@ -135,6 +135,8 @@ async def _up(scope: Scope, names: tuple[str, ...], options: Mapping[str, Any]) 
     )
     if not options["then_watch"]:
         return await view.run()
+    from cli.compose.watch import watching  # slow to import
+
     return await view.run(watching(scope, specs, quiet=bool(options["quiet_build"])))
 
 
@@ -147,11 +149,11 @@ def _check(options: Mapping[str, Any]) -> None:
     if options["always_recreate_deps"] and options["no_recreate"]:
         raise Invalid("--always-recreate-deps and --no-recreate are incompatible")
     background = options["detach"] or options["until_healthy"]
-    stopping = ("abort_on_container_exit", "abort_on_container_failure", "exit_code_from", "attach")
-    if background and any(options[key] for key in stopping):
+    stopping = ("abort_on_container_exit", "abort_on_container_failure", "exit_code_from")
+    if background and any(options[key] for key in (*stopping, "attach", "attach_dependencies")):
         raise Invalid(
             "--detach and --wait cannot be combined with --abort-on-container-exit, "
-            "--abort-on-container-failure, --exit-code-from or --attach"
+            "--abort-on-container-failure, --exit-code-from, --attach or --attach-dependencies"
         )
     if options["abort_on_container_exit"] and options["abort_on_container_failure"]:
         raise Invalid("--abort-on-container-exit and --abort-on-container-failure are incompatible")
@@ -181,11 +183,18 @@ def _selected(scope: Scope, names: Sequence[str], no_deps: bool) -> StackSpecs:
     return specs
 
 
-def _logged_services(scope: Scope, names: Sequence[str], options: Mapping[str, Any]) -> list[str]:
+def _logged_services(
+    scope: Scope, specs: StackSpecs, names: Sequence[str], options: Mapping[str, Any]
+) -> list[str]:
     """Return the names of the services whose logs `compose up` prints, according to `--attach` and related options."""
     project = scope.observed.loaded()
     if options["attach"]:
         wanted = [local.checked(project, name) and name for name in options["attach"]]
+        included = {member_key(scope.name, spec.name) for spec in specs.services}
+        if others := [
+            name for name in wanted if name not in included and project.services[name].provider is None
+        ]:
+            raise Invalid(f"cannot attach to services not included in up: {', '.join(others)}")
     elif names and not options["attach_dependencies"]:
         wanted = list(names)
     else:

@@ -57,6 +57,25 @@ def _creates_nothing_without_bind(case: Case, difference: Difference) -> bool:
     )
 
 
+def _hides_only_service(case: Case, difference: Difference) -> bool:
+    """Return whether Docker only shows output despite `--no-attach`, as it does if no other service is attached."""
+    step = case.steps[difference.number - 1]
+    subject = f"`up` of step {difference.number}, shows the output of"
+    return (
+        "--no-attach" in step.arguments
+        and list(difference.facts) == [subject]
+        and not difference.facts[subject][1]
+    )
+
+
+def _abort_cancels_starts(case: Case, difference: Difference) -> bool:
+    """Return whether an abort has left containers created that Docker has gone on to start."""
+    step = case.steps[difference.number - 1]
+    states = [ours for subject, (_, ours) in difference.facts.items() if subject.endswith(" containers")]
+    has_aborted = "Aborting on container exit" in difference.errors
+    return step.arguments[:1] != ("up",) and has_aborted and set(states) == {"created"}
+
+
 def _refuses_taken_name(case: Case, difference: Difference) -> bool:
     """Return whether an `up` with a colliding name failed, created nothing, and left the other project alone."""
     step, command = case.steps[difference.number - 1], f"`up` of step {difference.number}"
@@ -76,6 +95,8 @@ LISTED = (
         "If a bind source is missing, no container is created.",
         _creates_nothing_without_bind,
     ),
+    ListedDifference("| `up` |", "`--no-attach` also hides the only service.", _hides_only_service),
+    ListedDifference("| `up` |", "An abort cancels the starts that wait.", _abort_cancels_starts),
     ListedDifference(
         "## Services with the same full name",
         "second `up` or deploy is refused and changes nothing",
