@@ -266,7 +266,8 @@ def settle(context: ServiceContext, slot: Slot) -> None:
     _stop_for_pause(context, slot)
     _update_live_tasks(context, slot)
     _stop_surplus(context, slot)
-    _remove_withdrawn(context, slot)
+    if len(slot.tasks) > 1:
+        _remove_withdrawn(context, slot)
     _return_to_volumes(context, slot)
     _follow_shared_volumes(context, slot)
     if _needs_successor(context, slot):
