@@ -137,7 +137,6 @@ class Foreground:
             click.echo("\nGracefully stopping... (press Ctrl+C again to force)", err=True)
         else:
             click.echo("Aborting on container exit...", err=True)
-        await self._scope.refresh()
         await self._stop()
 
     async def _tick(self, starting: asyncio.Future[Any]) -> None:
@@ -198,23 +197,23 @@ class Foreground:
 
     async def _stop(self) -> None:
         """Stop the named services, or all, and kill them if Ctrl-C is pressed again."""
-        names = self._named
+        names, handled = self._named, min(self._interrupts, 1)
+        await self._scope.refresh()
         services = [service for service in self._services() if not names or short_name(service) in names]
         exited = [
             container for container in containers(services, self._scope.tasks) if container.has_finished
         ]
-        before = self._interrupts
         async with run_concurrently(
             apply(self._scope, [stop_of(self._scope.observed, services, self._grace)])
         ) as (stopping,):
             while not stopping.done():
                 self._interrupted.clear()
-                async with run_concurrently(self._interrupted.wait()) as (pressed,):
-                    await until_first(stopping, pressed)
-                if self._interrupts > before:
-                    before = self._interrupts
+                if self._interrupts > handled:
+                    handled = self._interrupts
                     click.echo("Killing...", err=True)
                     await self._kill([service.id for service in services])
+                async with run_concurrently(self._interrupted.wait()) as (pressed,):
+                    await until_first(stopping, pressed)
             failures = stopping.result().hook_failures
         for container in exited:
             self._scope.report("Container", container.name, "Stopped")
