@@ -25,6 +25,7 @@ from deployer.projects.containers import (
 )
 from deployer.projects.plan.stops import stop_of
 from deployer.projects.scope import Scope
+from deployer.projects.startup import check_dependency
 from deployer.projects.steps import Start
 from deployer.projects.stopping import signal_tasks
 from pyswarm.api import LogMessage, LogsRequest
@@ -63,6 +64,9 @@ class Foreground:
         self._scope = scope
         self._start = start
         self._shown = frozenset(shown)
+        chosen = named or shown
+        self._watched = frozenset((*chosen, code_from) if chosen else map(short_name, start.services))
+        """The services whose exits end the command. The others, such as an unattached migration, may come and go."""
         self._since = since - MARGIN
         self._abort = abort
         self._exit_code_from = code_from
@@ -81,8 +85,10 @@ class Foreground:
         self._interrupted = asyncio.Event()
         self._exited: set[str] = {task.id for task in scope.tasks if not alive(task.status.state)}
         """The ids of the tasks whose exit was seen, or came before this command's starts."""
-        self._first_exited: Container | None = None
-        """The container whose exit caused the others to be stopped."""
+        self._started_at: dict[str, float] = {}
+        """By task id. Another time means that a command has restarted the container."""
+        self._abort_cause: tuple[Container, int] | None = None
+        """The container whose exit causes the others to be stopped, and its exit code."""
 
     async def run(self, *work: Awaitable[None]) -> int:
         """Stream the logs until the containers exit, and return the exit code.
@@ -118,14 +124,13 @@ class Foreground:
         """Start the containers, and report their exits until `compose up` should end.
 
         On Ctrl-C, or when a container's exit triggers an option such as --abort-on-container-exit, stop the services
-        and return. Unless `keep_running` is set, also return once every container has exited and none will be
-        restarted.
+        and return. Unless `keep_running` is set, also return once every watched container has exited for good.
         """
         async with run_concurrently(apply(self._scope, [self._start])) as (starting,):
             while not self._interrupts:
                 self._print_hook_output()
                 all_exited = self._report_exits()
-                if self._first_exited is not None:
+                if self._abort_cause is not None:
                     break
                 for work in (starting, *running):
                     if work.done():
@@ -133,11 +138,23 @@ class Foreground:
                 if all_exited and starting.done() and not keep_running:
                     return
                 await self._tick(starting)
-        if self._interrupts:
+        if self._abort_cause is None:
             click.echo("\nGracefully stopping... (press Ctrl+C again to force)", err=True)
-        else:
-            click.echo("Aborting on container exit...", err=True)
-        await self._stop()
+            await self._stop()
+            return
+        click.echo("Aborting on container exit...", err=True)
+        try:
+            self._check_dependents(self._abort_cause[0])
+        finally:
+            await self._stop()
+
+    def _check_dependents(self, exited: Container) -> None:
+        """Raise NotStarted if this exit has failed the condition of a service that has not started yet."""
+        for member in self._start.members.values():
+            if self._scope.latest(member.service).spec.stopped:
+                for dependency in member.conditions:
+                    if dependency.required and dependency.service == exited.task.service_name:
+                        check_dependency(dependency, exited, self._scope.tasks, self._scope.clock.now())
 
     async def _tick(self, starting: asyncio.Future[Any]) -> None:
         """Wait for a new snapshot, for Ctrl-C, or for the end of the starts."""
@@ -169,7 +186,7 @@ class Foreground:
                     )
 
     def _report_exits(self) -> bool:
-        """Report the containers that exited since the last check, and return whether all have exited."""
+        """Report the containers that exited since the last check, and return whether all watched ones have."""
         services = self._services()
         selected = containers(services, self._scope.tasks)
         restarted = [
@@ -179,21 +196,21 @@ class Foreground:
             if task.service_id == service.id and up_to_date(service, task) and followed(task, service)
         ]
         for container in (*restarted, *selected):
-            if container.task.id in self._exited or alive(container.task.status.state):
-                continue
-            if not began(container.task.status):
-                continue
-            self._exited.add(container.task.id)
-            click.echo(f"{container.short} exited with code {exit_code(container.task)}")
-            if self._first_exited is None and self._aborts_others(container):
-                self._first_exited = container
-        return all(each.has_finished for each in selected)
+            task, status = container.task, container.task.status
+            if status.started_at and self._started_at.get(task.id, status.started_at) != status.started_at:
+                self._report_exit(container, status.previous_exit_code)
+            if status.started_at:
+                self._started_at[task.id] = status.started_at
+            if began(status) and not alive(status.state) and task.id not in self._exited:
+                self._exited.add(task.id)
+                self._report_exit(container, exit_code(task))
+        return all(each.has_finished for each in selected if each.service in self._watched)
 
-    def _aborts_others(self, container: Container) -> bool:
-        """Return whether this container's exit should stop the others."""
-        if self._shown and container.service not in (*self._shown, self._exit_code_from):
-            return False  # an unattached dependency, such as a migration
-        return self._abort == "exit" or (self._abort == "failure" and exit_code(container.task) != 0)
+    def _report_exit(self, container: Container, code: int) -> None:
+        click.echo(f"{container.short} exited with code {code}")
+        aborts = self._abort == "exit" or (self._abort == "failure" and code != 0)
+        if aborts and self._abort_cause is None and container.service in self._watched:
+            self._abort_cause = (container, code)
 
     async def _stop(self) -> None:
         """Stop the named services, or all, and kill them if Ctrl-C is pressed again."""
@@ -232,15 +249,13 @@ class Foreground:
         With --exit-code-from, it is that service's exit code. Otherwise it is the code of the container whose exit
         stopped the others (as with --abort-on-container-exit), or else `INTERRUPTED` after Ctrl-C, or else 0.
         """
+        if self._abort_cause is not None and self._exit_code_from in ("", self._abort_cause[0].service):
+            return self._abort_cause[1]
         if self._exit_code_from:
             codes = [
                 exit_code(container.task)
                 for container in containers(self._scope.services, self._scope.tasks)
                 if container.service == self._exit_code_from and container.task.status.exit_code is not None
             ]
-            if self._first_exited is not None and self._first_exited.service == self._exit_code_from:
-                return exit_code(self._first_exited.task)
             return codes[0] if codes else (INTERRUPTED if self._interrupts else 143)
-        if self._first_exited is not None:
-            return exit_code(self._first_exited.task)
         return INTERRUPTED if self._interrupts else 0

@@ -115,8 +115,8 @@ def stage(task: Task) -> Stage:
 
 def exit_code(task: Task) -> int:
     """Return the container's exit code, or 1 if it failed without one."""
-    if task.status.exit_code is not None or task.status.lost_at:
-        return container_state.exit_code(task.status)
+    if task.status.exit_code is not None or task.status.lost_at or task.previous_exit_code:
+        return container_state.last_exit_code(task)
     return 0 if task.status.state in (TaskState.COMPLETE, TaskState.SHUTDOWN, TaskState.REMOVE) else 1
 
 

@@ -15,6 +15,7 @@ from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.rules.steps import find_completion
 from pyswarm.rules.tasks import age_order, by_slot, fits_nowhere, live, slot_key
 from pyswarm.rules.up_to_date import up_to_date
+from pyswarm.specs import Dependency
 from pyswarm.status.codes import Code
 
 CRASH_LOOP = 3
@@ -96,6 +97,21 @@ def has_completed(container: Container, tasks: Sequence[Task], now: float) -> bo
     if task.backoff and task.not_before > now + BLOCKED_TIMEOUT:
         raise _crash_loop(container, tasks)
     return False
+
+
+def check_dependency(dependency: Dependency, container: Container, tasks: Sequence[Task], now: float) -> None:
+    """Raise NotStarted if this container of a dependency cannot meet its condition."""
+    try:
+        if dependency.condition == "service_healthy":
+            is_healthy(container, tasks, now)
+        elif dependency.condition == "service_completed_successfully":
+            has_completed(container, tasks, now)
+    except NotStarted as error:
+        raise dependency_failure(error) from None
+
+
+def dependency_failure(cause: NotStarted) -> NotStarted:
+    return NotStarted(f"dependency failed to start: {cause}")
 
 
 def _other_runs(task: Task, tasks: Sequence[Task]) -> list[Task]:

@@ -15,7 +15,7 @@ from pyswarm.rules.pending_reasons import change_key, pending_reason
 from pyswarm.specs import Dependency
 
 REPORT_DELAY = 5.0
-"""Seconds after which the command prints which containers it is still waiting for."""
+"""Seconds after which a wait prints what it is still waiting for."""
 
 
 class Waiter:
@@ -27,7 +27,6 @@ class Waiter:
         self._scope = scope
         self._has_timeout = has_timeout
         """Whether the user has limited the wait, which then outlasts a lack of room on the node."""
-        self._explain_at = asyncio.get_running_loop().time() + REPORT_DELAY
         self._shown: set[object] = set()
         self._pending: dict[str, list[str]] = {}
 
@@ -65,8 +64,8 @@ class Waiter:
                 await self.until_completed(service)
         except NotStarted as error:
             if dependency.required:
-                raise NotStarted(f"dependency failed to start: {error}") from None
-            self._scope.display.warn(f"optional dependency failed to start: {error}")
+                raise startup.dependency_failure(error) from None
+            self._scope.display.warn(f"optional {startup.dependency_failure(error)}")
 
     async def _until_condition(
         self, service: Service, is_met: Callable[[Container, Sequence[Task], float], bool], status: str
@@ -87,6 +86,8 @@ class Waiter:
     ) -> None:
         """Wait until each replica has a container that passes `check`, and the surplus ones have stopped."""
         scope, watch = self._scope, placement.PlacementWatch(self._scope, [service.id])
+        loop = asyncio.get_running_loop()
+        explain_at = loop.time() + REPORT_DELAY
         while True:
             if all(each.id != service.id for each in scope.services):
                 raise NotStarted(f"service {short_name(service)} was removed")
@@ -107,7 +108,8 @@ class Waiter:
             ]
             if not pending:
                 return
-            self._explain(waiting)
+            if loop.time() >= explain_at:
+                self._explain(waiting)
             await scope.await_snapshot()
 
     def _report(self, container: Container, status: str) -> None:
@@ -124,8 +126,6 @@ class Waiter:
         return ": ".join(str(part) for part in parts if part)
 
     def _explain(self, waiting: Sequence[Container]) -> None:
-        if asyncio.get_running_loop().time() < self._explain_at:
-            return
         for container in waiting:
             # The text itself may contain a countdown.
             reason = change_key(pending_reason(container.task, self._scope.clock.now()))

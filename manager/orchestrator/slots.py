@@ -20,6 +20,7 @@ from manager.scheduler.usage import Usage, volumes_of
 from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Key, Plan, View
 from pyswarm.container_ids import hexadecimal
+from pyswarm.docker import container_state
 from pyswarm.objects import Reason, Service, Task, TaskState, Volume, alive
 from pyswarm.rules import canary, restarts
 from pyswarm.rules.rollouts import rollout_config, update_settings
@@ -475,6 +476,8 @@ def create_successor(context: ServiceContext, slot: Slot) -> Task:
     is_same_version = last_run is not None and up_to_date(service, last_run)
     interruption = resumption.classify_end(context.view, last_run) if last_run and is_same_version else None
     task = _with_counters(_blank(context, slot), succession)
+    if task.replica_container and task.restarts:
+        task = replace(task, previous_exit_code=container_state.last_exit_code(old))
     return context.put(
         slot, replace(task, not_before=not_before, rollout=rollout, resumes_after=interruption)
     )

@@ -66,7 +66,7 @@ def traits(task: Task, networks: Mapping[str, str]) -> Traits:
         state=state(task),
         image=spec.image,
         image_id=status.image_id,
-        exit_code=container_state.exit_code(status),
+        exit_code=container_state.last_exit_code(task),
         health=health(status),
         labels={**task.service_labels, **of_container(task)},
         networks={each.network_id: networks.get(each.network_id, "") for each in task.networks},

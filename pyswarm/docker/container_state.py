@@ -82,6 +82,13 @@ def exit_code(status: TaskStatus) -> int:
     return 255 if status.started_at and (status.lost_at or status.state == TaskState.FAILED) else 0
 
 
+def last_exit_code(task: Task | None) -> int:
+    """Like `exit_code`, but a restart that has had no process yet shows the code of the run before it."""
+    if task is None:
+        return 0
+    return exit_code(task.status) if began(task.status) else task.previous_exit_code
+
+
 def health(status: TaskStatus) -> str:
     """Return the container's health, or "" if it has no health check. An exited container is `unhealthy`."""
     return "unhealthy" if status.health and has_ended(status) else status.health
@@ -97,9 +104,9 @@ def described(task: Task | None, now: float, *, by_hand: bool = False, again: bo
         case "running" | "paused" as what:
             return f"Up {human.duration(now - (status.started_at or status.timestamp))}{_status_suffix(status, what)}"
         case "exited":
-            return f"Exited ({exit_code(status)}) {_ended(status, now)} ago"
+            return f"Exited ({last_exit_code(task)}) {_ended(status, now)} ago"
         case "restarting":
-            return f"Restarting ({exit_code(status)}) {_ended(status, now)} ago"
+            return f"Restarting ({last_exit_code(task)}) {_ended(status, now)} ago"
         case "dead":
             return "Dead"
         case _:

@@ -311,6 +311,8 @@ class Task(Message):
     commanded: bool = False
     """Whether a client has asked for this start of a project's container, and reports its result. The task waits for
     no `depends_on`, and is not restarted if its process fails to start."""
+    previous_exit_code: int = 0
+    """If the task is a restart of a project's container: the exit code of the run before it."""
 
     @property
     def kept_container(self) -> str:

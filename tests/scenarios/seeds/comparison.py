@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
@@ -69,11 +70,41 @@ def _hides_only_service(case: Case, difference: Difference) -> bool:
 
 
 def _abort_cancels_starts(case: Case, difference: Difference) -> bool:
-    """Return whether an abort has left containers created that Docker has gone on to start."""
+    """Return whether Ctrl-C or an abort has left containers created that Docker has gone on to start."""
     step = case.steps[difference.number - 1]
     states = [ours for subject, (_, ours) in difference.facts.items() if subject.endswith(" containers")]
     has_aborted = "Aborting on container exit" in difference.errors
-    return step.arguments[:1] != ("up",) and has_aborted and set(states) == {"created"}
+    return (step.action == "interrupt" or (step.action == "exit" and has_aborted)) and set(states) == {
+        "created"
+    }
+
+
+def _watches_unattached_source(case: Case, difference: Difference) -> bool:
+    """Return whether only the end of an `up` differs that takes its exit code from a service that is not attached."""
+    for number, step in enumerate(case.steps[: difference.number], 1):
+        options = dict(itertools.pairwise(step.arguments))
+        source = options.get("--exit-code-from")
+        is_unattached = source and (
+            options.get("--no-attach") == source or options.get("--attach", source) != source
+        )
+        if is_unattached and all(
+            subject.startswith(f"`up` of step {number}") for subject in difference.facts
+        ):
+            return True
+    return False
+
+
+def _ends_without_abort_after_down(case: Case, difference: Difference) -> bool:
+    """Return whether a `down` has ended an aborting `up`, and only its exit code or its second SIGTERMs are lacking."""
+    *earlier, last = case.steps[: difference.number]
+    ups = [step for step in earlier if step.arguments[:1] == ("up",) and step.project == last.project]
+    aborts = ups and any(word.startswith(("--abort", "--exit-code")) for word in ups[-1].arguments)
+    has_ended = all(
+        (subject.startswith("`up`") and ours == "exited with 143")
+        or (subject.endswith(" history") and str(theirs).split(", ")[:2] == str(ours).split(", ")[:2])
+        for subject, (theirs, ours) in difference.facts.items()
+    )
+    return last.arguments == ("down",) and bool(aborts) and has_ended
 
 
 def _refuses_taken_name(case: Case, difference: Difference) -> bool:
@@ -92,11 +123,19 @@ def _refuses_taken_name(case: Case, difference: Difference) -> bool:
 LISTED = (
     ListedDifference(
         "| `up` |",
-        "If a bind source is missing, no container is created.",
+        "Without a bind source, nothing is created.",
         _creates_nothing_without_bind,
     ),
-    ListedDifference("| `up` |", "`--no-attach` also hides the only service.", _hides_only_service),
-    ListedDifference("| `up` |", "An abort cancels the starts that wait.", _abort_cancels_starts),
+    ListedDifference("| `up`, attached |", "`--no-attach` also hides the only service.", _hides_only_service),
+    ListedDifference("| `up`, attached |", "Ctrl-C and aborts cancel waiting starts.", _abort_cancels_starts),
+    ListedDifference(
+        "| `up`, attached |",
+        "`--exit-code-from` works for an unattached service.",
+        _watches_unattached_source,
+    ),
+    ListedDifference(
+        "| `up`, attached |", "A `down` ends it without an abort", _ends_without_abort_after_down
+    ),
     ListedDifference(
         "## Services with the same full name",
         "second `up` or deploy is refused and changes nothing",

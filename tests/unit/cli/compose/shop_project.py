@@ -41,6 +41,8 @@ def act_as_agent(manager, done):
                     )
                 if state == TaskState.RUNNING:
                     status = replace(status, **manager.statuses.get(task.service_name, {}))
+                elif not task.status.started_at:
+                    status = replace(status, started_at=0.0)
                 manager.report(task, status)
 
 

@@ -270,3 +270,26 @@ def test_followed_logs_end_with_the_last_container_and_lose_no_line(capsys):
     request = LogsRequest(services=("db",), follow=True)
     asyncio.run(logs.follow_project(scope, (), request, logs.Printer([job], prefix=False)))
     assert capsys.readouterr().out == "first\nlast\n"
+
+
+def test_an_attached_up_ends_with_the_named_service(empty):
+    write_services("db: {image: db}", "test: {image: a, command: exit 3, depends_on: [db]}")
+    assert "test-1 exited with code 3" in empty("compose", "up", "test").stdout
+    assert states(empty) == {"db": "running", "test": "exited"}
+
+
+def test_an_abort_by_a_failed_migration_names_it(empty):
+    after = "app: {image: a, depends_on: {migrate: {condition: service_completed_successfully}}}"
+    write_services("migrate: {image: a, command: exit 3}", after)
+    error = empty("compose", "up", "--abort-on-container-failure", code=1).stderr
+    assert (
+        "dependency failed to start: container shop-migrate-1 didn't complete successfully: exit 3" in error
+    )
+
+
+def test_a_crash_loop_shows_its_last_exit_code(empty):
+    write_services("web: {image: a, command: exit 3, deploy: {restart_policy: {condition: any, delay: 1h}}}")
+    empty("compose", "up", "-d")
+    empty("compose", "stop")
+    assert empty("compose", "ps", "-a", "--format", "{{.ExitCode}}").stdout == "3\n"
+    assert "Exited (3)" in empty("compose", "ps", "-a").stdout
