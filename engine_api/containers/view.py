@@ -400,10 +400,18 @@ def mount_point(mount: Mount) -> dict[str, Any]:
         **named,
         "Source": "" if mount.type == "volume" else mount.source,
         "Destination": mount.target,
-        "Mode": "ro" if mount.read_only else "z" if mount.type == "volume" else "",
+        "Mode": _mode(mount),
         "RW": not mount.read_only,
         "Propagation": mount.bind_propagation or ("rprivate" if mount.type == "bind" else ""),
     }
+
+
+def _mode(mount: Mount) -> str:
+    """Return a mount's `Mode`, which in Docker holds the options of the short syntax. That syntax cannot express a bind
+    whose source must exist, such as a project's secret."""
+    if mount.type == "bind" and not mount.bind_create_host_path:
+        return ""
+    return "ro" if mount.read_only else "z" if mount.type == "volume" else ""
 
 
 def with_volume_sources(shown: Mapping[str, Any], state: str) -> dict[str, Any]:

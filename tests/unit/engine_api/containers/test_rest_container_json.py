@@ -379,3 +379,10 @@ def test_a_container_lost_in_a_power_cut_does_not_look_successful() -> None:
     assert container_state.described(lost, NOW) == "Exited (255) 5 seconds ago"
     assert container_state.exit_code(TASK.status) == 0
     assert view.exit_code(lost.status) == 255
+
+
+@pytest.mark.parametrize(("creates_source", "mode"), [(True, "ro"), (False, "")])
+def test_a_read_only_bind_has_a_mode_only_if_the_short_syntax_can_express_it(creates_source, mode):
+    bind = Mount(type="bind", source="/a", target="/b", read_only=True, bind_create_host_path=creates_source)
+    shown = view.mount_point(bind)
+    assert (shown["Mode"], shown["RW"]) == (mode, False)
