@@ -140,7 +140,7 @@ def compose(
         import logging
 
         logging.basicConfig()
-        logging.getLogger("cli.compose").setLevel(logging.DEBUG)
+        logging.getLogger("deployer.projects").setLevel(logging.DEBUG)
     if parallel != -1:
         warn("warning: --parallel has no effect: the managers decide what runs in parallel")
     sources = Sources(project_directory=project_directory or workdir, **options)

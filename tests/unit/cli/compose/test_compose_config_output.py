@@ -1,5 +1,6 @@
 """`compose config` prints the text that scripts expect from Docker Compose."""
 
+import logging
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,7 @@ from hypothesis import strategies as st
 from cli.main import run
 from compose.load import load_project
 from compose.project import render
+from deployer.projects import watch
 
 COMPOSE = """
 name: shop
@@ -48,6 +50,14 @@ def project(tmp_path, monkeypatch):
 def test_output(command, text, capfd):
     assert run(["compose", *command.split()]) == 0
     assert text in capfd.readouterr().out
+
+
+def test_verbose_enables_the_debug_messages_of_watch(caplog):
+    caplog.set_level(logging.WARNING, "deployer.projects")  # and restores the level afterwards
+    assert run(["compose", "config", "-q"]) == 0
+    assert not watch.log.isEnabledFor(logging.DEBUG)
+    assert run(["compose", "--verbose", "config", "-q"]) == 0
+    assert watch.log.isEnabledFor(logging.DEBUG)
 
 
 @given(st.text("an1.:-=${}#, \n'"))
