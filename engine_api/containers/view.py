@@ -191,10 +191,12 @@ def labels(container: Container) -> dict[str, str]:
 
 
 def _labels_with_image(container: Container, image: Json) -> dict[str, str]:
-    """Return the container's labels and its image's. An image cannot place a stack's container in another project."""
+    """Return the container's labels and its image's, sorted as in Docker. An image cannot place a stack's container in
+    another project."""
     own, of_image = labels(container), (image.get("Config") or {}).get("Labels") or {}
     in_stack = has_stack_label(own if container.service is None else container.service.spec.labels)
-    return {**(inheritable(of_image) if in_stack else of_image), **own}
+    merged = {**(inheritable(of_image) if in_stack else of_image), **own}
+    return dict(sorted(merged.items()))
 
 
 # ------------------------------------------------------------------------------------------- the list
@@ -436,6 +438,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
     attached = endpoints(container, networks)
     published = _requested_ports(container)
     config = host_config.config(spec, image_config, _image_without_digest(container))
+    hidden = inspect_only(container.task) if container.task else {}
     shown = {
         "Id": container.docker_id,
         "Created": rfc3339(container.created),
@@ -466,8 +469,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
             **config,
             "Hostname": spec.hostname
             or (container.task.default_hostname if container.task else container.id[:12]),
-            "Labels": _labels_with_image(container, image)
-            | (inspect_only(container.task) if container.task else {}),
+            "Labels": dict(sorted((_labels_with_image(container, image) | hidden).items())),
         },
         "NetworkSettings": {
             "Bridge": "",

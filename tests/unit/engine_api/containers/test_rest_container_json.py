@@ -386,3 +386,8 @@ def test_a_read_only_bind_has_a_mode_only_if_the_short_syntax_can_express_it(cre
     bind = Mount(type="bind", source="/a", target="/b", read_only=True, bind_create_host_path=creates_source)
     shown = view.mount_point(bind)
     assert (shown["Mode"], shown["RW"]) == (mode, False)
+
+
+def test_labels_are_sorted_as_in_docker():
+    names = list(_summary(Container(task=TASK))["Labels"])
+    assert names == sorted(names)
