@@ -110,11 +110,18 @@ async def started(client: Client, service: Service, previous: Task | None, *, sl
             status = task.status
             if status.started_at:
                 return task
-            if (status.state == TaskState.PENDING and status.err) or awaited_disk(task):
+            if _cannot_be_placed(status) or awaited_disk(task):
                 raise NotScheduled(status.err)
             if terminal(status.state):
                 raise _start_error(status)
     raise NotStarted("the container was removed before it was started")
+
+
+def _cannot_be_placed(status: TaskStatus) -> bool:
+    """Return whether a task is pending for a reason that the nodes' next reports will not end."""
+    error = task_error(status) if status.state == TaskState.PENDING else None
+    brief = (Code.WAITING_FOR_VOLUME_CHECK, Code.WAITING_FOR_VOLUME_REMOVAL)
+    return error is not None and error.code not in brief
 
 
 def _start_error(status: TaskStatus) -> NotStarted:
