@@ -115,6 +115,7 @@ class DescriptionMonitor:
             wireguard_key=self._network.wireguard_key,
             subnets=self._network.machine_subnets(),
             mtu=self._network.link_mtu(),
+            firewall=self._network.active_firewall(),
             volumes=stored.volumes,
             inherited_volumes=stored.inherited_volumes,
             volume_filesystem=stored.volume_filesystem,
@@ -154,7 +155,7 @@ class DescriptionMonitor:
                 self.reports.update()
 
     async def follow_subnets(self) -> None:
-        """Periodically check the machine's own subnets and MTU, and report changes (a new VPN, say) to the managers.
+        """Periodically check the machine's own subnets, MTU and firewall, and report changes (a new VPN, say).
 
         The managers avoid those subnets when they allocate new overlay networks.
         """
@@ -164,7 +165,9 @@ class DescriptionMonitor:
                 subnets = await asyncio.to_thread(self._network.machine_subnets)
                 reported, mtu = self.reports.reported, self._network.link_mtu()
                 if reported is not None and (
-                    subnets_differ(reported.subnets, subnets) or reported.mtu != mtu
+                    subnets_differ(reported.subnets, subnets)
+                    or reported.mtu != mtu
+                    or reported.firewall != self._network.active_firewall()
                 ):
                     self.reports.update()
 

@@ -16,6 +16,7 @@ from pyswarm.objects import SLOT_OF_LABEL, Reason, Service, StackOrder, Volume
 from pyswarm.risks import domain_choices
 from pyswarm.risks.database_ports import database_warnings
 from pyswarm.risks.encryption import plain_text_warnings
+from pyswarm.risks.host_firewalls import firewall_warnings
 from pyswarm.risks.ignored_limits import limit_warnings
 from pyswarm.risks.private_domains import describe_bypasses
 from pyswarm.risks.skipped_workers import notes_on_platforms, notes_on_sockets
@@ -43,6 +44,7 @@ def find(view: View, services: Sequence[Service], volumes: Sequence[VolumeSpec])
         *notes_on_protection(view, volumes),
         *data_warnings(view, services),
         *database_warnings(specs, nodes),
+        *firewall_warnings(specs, nodes),
         *describe_bypasses(specs),
         *limit_warnings(nodes, services),
         *traefik_warnings(specs, all_specs),

@@ -60,7 +60,7 @@ def node_commands(
     containers = Containers(container_files, worker, runtime, images.for_tasks, images.builds.commits)
     databases = DatabaseCommands(runtime, worker.tasks, clock)
     handlers = (
-        image_handlers(images, paths, direct_images, network.host_address, worker.tasks_per_image),
+        image_handlers(images, paths, direct_images, network, worker.tasks_per_image),
         SandboxedBuilds(
             paths,
             library,

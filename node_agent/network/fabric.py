@@ -230,6 +230,9 @@ class Fabric:
             before, self.node = self.node, replace(self.node, underlay_mtu=self._host.refresh_mtu())
             return self.node != before
 
+    def active_firewall(self) -> str:
+        return self._host.firewall
+
     def machine_subnets(self) -> tuple[str, ...]:
         """Return the subnets that the host has routes to. Containers cannot reach such a subnet if their own network
         overlaps it."""

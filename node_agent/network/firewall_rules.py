@@ -12,6 +12,8 @@ from typing import NamedTuple
 from node_agent.network.nft import Chains
 from node_agent.network.plan.rules import TRANSIT
 
+DOCKER_USER = "DOCKER-USER"
+"""The chain in which administrators filter containers' packets."""
 Place = tuple[str, int | None]
 """A chain and a rule's handle. None stands for the end of the chain."""
 _EXTENSION = r'(?:xt (?:match|target) |# xt_)"?(?:NF)?(LOG|REJECT|comment)\b"?'
@@ -45,10 +47,14 @@ def is_exception(text: str, link: str = rf"\w+-{TRANSIT}") -> bool:
     return bool(re.fullmatch(rf'[io]ifname "{link}" (counter.* )?accept', text))
 
 
+def is_docker_user_jump(text: str, link: str = rf"\w+-{TRANSIT}") -> bool:
+    return bool(re.fullmatch(rf'[io]ifname "{link}" (counter.* )?jump {DOCKER_USER}', text))
+
+
 def _walk_rules(chains: Chains, chain: str, jumps: list[Place]) -> Iterator[tuple[list[Place], Rule]]:
     for handle, text in chains.get(chain, {}).items():
         path, rule = [*jumps, (chain, handle)], classify_rule(text)
-        if rule.target and not rule.conditions and rule.target != "DOCKER-USER":  # which is for containers
+        if rule.target and not rule.conditions and rule.target != DOCKER_USER:
             yield from _walk_rules(chains, rule.target, path)
         elif text and not is_exception(text):
             yield path, rule

@@ -16,7 +16,15 @@ from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
 
 from node_agent.network import nft
-from node_agent.network.firewall_rules import Place, is_exception, place_exception, trace_refusal
+from node_agent.network.firewall_rules import (
+    DOCKER_USER,
+    Place,
+    classify_rule,
+    is_docker_user_jump,
+    is_exception,
+    place_exception,
+    trace_refusal,
+)
 from node_agent.network.plan.rules import TRANSIT
 from pyswarm.errors import PyswarmError
 
@@ -44,6 +52,38 @@ def allow_link(rules: nft.Nft, link: str) -> None:
             _log.warning(
                 "published ports and outbound connections may be blocked by the firewall %s: %s", table, exc
             )
+
+
+def apply_docker_user(rules: nft.Nft, link: str, *, wanted: bool = True) -> None:
+    """Send the packets of the network interface `link` through iptables' chain DOCKER-USER, if that exists and no
+    other rule sends all packets there, as Docker's does. Idempotent."""
+    for table in ("ip filter", "ip6 filter"):
+        chains = rules.list_rules(f"table {table}")
+        forward = chains.get("FORWARD", {})
+        ours = [handle for handle, rule in forward.items() if is_docker_user_jump(rule, link)]
+        has_jump = any(classify_rule(rule) == ("", "jump", DOCKER_USER) for rule in forward.values())
+        sides = ("oifname", "iifname") if wanted and DOCKER_USER in chains and not has_jump else ()
+        if len(ours) == len(sides):
+            continue
+        commands = [
+            # iptables creates a built-in chain only with its first rule.
+            *([] if forward else [f"add chain {table} FORWARD {{ type filter hook forward priority 0; }}"]),
+            *(f"delete rule {table} FORWARD handle {handle}" for handle in ours),
+            *(f'insert rule {table} FORWARD {side} "{link}" jump {DOCKER_USER}' for side in sides),
+        ]
+        try:
+            rules.run("\n".join(commands))
+        except nft.NftError as exc:
+            _log.warning(
+                "the rules in %s of the firewall %s may not apply to containers: %s", DOCKER_USER, table, exc
+            )
+
+
+def find_active(rules: nft.Nft) -> str:
+    """Return `ufw` or `firewalld` if that firewall is active, and otherwise ""."""
+    if rules.list_rules("chain ip filter ufw-user-input"):  # a disabled ufw leaves only its other chains
+        return "ufw"
+    return "firewalld" if rules.list_rules(f"chain {_FIREWALLD} filter_INPUT") else ""
 
 
 def _read_chains(rules: nft.Nft, table: str, base: str) -> nft.Chains:
@@ -76,7 +116,8 @@ def find_blocking() -> tuple[str, ...]:
                 continue
             listed = _read_chains(rules, table, chain)
             names = {name for path, _ in trace_refusal(listed, chain) for name, _ in path}
-            text = " ".join(rule for name in names for rule in listed[name].values())
+            found = (rule for name in names for rule in listed[name].values())
+            text = " ".join(rule for rule in found if not is_docker_user_jump(rule))
             if names and f"-{TRANSIT}" not in text:
                 blocking.append(f"nftables chain {table} {chain}")
     for family in ("ip", "ip6"):
@@ -117,7 +158,8 @@ def _delete_output_rules(rules: nft.Nft, family: str, link: str) -> None:
 
 def leave(rules: nft.Nft, link: str) -> None:
     """Remove the accept rules for the network interface `link` from the host's own firewalls (iptables, firewalld).
-    This undoes `allow_link` and `allow_output`."""
+    This undoes `allow_link`, `allow_output` and `apply_docker_user`."""
+    apply_docker_user(rules, link, wanted=False)
     for table, chain in _CHAINS.items():
         rules.run("\n".join(_move_exceptions(table, _read_chains(rules, table, chain), link, None)))
     for family in ("ip", "ip6"):

@@ -49,6 +49,8 @@ class HostSide:
         """The commands that last wrote the filter for plain VXLAN."""
         self.route = netlink.Socket()
         self.tracked = TrackedConnections()
+        self.firewall = ""
+        """`NodeDescription.firewall`, as of the last `join`."""
         self.transit_index = 0
         """The interface index of the veth pair's end in the overlay namespace. `join` sets it."""
 
@@ -146,6 +148,8 @@ class HostSide:
         self.route.run([link_messages.link_up(index), route_messages.address(index, f"{host}/24")])
         namespaces.write_sysctls({f"net/ipv4/conf/{self._link}/route_localnet": "1"})
         firewalls.allow_link(self._nft, self._link)
+        firewalls.apply_docker_user(self._nft, self._link)
+        self.firewall = firewalls.find_active(self._nft)
         firewalls.allow_output(self._nft, self._link, ipaddress.ip_interface(f"{host}/24").network)
         inner.run(
             [

@@ -160,6 +160,10 @@ class NetworkManager:
         """Return the subnets that this machine is connected to, so that the managers can avoid them."""
         return self._fabric.machine_subnets()
 
+    def active_firewall(self) -> str:
+        """Return `NodeDescription.firewall`."""
+        return self._fabric.active_firewall()
+
     def link_mtu(self) -> int:
         """Return the MTU of the interface that carries overlay traffic."""
         return self._fabric.node.underlay_mtu

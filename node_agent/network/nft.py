@@ -316,10 +316,11 @@ def _between(transit: str) -> str:
 
     pyswarm enables IP forwarding, which would make the host a router between its own networks. This chain prevents
     that. It also lets only DNAT connections, such as those to published ports, into the overlay namespace through the
-    interface `transit`.
+    interface `transit`. Containers' TCP segments are limited to the link that they leave by, such as a VPN's.
     """
     return f"""  chain between {{
     type filter hook forward priority 0; policy accept;
+    iifname "{transit}" tcp flags syn tcp option maxseg size set rt mtu
     oifname "{transit}" ct status dnat accept
     oifname "{transit}" ct state new drop
     iifname . oifname @closed drop

@@ -6,10 +6,9 @@ import asyncio
 import contextlib
 import json
 import os
-import shutil
 import sys
 from collections import deque
-from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -18,6 +17,7 @@ from typing import TypeVar
 from node_agent.command_exchange import Exchange, Handlers, on
 from node_agent.images.builds.build_memory import NODE_RAN_OUT, explaining_oom_kills
 from node_agent.images.builds.build_node import BuildNode
+from node_agent.images.builds.run.networks import build_network
 from node_agent.images.builds.run.options import with_host_gateway
 from node_agent.images.collection.cache_directories import CacheDirectories
 from node_agent.images.collection.disk_budget import BUILD, DiskBudget
@@ -30,7 +30,7 @@ from node_agent.sandbox.limits import BuildCgroups, Limits
 from node_agent.threads import in_thread
 from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import BuildInSandbox, Built
-from pyswarm.clock import Clock, RandomIds
+from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently, unbroken, until_first
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
@@ -38,8 +38,6 @@ from pyswarm.host import durable
 from pyswarm.host.boot import boot_id
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 from pyswarm.images.access import read_authorities
-from pyswarm.objects import Task
-from pyswarm.specs import ContainerSpec, TaskSpec
 
 _T = TypeVar("_T")
 
@@ -171,22 +169,6 @@ class SandboxedBuilds:
                 async with lock:
                     await in_thread(delete_if_old, mark)
 
-    @contextlib.asynccontextmanager
-    async def _own_network(self, *, connected: bool) -> AsyncGenerator[str]:
-        """Create a network namespace for a sandboxed build, and yield its id.
-
-        Like a task without networks, the build can reach the internet, but not the node's loopback, the
-        managers' ports or any overlay network.
-        """
-        container = ContainerSpec(image="", network_mode="" if connected else "none")
-        task = Task(id=RandomIds().new_id(), service_name="build", spec=TaskSpec(container=container))
-        try:
-            await self._network.attach(task)
-            yield task.id
-        finally:
-            await self._network.detach(task.id)
-            shutil.rmtree(self._paths.task_run(task.id), ignore_errors=True)
-
     async def _supervise(self, work: Awaitable[_T], directory: Path) -> _T:
         """Run a build until it ends or runs out of time. Raises Invalid."""
         async with run_concurrently(work) as (build,):
@@ -226,7 +208,7 @@ class SandboxedBuilds:
             }
         )
         async with (
-            self._own_network(connected=request.network != "none") as build_id,
+            build_network(self._network, self._paths, connected=request.network != "none") as build_id,
             self._cgroups.create(build_id, self._limits) as in_cgroup,
             # Without the memory controller, the kernel's log does not name the cgroup of a killed process.
             contextlib.nullcontext() if self._cgroups.layout.has("memory") else explaining_oom_kills(),

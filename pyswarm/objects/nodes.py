@@ -116,6 +116,8 @@ class NodeDescription(Message):
     """The cgroup controllers that the node lacks, by their cgroup v2 names. It ignores the limits that need them."""
     reboot_required: bool = False
     """Whether the machine asks for a reboot, with the file `/run/reboot-required`."""
+    firewall: str = ""
+    """`ufw` or `firewalld` if one is active on the machine."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -47,6 +47,7 @@ class NoteCode(StrEnum):
     NODES_LACK_PLATFORM = "nodes-lack-platform"
     LIMIT_IGNORED = "limit-ignored"
     DATABASE_PORT_PUBLIC = "database-port-public"
+    FIREWALL_BYPASSED = "firewall-bypassed"
     TRAEFIK_MIDDLEWARES_IGNORED = "traefik-middlewares-ignored"
     TRAEFIK_ROUTES_UNSERVED = "traefik-routes-unserved"
     TRAFFIC_UNENCRYPTED = "traffic-unencrypted"

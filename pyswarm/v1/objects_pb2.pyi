@@ -1250,7 +1250,7 @@ class Finding(_message.Message):
     def __init__(self, check: _Optional[str] = ..., text: _Optional[str] = ..., remedy: _Optional[str] = ..., severe: _Optional[bool] = ..., shortage: _Optional[_Union[DiskShortage, _Mapping]] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
-    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "root_ca", "store_roots", "certificate_issuer", "kernel", "os_name", "cgroup", "wireguard_key", "devices", "subnets", "findings", "volumes", "volume_filesystem", "volume_reflinks", "docker_socket", "inherited_volumes", "preflight", "project_files", "mtu", "missing_controllers", "reboot_required")
+    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "root_ca", "store_roots", "certificate_issuer", "kernel", "os_name", "cgroup", "wireguard_key", "devices", "subnets", "findings", "volumes", "volume_filesystem", "volume_reflinks", "docker_socket", "inherited_volumes", "preflight", "project_files", "mtu", "missing_controllers", "reboot_required", "firewall")
     class EngineLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1291,6 +1291,7 @@ class NodeDescription(_message.Message):
     MTU_FIELD_NUMBER: _ClassVar[int]
     MISSING_CONTROLLERS_FIELD_NUMBER: _ClassVar[int]
     REBOOT_REQUIRED_FIELD_NUMBER: _ClassVar[int]
+    FIREWALL_FIELD_NUMBER: _ClassVar[int]
     hostname: str
     platform: Platform
     resources: Resources
@@ -1317,7 +1318,8 @@ class NodeDescription(_message.Message):
     mtu: int
     missing_controllers: _containers.RepeatedScalarFieldContainer[str]
     reboot_required: bool
-    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[Platform, _Mapping]] = ..., resources: _Optional[_Union[Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., plugins: _Optional[_Iterable[str]] = ..., root_ca: _Optional[str] = ..., store_roots: _Optional[str] = ..., certificate_issuer: _Optional[str] = ..., kernel: _Optional[str] = ..., os_name: _Optional[str] = ..., cgroup: _Optional[str] = ..., wireguard_key: _Optional[str] = ..., devices: _Optional[_Iterable[str]] = ..., subnets: _Optional[_Iterable[str]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_filesystem: _Optional[str] = ..., volume_reflinks: _Optional[bool] = ..., docker_socket: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ..., preflight: _Optional[bool] = ..., project_files: _Optional[bool] = ..., mtu: _Optional[int] = ..., missing_controllers: _Optional[_Iterable[str]] = ..., reboot_required: _Optional[bool] = ...) -> None: ...
+    firewall: str
+    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[Platform, _Mapping]] = ..., resources: _Optional[_Union[Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., plugins: _Optional[_Iterable[str]] = ..., root_ca: _Optional[str] = ..., store_roots: _Optional[str] = ..., certificate_issuer: _Optional[str] = ..., kernel: _Optional[str] = ..., os_name: _Optional[str] = ..., cgroup: _Optional[str] = ..., wireguard_key: _Optional[str] = ..., devices: _Optional[_Iterable[str]] = ..., subnets: _Optional[_Iterable[str]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_filesystem: _Optional[str] = ..., volume_reflinks: _Optional[bool] = ..., docker_socket: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ..., preflight: _Optional[bool] = ..., project_files: _Optional[bool] = ..., mtu: _Optional[int] = ..., missing_controllers: _Optional[_Iterable[str]] = ..., reboot_required: _Optional[bool] = ..., firewall: _Optional[str] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
     __slots__ = ("state", "message", "addr", "since", "restarting_since", "answers", "reason", "boot_id")

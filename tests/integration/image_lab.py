@@ -25,6 +25,7 @@ from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Unavailable
 from pyswarm.images.access import RegistryAccess
+from tests.integration.empty_network import EmptyNetwork
 from tests.unit.node_link import NodeLink
 from tests.unit.timing import DEADLINE
 
@@ -80,7 +81,7 @@ def open_images(paths: Paths, *, access=None, clock=None, in_use=(), fetch=None)
 
 def link_to(images: Images, paths: Paths, direct=None) -> NodeLink:
     """Connect a client to all image commands of a store."""
-    return NodeLink(image_handlers(images, paths, direct, str, dict))
+    return NodeLink(image_handlers(images, paths, direct, EmptyNetwork(paths), dict))
 
 
 async def built(lab: Lab, images: Images, tag: str = "demo:1") -> str:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import io
 import json
-import subprocess
 import tarfile
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
@@ -14,7 +13,6 @@ from typing import Any, cast
 from deployer.builds import context_archive
 from node_agent.command_exchange import Exchange
 from node_agent.images.assembly import Images
-from node_agent.interfaces import Paths
 from node_agent.runtime import cgroups
 from node_agent.sandbox.builds import SandboxedBuilds
 from node_agent.sandbox.limits import BuildCgroups, Limits
@@ -23,34 +21,10 @@ from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, read
 from pyswarm.clock import SystemClock
 from pyswarm.images.dockerfiles import PACKED
-from pyswarm.objects import Task
+from tests.integration.empty_network import EmptyNetwork
 from tests.integration.image_lab import BUSYBOX, Lab
 
 MEMORY = 400 * 1024**2
-
-
-class EmptyNetwork:
-    """Gives each build a network namespace without interfaces."""
-
-    def __init__(self, paths: Paths) -> None:
-        self._paths = paths
-
-    def host_address(self) -> str:
-        return "169.254.0.1"
-
-    async def attach(self, task: Task) -> None:
-        files, namespace = self._paths.task_run(task.id), self._paths.netns(task.id)
-        for path in (files / "hosts", files / "resolv.conf", namespace):
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.touch()
-        # Blocking, so that a cancelled build cannot detach a namespace that is not mounted yet.
-        self._mount(namespace)
-
-    def _mount(self, namespace: Path) -> None:
-        subprocess.run(["unshare", f"--net={namespace}", "true"], check=True)
-
-    async def detach(self, task_id: str) -> None:
-        mounts.unmount(self._paths.netns(task_id))
 
 
 class SharedNetwork(EmptyNetwork):

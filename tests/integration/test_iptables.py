@@ -312,3 +312,41 @@ assert "nftables rules of the host" in node.repair({})
 def test_missing_rules_are_never_taken_as_correct(tmp_path: Path) -> None:
     command = ["unshare", "--net", "--mount", sys.executable, "-c", _FLUSH_DURING_REPAIR]
     subprocess.run(command, cwd=tmp_path, check=True)
+
+
+_DOCKER_USER = """
+apply() {
+    "$0" -c "from node_agent.network import firewalls, nft; firewalls.$1"
+    iptables -S FORWARD | tail -n +2; echo
+}
+jump='apply_docker_user(nft.Nft(), "uplink")'
+apply "$jump"
+iptables -N DOCKER-USER; apply "$jump" > /dev/null; apply "$jump"
+iptables -A FORWARD -j DOCKER-USER; apply "$jump"
+iptables -D FORWARD -j DOCKER-USER; apply "$jump" > /dev/null; apply 'leave(nft.Nft(), "uplink")'
+"""
+
+
+def test_containers_pass_docker_user_once_while_that_chain_exists() -> None:
+    output = subprocess.check_output(
+        ["unshare", "--net", "sh", "-ec", _DOCKER_USER, sys.executable], text=True
+    )
+    ours = "-A FORWARD -i uplink -j DOCKER-USER\n-A FORWARD -o uplink -j DOCKER-USER\n"
+    assert output == f"\n{ours}\n-A FORWARD -j DOCKER-USER\n\n\n"
+
+
+@pytest.mark.parametrize(
+    ("command", "firewall"),
+    [
+        ("iptables -N ufw-before-input", ""),
+        ("iptables -N ufw-user-input", "ufw"),
+        ("nft 'table inet firewalld { chain filter_INPUT { }; }'", "firewalld"),
+    ],
+)
+def test_an_active_firewall_is_recognized_by_its_chains(command: str, firewall: str) -> None:
+    find = "from node_agent.network import firewalls, nft; print(firewalls.find_active(nft.Nft()))"
+    script = f'{command}; "$0" -c "$1"'
+    output = subprocess.check_output(
+        ["unshare", "--net", "sh", "-ec", script, sys.executable, find], text=True
+    )
+    assert output.strip() == firewall

@@ -245,3 +245,17 @@ async def test_a_port_opens_when_its_ipv6_address_appears(lab: Lab) -> None:
     machine.inside(lambda: have_address6(HERE6))
     with echo(machine, "web"):
         assert machine.inside(lambda: _ask(HERE6, "tcp")) == "web"
+
+
+async def test_a_tasks_segments_fit_the_route_that_they_leave_by(lab: Lab) -> None:
+    (machine,), alone = lab.machines, task("alone")
+    await machine.call("apply", tables(), (), by_id(alone))
+    await machine.call("attach", alone)
+    narrow = f"ip route add {OUTSIDE}/32 src {machine.addr} via {OUTSIDE} mtu 1280"
+    subprocess.run(["nsenter", f"--net={machine.net}", *narrow.split()], check=True)  # noqa: ASYNC221
+    with (
+        lab.in_outside(lambda: socket.create_server((OUTSIDE, 80))) as server,
+        machine.in_task("alone", lambda: socket.create_connection((OUTSIDE, 80), timeout=10)),
+        server.accept()[0] as accepted,
+    ):
+        assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG) <= 1240

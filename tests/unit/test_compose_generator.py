@@ -102,20 +102,32 @@ def test_only_the_clean_refusal_of_a_taken_name_is_excused(name, facts, excused)
 
 
 @pytest.mark.parametrize(
-    ("arguments", "subject", "excused"),
+    ("arguments", "last", "subject", "values", "excused"),
     [
-        ("--abort-on-container-exit web", "app/db containers", True),
-        ("--abort-on-container-exit web", "app/web containers", False),
-        ("--abort-on-container-exit web", "`up` of step 1", False),
-        ("--exit-code-from web", "app/db containers", False),
-        ("web", "app/db containers", False),
+        ("--no-attach web", None, "`up` of step 1, shows the output of", ("web", None), True),
+        ("web", None, "`up` of step 1, shows the output of", ("web", None), False),
+        ("", Step("interrupt"), "app/web containers", ("running", "created"), True),
+        ("", Step("interrupt"), "app/web containers", ("running", "exited (0)"), False),
+        ("", Step("exit", ("db", "0")), "app/web containers", ("running", "created"), False),
+        ("--exit-code-from web --attach db", None, "`up` of step 1", ("exited with 1", "still runs"), True),
+        ("--exit-code-from web --attach db", None, "app/db containers", ("running", "created"), False),
+        ("--exit-code-from web", None, "`up` of step 1", ("exited with 1", "still runs"), False),
+        (
+            "--exit-code-from web",
+            Step("compose", ("down",)),
+            "`up` of step 1",
+            ("x", "exited with 143"),
+            True,
+        ),
+        ("--exit-code-from web", Step("compose", ("down",)), "`up` of step 1", ("x", "still runs"), False),
+        ("-d", None, "app/db containers", ("created", "none"), False),
     ],
 )
-def test_an_exception_excuses_only_its_own_difference(arguments, subject, excused):
+def test_an_exception_excuses_only_its_own_difference(arguments, last, subject, values, excused):
     services = (Service("db"), Service("web", {"db": STARTED}))
-    case = Case({"app": services}, (Step("compose", ("up", *arguments.split())), Step("exit", ("web", "0"))))
-    difference = Difference(2, {subject: ("running", "exited (0)")}, "")
-    assert bool(find_listed(case, difference)) == excused
+    steps = (Step("compose", ("up", *arguments.split())), *([last] if last else []))
+    difference = Difference(len(steps), {subject: values}, "")
+    assert bool(find_listed(Case({"app": services}, steps), difference)) == excused
 
 
 def test_shrinking_keeps_only_what_the_difference_needs():

@@ -16,10 +16,12 @@ from node_agent.images.builds.commits import Commits, ImageMetadata
 from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.builds.mirrors import Mirrors
 from node_agent.images.builds.remote_context import download, unpack_context
+from node_agent.images.builds.run.networks import StepNetworks
 from node_agent.images.builds.run.options import with_host_gateway
 from node_agent.images.collection.disk_budget import BUILD, DiskBudget
 from node_agent.images.collection.space import NoSpace
 from node_agent.images.store.library import Library
+from node_agent.interfaces import NetworkPort, Paths
 from node_agent.threads import in_thread
 from pyswarm.api import node_commands as ask
 from pyswarm.concurrency import unbroken
@@ -37,10 +39,8 @@ class BuildCommands:
     _mirrors: Mirrors
     _budget: DiskBudget
     _scratch: Path
-    _netns: Callable[[str], Path]
-    """Returns the path of a task's network namespace."""
-    _host_address: Callable[[], str]
-    """Returns the address at which containers reach this machine."""
+    _paths: Paths
+    _network: NetworkPort
 
     def handlers(self) -> Handlers:
         return {
@@ -66,12 +66,13 @@ class BuildCommands:
         """Receive the build context, and return a function that runs the build and can be repeated."""
         kind, _, task = request.network.partition(":")
         if kind == "container":
-            if not task.isalnum() or not self._netns(task).exists():
+            if not task.isalnum() or not self._paths.netns(task).exists():
                 raise NotFound(
                     f"build.network: task {task} is not on this node, or has no network namespace of its own"
                 )
-            request = replace(request, network=f"ns:{self._netns(task)}")
-            request = with_host_gateway(request, self._host_address())
+            request = replace(request, network=f"ns:{self._paths.netns(task)}")
+        if request.extra_hosts and request.network != "host":
+            request = with_host_gateway(request, self._network.host_address())
         if request.context != "-":
             return partial(self._run, request, exchange)
         async with self._budget.receiving(BUILD):
@@ -104,9 +105,16 @@ class BuildCommands:
         files: ContextFiles | None = None,
     ) -> str:
         on_layers = exchange.layers if request.for_deploy else None
-        return await self._builder.build(
-            request, exchange.progress, own_context=own_context, files=files, on_layers=on_layers
-        )
+        async with AsyncExitStack() as resources:
+            networks = StepNetworks(self._network, self._paths, resources)
+            return await self._builder.build(
+                request,
+                exchange.progress,
+                own_context=own_context,
+                files=files,
+                on_layers=on_layers,
+                networks=networks,
+            )
 
     async def _import(self, request: ask.ImportImage, exchange: Exchange) -> ask.Identified:
         async with temporary_directory(self._scratch, "import-") as work:

@@ -12,14 +12,14 @@ from node_agent.commands.images.store import StoreCommands
 from node_agent.commands.images.transfer import TransferCommands
 from node_agent.images.assembly import Images
 from node_agent.images.transfer.direct import DirectImages
-from node_agent.interfaces import Paths
+from node_agent.interfaces import NetworkPort, Paths
 
 
 def image_handlers(
     images: Images,
     paths: Paths,
     direct: DirectImages,
-    host_address: Callable[[], str],
+    network: NetworkPort,
     tasks_per_image: Callable[[], Mapping[str, int]],
 ) -> Handlers:
     library, builds, collection, transfer = (
@@ -46,8 +46,8 @@ def image_handlers(
             builds.mirrors,
             collection.budget,
             scratch,
-            paths.netns,
-            host_address,
+            paths,
+            network,
         ),
         TransferCommands(
             library, transfer.pulls, transfer.copies, direct, transfer.archives, collection.budget, scratch

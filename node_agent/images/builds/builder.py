@@ -19,6 +19,7 @@ from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.layers.tagged_builds import TaggedBuilds
 from node_agent.images.builds.operations import Downloads, Operations, SourceReader
 from node_agent.images.builds.plan.steps import CacheMount, Plan, Run
+from node_agent.images.builds.run.networks import StepNetworks
 from node_agent.images.builds.run.options import read_options
 from node_agent.images.builds.run.runner import StepRunner
 from node_agent.images.builds.step_layers import StepLayers
@@ -55,12 +56,14 @@ class Builder:
         own_context: bool = False,
         files: ContextFiles | None = None,
         on_layers: Progress | None = None,
+        networks: StepNetworks | None = None,
     ) -> str:
         """Build an image from a Dockerfile and return its id. Every line of output goes to `progress`.
 
         Set `own_context` if the build context is a private copy that this build may modify. Pass `files` if the context
         is a cached copy of a client's directory. Such a copy already lacks the files that `.dockerignore` excludes.
-        `on_layers` gets the ids of images whose layers the result will have. Raises Invalid, naming the failed step.
+        `on_layers` gets the ids of images whose layers the result will have. Without `networks`, a step reaches
+        the outside only in the node's network. Raises Invalid, naming the failed step.
         """
         library, request = self._library, _normalize(request)
         options = await in_thread(read_options, request, self._node, library.access)
@@ -82,7 +85,7 @@ class Builder:
 
             log, early = BuildLog(progress), EarlyLayers(self._exporter)
             downloads = Downloads(scratch, library.access)
-            operations = Operations(self._cache, self._reader, downloads, self._runner, options)
+            operations = Operations(self._cache, self._reader, downloads, self._runner, options, networks)
             layers = StepLayers(self._cache, registries, operations, log, request)
             async with early.reporting(on_layers):
                 result = await Executor(plan, inputs, layers, log, early).run()

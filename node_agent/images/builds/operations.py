@@ -27,6 +27,7 @@ from node_agent.images.builds.plan.steps import (
     Run,
     step_key,
 )
+from node_agent.images.builds.run.networks import StepNetworks
 from node_agent.images.builds.run.options import RunOptions
 from node_agent.images.builds.run.runner import StepRunner
 from node_agent.images.store.program import Progress
@@ -106,6 +107,7 @@ class Operations:
     _downloads: Downloads
     _runner: StepRunner
     _options: RunOptions
+    _networks: StepNetworks | None
 
     async def hash_inputs(self, operation: Operation, sources: Sources) -> Sequence[str]:
         """Return the digests of the files that an operation reads from outside its stage."""
@@ -136,7 +138,9 @@ class Operations:
             }
             match operation:
                 case Run():
-                    await self._runner.run(operation, parent, upper, self._options, trees, output)
+                    await self._runner.run(
+                        operation, parent, upper, self._options, trees, output, self._networks
+                    )
                 case Copy(origin=origin):
                     downloads = await self._downloads.get(operation)
                     async with self._cache.mounted(parent, upper) as root:

@@ -35,7 +35,7 @@ class Node:
         self.mirrors = Mirrors(directory / "mirrors", SystemClock())
         self.link = NodeLink(
             BuildCommands(
-                self, self, None, self.mirrors, EndlessBudget(), directory / "scratch", Path, str
+                self, self, None, self.mirrors, EndlessBudget(), directory / "scratch", None, None
             ).handlers()
         )
         self.seen: list[dict[str, Entry]] = []

@@ -45,12 +45,18 @@ class StepConfigs:
         return seccomp.Profiles(host.seccomp_machine())
 
     def write(
-        self, directory: Path, step: Run, options: RunOptions, root: Path, mounts: Sequence[BindMount]
+        self,
+        directory: Path,
+        step: Run,
+        options: RunOptions,
+        root: Path,
+        mounts: Sequence[BindMount],
+        own_netns: Path | None = None,
     ) -> str:
         """Write config.json into a bundle's directory, whose name is the container's id. Raises Invalid.
 
-        Returns the path of the container's cgroup."""
-        network = options.network_of(step)
+        Without `own_netns`, a step's own network has only a loopback. Returns the path of the container's cgroup."""
+        network = own_netns or options.network_of(step)
         user = users.in_root(str(root), step.user)
         spec = TaskSpec(container=_container_spec(step, options), resources=options.resources)
         launch = Launch(
@@ -66,7 +72,7 @@ class StepConfigs:
         if options.runtime == "crun":
             launch = crun.adapt_mounts(launch)
         bundle = build(launch, cgroup=self._layout, host=self._host, systemd=self._node.uses_systemd)
-        if network == "none":
+        if network in ("none", "own"):
             bundle.config["linux"]["namespaces"].append({"type": "network"})
         if in_user_namespace():
             _adapt_to_sandbox(bundle.config)

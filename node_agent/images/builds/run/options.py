@@ -20,8 +20,8 @@ from pyswarm.specs import ContainerSpec, ResourceRequirements, Resources, Ulimit
 from pyswarm.validation.validate import ULIMITS
 
 _Request = TypeVar("_Request", bound=BuildImage)
-Network = Literal["host", "none"] | Path
-"""A path is the network namespace of a task."""
+Network = Literal["own", "host", "none"] | Path
+"""`own` is a connected namespace for the step alone. A path is the network namespace of a task."""
 
 _CONTROLLERS = {
     **dict.fromkeys(("cpu-period", "cpu-quota", "cpu-shares"), "cpu"),
@@ -30,6 +30,7 @@ _CONTROLLERS = {
 }
 """The cgroup controller that each of a build's limits needs."""
 _LIMITS = ("cgroup-parent", *_CONTROLLERS, "security-opt")
+_PROXY_URLS = frozenset(PROXY_VARIABLES) - {"no_proxy"}
 _ULIMIT = re.compile(r"(?P<name>\w+)=(?P<soft>-?\d{1,20})(:(?P<hard>-?\d{1,20}))?")
 _HOST = re.compile(r"(?P<name>[^=:\s]+)[=:](?P<address>.+)")
 
@@ -52,6 +53,8 @@ class RunOptions:
     warnings: Sequence[str]
     node_proxy_env: Mapping[str, str] = field(repr=False)
     """The node's proxy. It is not a build argument, which ARG and ENV could copy into the image with its password."""
+    proxy_urls: Sequence[str] = field(repr=False)
+    """The proxies that the node or the build arguments give to steps."""
 
     def network_of(self, step: Run) -> Network:
         return self.network if step.network == "default" else step.network
@@ -72,6 +75,7 @@ def read_options(request: BuildImage, node: BuildNode, access: RegistryAccess) -
     given = {name: [value] if isinstance(value, str) else value for name, value in request.limits.items()}
     ignored = sorted(name for name in given if _CONTROLLERS.get(name) in node.missing_controllers)
     limits = {name: values[-1] for name, values in given.items() if values and name not in ignored}
+    node_proxy_env = _node_proxy_env(request, access)
     return RunOptions(
         # crun treats some security options differently (see `crun.suits`).
         runtime="crun" if node.uses_crun and "security-opt" not in limits else "runc",
@@ -97,14 +101,19 @@ def read_options(request: BuildImage, node: BuildNode, access: RegistryAccess) -
             f"this node has no {_CONTROLLERS[name]} cgroup controller: --{name} is ignored"
             for name in ignored
         ],
-        node_proxy_env=_node_proxy_env(request, access),
+        node_proxy_env=node_proxy_env,
+        proxy_urls=[
+            url
+            for name, url in (*node_proxy_env.items(), *request.args.items())
+            if name.lower() in _PROXY_URLS
+        ],
     )
 
 
 def with_host_gateway(request: _Request, address: str) -> _Request:
     """Return the request with `host-gateway` in its `extra_hosts` replaced by `address`.
 
-    Use this for a build that runs in a container's network, where 127.0.0.1 is not the host.
+    Use this for a build that does not run in the node's network, where 127.0.0.1 is not the host.
     """
     hosts = (_parse_host(entry, gateway=address) for entry in request.extra_hosts)
     return replace(request, extra_hosts=tuple(":".join(host) for host in hosts))
@@ -154,7 +163,7 @@ def _parse_network(text: str) -> Network:
         return Path(text.removeprefix("ns:"))
     if text not in ("", "default", "host", "none"):
         raise Invalid(f"build.network: {text!r} is not supported: use host, default or none")
-    return "none" if text == "none" else "host"
+    return text if text in ("host", "none") else "own"
 
 
 def _parse_ulimit(entry: str) -> Ulimit:

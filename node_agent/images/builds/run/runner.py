@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from contextlib import AsyncExitStack
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
 from node_agent.images.builds.build_memory import explaining_oom_kills
@@ -18,6 +18,8 @@ from node_agent.images.builds.run.mount_points import (
     remove_unchanged_etc,
     removing_mount_points,
 )
+from node_agent.images.builds.run.network_files import find_local_proxies
+from node_agent.images.builds.run.networks import StepNetworks
 from node_agent.images.builds.run.oci_config import StepConfigs
 from node_agent.images.builds.run.options import RunOptions
 from node_agent.images.builds.run.step_mounts import StepMounts
@@ -42,6 +44,7 @@ class StepRunner:
         options: RunOptions,
         sources: Mapping[Origin, SourceTree],
         progress: Progress,
+        networks: StepNetworks | None = None,
     ) -> None:
         """Run a step, and leave its changes in `upper`. `sources` has the files of the origins that it mounts.
 
@@ -59,9 +62,23 @@ class StepRunner:
         ):
             step_mounts = StepMounts(self._cache, options, sources, resources, bundle, scratch, progress)
             mounts = await step_mounts.prepare(step)
-            cgroup = await in_thread(self._configs.write, bundle, step, options, root, mounts)
+            netns = await resources.enter_async_context(_own_network(step, options, networks))
+            cgroup = await in_thread(self._configs.write, bundle, step, options, root, mounts, netns)
             etc_before = await in_thread(describe_etc, root)
             targets = [mount.target for mount in mounts]
             async with entered(lambda: removing_mount_points(root, targets)), explaining_oom_kills(cgroup):
                 await container.run(cgroup, progress, lambda line: progress(mark + line))
         await in_thread(remove_unchanged_etc, upper, etc_before)
+
+
+@asynccontextmanager
+async def _own_network(
+    step: Run, options: RunOptions, networks: StepNetworks | None
+) -> AsyncGenerator[Path | None]:
+    """Yield a connected namespace if the step needs one."""
+    if networks is None or options.network_of(step) != "own":
+        yield None
+        return
+    proxies = await in_thread(find_local_proxies, options.proxy_urls)
+    async with networks.lease(proxies, privileged=bool(options.container.cap_add)) as netns:
+        yield netns

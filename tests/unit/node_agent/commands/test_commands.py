@@ -78,7 +78,7 @@ def made(path: Path) -> tuple[Commands, Images]:
     return Commands(
         StoreCommands(images, images, None, None, None, dict).handlers(),
         RegistryCommands(images, images, images, None, None).handlers(),
-        BuildCommands(images, images, images, None, EndlessBudget(), path / "scratch", Path, str).handlers(),
+        BuildCommands(images, images, images, None, EndlessBudget(), path / "scratch", None, None).handlers(),
     ), images
 
 

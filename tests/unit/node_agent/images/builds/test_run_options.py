@@ -7,7 +7,7 @@ import pytest
 
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.plan.steps import Run
-from node_agent.images.builds.run.network_files import network_files
+from node_agent.images.builds.run.network_files import find_local_proxies, network_files
 from node_agent.images.builds.run.options import read_options
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
@@ -38,11 +38,27 @@ def test_the_limits_of_a_missing_controller_are_dropped_with_a_warning():
 
 
 @pytest.mark.parametrize(
-    ("text", "network"), [("", "host"), ("default", "host"), ("none", "none"), ("ns:/n", Path("/n"))]
+    ("text", "network"),
+    [("", "own"), ("default", "own"), ("host", "host"), ("none", "none"), ("ns:/n", Path("/n"))],
 )
 def test_a_step_has_the_builds_network_unless_it_names_one(text, network):
     assert options(network=text).network_of(STEP) == network
     assert options(network=text).network_of(replace(STEP, network="none")) == "none"
+
+
+def test_a_step_in_its_own_network_asks_the_agents_resolver():
+    assert network_files(STEP, options())["/etc/resolv.conf"].startswith("nameserver 127.0.0.11\n")
+
+
+def test_only_proxies_on_the_loopback_are_forwarded():
+    local = ("http://user:word@127.0.0.1:3128/", "localhost:8080", "socks5h://127.0.0.2", "http://localhost")
+    others = ("", "http://192.0.2.1:3128", "http://proxy.invalid:3128", "http://127.0.0.1:port", "http://[")
+    assert find_local_proxies([*local, *others]) == {
+        ("127.0.0.1", 3128),
+        ("127.0.0.1", 8080),
+        ("127.0.0.2", 1080),
+        ("127.0.0.1", 80),
+    }
 
 
 def test_a_step_in_a_tasks_network_has_its_resolver_and_the_extra_hosts():
