@@ -40,14 +40,14 @@ from pyswarm.api import (
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Invalid, ManifestUnknown, PyswarmError, Unavailable
 from pyswarm.host import memory_cap
-from pyswarm.transport.rpc import Peer
+from pyswarm.transport.rpc import author_peer
 from pyswarm.transport.wire import from_bytes, to_bytes
 
 
 async def run(job: GitJob) -> GitJobResult:
     source = job.source
     checkout = Checkout(Path(job.checkout), git_env_files(job.inputs))
-    author = Peer("user", source.author_id) if source.author_id else Peer("admin", by=source.author)
+    author = author_peer(source.author, source.author_id)
     try:
         async with Client(job.control) as client:
             if job.plan is None:

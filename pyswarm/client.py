@@ -879,10 +879,10 @@ class Client:
 
     async def save_user(self, request: api.SaveUserRequest) -> User:
         """Create or update a user, and return the result."""
-        return await self._stub.unary(methods.SAVE_USER, request)
+        return await self._send_write(methods.SAVE_USER, request)
 
     async def remove_user(self, name: str) -> None:
-        await self._stub.unary(methods.REMOVE_USER, api.RemoveUserRequest(name=name))
+        await self._send_write(methods.REMOVE_USER, api.RemoveUserRequest(name=name))
 
     async def set_password(self, password: str, *, name: str = "", current: str = "") -> None:
         """Set the password of the user `name`, or of the caller. `current` is required unless the caller is an

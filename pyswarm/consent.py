@@ -6,13 +6,15 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from pyswarm.api import DeployResponse, ObjectBox, RisksResponse, SetUpBackupsResponse, Write
+from pyswarm.api import DeployResponse, Empty, ObjectBox, RisksResponse, SetUpBackupsResponse, Write
 from pyswarm.errors import Unconfirmed
-from pyswarm.objects import Reason
+from pyswarm.objects import Reason, User
 from pyswarm.status.risks import risk_id
 
 WriteT = TypeVar("WriteT", bound=Write)
-AnswerT = TypeVar("AnswerT", bound=ObjectBox | RisksResponse | DeployResponse | SetUpBackupsResponse)
+AnswerT = TypeVar(
+    "AnswerT", bound=ObjectBox | RisksResponse | DeployResponse | SetUpBackupsResponse | User | Empty
+)
 OnRisks = Callable[[Sequence[Reason]], object]
 
 
@@ -55,7 +57,8 @@ class Consent:
         if not self._has_checked:  # a manager before 0.8.0 would ignore the list, and make the change
             await self.expect([write])
         answer = await (self._send_accepted(self.asking, write, call) if self.asking else call(write))
-        self._tell(answer.all_risks if isinstance(answer, DeployResponse) else answer.risks, self.warn)
+        if not isinstance(answer, User | Empty):  # the answers about users have no field for risks
+            self._tell(answer.all_risks if isinstance(answer, DeployResponse) else answer.risks, self.warn)
         return answer
 
     async def _send_accepted(

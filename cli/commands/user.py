@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, current_app, format_option, quiet_option
+from cli.consent import yes_option
 from cli.lazy import Entry, LazyGroup
 from cli.output.inspection import remove_each
 from cli.output.table import Layout, formatted, row
@@ -84,7 +85,10 @@ def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> None:
 @user.command()
 @click.argument("name", metavar="USER")
 @_role_option("Replace the user's roles (see `pyswarm user create --help`).")
-@click.option("--revoke", is_flag=True, help="Revoke all of the user's contexts and sessions.")
+@click.option(
+    "--revoke", is_flag=True, help="Revoke all of the user's contexts and sessions. Git deploys continue."
+)
+@yes_option
 @connected
 async def update(client: Client, name: str, roles: tuple[str, ...], revoke: bool) -> None:
     """Change a user's roles. The change applies immediately, also to existing contexts and sessions."""
@@ -105,7 +109,7 @@ async def list_users(client: Client, format: str, quiet: bool) -> None:
     now = current_app().now()
     shown = [
         row(
-            ID=each.id,
+            ID=each.identity,
             Name=each.name,
             Roles=roles_of(each),
             Provider=each.sso.issuer if each.sso else "",
@@ -122,9 +126,13 @@ async def list_users(client: Client, format: str, quiet: bool) -> None:
 
 @user.command("rm")
 @click.argument("names", nargs=-1, required=True, metavar="USER...")
+@yes_option
 @connected
 async def remove(client: Client, names: tuple[str, ...]) -> None:
-    """Remove one or more users. Their contexts and sessions are revoked immediately."""
+    """Remove one or more users. Their contexts and sessions are revoked immediately, and their git deploys stop."""
+    from pyswarm.api import RemoveUserRequest
+
+    await client.expect(RemoveUserRequest(name=name) for name in names)
     await remove_each(names, client.remove_user)
 
 

@@ -23,7 +23,7 @@ from manager.changes.domains import new_host_proxy_ports
 from manager.orchestrator.volume_replication import meant_for_backups
 from manager.state import Changed, View, named_volumes
 from pyswarm.api import DeployRequest
-from pyswarm.docker.labels import LENT_TO
+from pyswarm.docker.labels import LENT_TO, is_lent_to
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import (
     SLOT_OF_LABEL,
@@ -59,6 +59,7 @@ class Access:
     name: str = ""
     """The caller's name, which is recorded in events."""
     user_id: str = ""
+    """The `User.identity` of a registered user."""
     grants: tuple[Grant, ...] | None = None
     """The roles granted to the user. None means unrestricted access."""
     until: float = field(default=0.0, compare=False)
@@ -416,15 +417,18 @@ def access_of(view: View, peer: Peer, now: float, *, allow_idle: bool = False) -
     if peer.role != "user":
         return Access(name=peer.by)
     users = view.cluster.users if view.cluster is not None else ()
-    user, until = (
-        _signed_in(users, peer.session, now, allow_idle)
-        if peer.session
-        else (_user_by_id(users, peer.node_id), 0.0)
-    )
+    if peer.session:
+        return _access_of_user(view, *_signed_in(users, peer.session, now, allow_idle))
+    if peer.author_id:
+        return _access_of_user(view, _author(users, peer.author_id))
+    return _access_of_user(view, _user_by_id(users, peer.node_id))
+
+
+def _access_of_user(view: View, user: User, until: float = 0.0) -> Access:
     grants = (
         None if any(grant.role == "admin" for grant in user.grants) else _with_previews(view, user.grants)
     )
-    return Access(name=user.name, user_id=user.id, grants=grants, until=until)
+    return Access(name=user.name, user_id=user.identity, grants=grants, until=until)
 
 
 def _with_previews(view: View, grants: tuple[Grant, ...]) -> tuple[Grant, ...]:
@@ -438,6 +442,13 @@ def _with_previews(view: View, grants: tuple[Grant, ...]) -> tuple[Grant, ...]:
 
 def operator_of(stack: str) -> tuple[Grant, ...]:
     return (Grant(role="operator", stack=stack),)
+
+
+def _author(users: Iterable[User], author_id: str) -> User:
+    for user in users:
+        if user.is_author(author_id):
+            return user
+    raise PermissionDenied("the user who set this up was removed")
 
 
 def _user_by_id(users: Iterable[User], id: str) -> User:
@@ -475,10 +486,7 @@ def _shared_with(obj: Object, stack: str) -> bool:
     administrator has shared with the stack by a label."""
     if isinstance(obj, Network) and obj.spec.name == DEFAULT_NETWORK and not stack_of(obj):
         return True
-    if not isinstance(obj, (Network, Volume, Secret, Config)):
-        return False
-    names = {name.strip() for name in obj.spec.labels.get(LENT_TO, "").split(",")}
-    return bool(names & {stack, "*"})
+    return isinstance(obj, (Network, Volume, Secret, Config)) and is_lent_to(obj.spec.labels, stack)
 
 
 def _name(obj: Object) -> str:

@@ -36,11 +36,12 @@ class BuildTracker:
         A role in a stack lets the caller view that stack's builds. Builds outside any stack require a cluster-wide
         role."""
         access = await self.controller.read(lambda view: access_of(view, peer, self.clock.now()))
+        own_ids = (access.user_id, peer.node_id or access.user_id)  # her identity, and her certificate's id
         return BuildsResponse(
             builds=tuple(
                 build
                 for build, caller in self._running.values()
-                if access.may("viewer", build.stack) or caller.node_id == access.user_id
+                if access.may("viewer", build.stack) or (caller.author_id or caller.node_id) in own_ids
             )
         )
 

@@ -85,7 +85,9 @@ class ClusterService:
             manager_addresses=tuple(self.manager.managers()),
             state_dir=self.manager.state_dir,
             run_dir=self.manager.run_dir,
-            user=next((redacted_user(user) for user in users_of(view) if user.id == access.user_id), None),
+            user=next(
+                (redacted_user(user) for user in users_of(view) if user.identity == access.user_id), None
+            ),
             state_backup=self.manager.state_backup(),
         )
 

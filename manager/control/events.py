@@ -358,7 +358,7 @@ def user_events(entry: Commit) -> list[EventMessage]:
                 continue
             action = "create" if old is None else "remove" if new is None else "update"
             reported = event_of(changed, revision, time)
-            events.append(replace(reported, action=action, kind="user", id=user.id, name=name))
+            events.append(replace(reported, action=action, kind="user", id=user.identity, name=name))
     return events
 
 

@@ -13,6 +13,7 @@ from manager.changes.risks import table
 from manager.changes.risks.drains import list_drained
 from manager.changes.risks.nodes import list_removed
 from manager.changes.risks.staged import Disks, Staged
+from manager.control import users
 from manager.control.backups import BackupService
 from manager.control.deploys import DeployService
 from manager.control.disk_survey import DiskSurvey
@@ -140,4 +141,8 @@ class RiskService:
             stage_reboots(tx, write.reboot_nodes)
         elif write.set_up_backups:
             self.backups.stage(tx, write.set_up_backups, created=False)
+        elif write.save_user:
+            users.stage_save(tx, write.save_user)
+        elif write.remove_user:
+            users.stage_removal(tx, write.remove_user)
         access.authorize(tx.view, tx.changes[mark:])

@@ -10,11 +10,13 @@ import logging
 import secrets
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import TypeVar
 
 from manager.auth import passwords
 from manager.auth.login_rate_limit import LoginRateLimiter, unmapped
 from manager.auth.rbac import access_of, session_digest
+from manager.control.permissions import Permissions
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.state import View
@@ -57,17 +59,12 @@ BAD_CREDENTIALS = "incorrect user name or password"
 class UserService:
     """The part of the Control service that is about users."""
 
-    def __init__(
-        self,
-        controller: Controller,
-        clock: Clock,
-        seal: Callable[[bytes], bytes],
-        unseal: Callable[[bytes], bytes],
-    ) -> None:
+    def __init__(self, controller: Controller, clock: Clock, permissions: Permissions) -> None:
         self._controller = controller
         self._clock = clock
-        self._seal = seal
-        self._unseal = unseal
+        self._permissions = permissions
+        self._seal = permissions.factory.seal
+        self._unseal = permissions.factory.unseal
         self._attempts = LoginRateLimiter()
         self._hash_lock = asyncio.Lock()
         self._waiting = 0
@@ -79,31 +76,15 @@ class UserService:
         _check(request)
         digest = await self._digest(request.password) if request.password else b""
 
-        def write(tx: Transaction) -> User:
-            users = users_of(tx.view)
-            known = next((user for user in users if user.name == request.name), None)
-            if known is None:
-                saved = _new(tx, request, users)
-            elif request.create:
-                raise Conflict(f"user {request.name} already exists")
-            else:
-                if request.grants or request.guest or digest:
-                    _refuse_sso(known)
-                saved = replace(known, grants=request.grants or (() if request.guest else known.grants))
-            if request.renew:
-                saved = replace(saved, id=tx.view.new_id(), sessions=(), contexts=())
-            if digest:
-                saved = replace(saved, password=digest, sessions=())
-            self._put(tx, peer, [*(user for user in users if user is not known), saved])
-            return saved
-
+        write = self._permissions.authorized(
+            peer, partial(stage_save, request=request, digest=digest), request.accepted_risks
+        )
         return redacted_user(await self._controller.submit(write))
 
     async def remove_user(self, request: RemoveUserRequest, peer: Peer) -> Empty:
-        def write(tx: Transaction) -> None:
-            user = named(users_of(tx.view), request.name)
-            self._put(tx, peer, [each for each in users_of(tx.view) if each is not user])
-
+        write = self._permissions.authorized(
+            peer, partial(stage_removal, request=request), request.accepted_risks
+        )
         await self._controller.submit(write)
         return Empty()
 
@@ -125,7 +106,11 @@ class UserService:
             user = named(users_of(tx.view), name)
             _refuse_sso(user)
             changed = replace(user, password=digest, sessions=())
-            self._put(tx, peer, with_user(users_of(tx.view), changed), own_account=user.id == access.user_id)
+            caller = access_of(tx.view, peer, tx.now)
+            if not (caller.everything or caller.user_id == user.identity):
+                raise PermissionDenied(f"{caller.name} may not change users: this requires the admin role")
+            tx.by = caller.name
+            write_users(tx, with_user(users_of(tx.view), changed))
 
         await self._controller.submit(write)
         return Empty()
@@ -213,15 +198,30 @@ class UserService:
         finally:
             self._waiting -= 1
 
-    @staticmethod
-    def _put(tx: Transaction, peer: Peer, users: Sequence[User], *, own_account: bool = False) -> None:
-        """Write the list of users. This requires an administrator, unless `own_account` marks a user's change to their
-        own account."""
-        access = access_of(tx.view, peer, tx.now)
-        if not (own_account or access.everything):
-            raise PermissionDenied(f"{access.name} may not change users: this requires the admin role")
-        tx.by = access.name
-        write_users(tx, users)
+
+def stage_save(tx: Transaction, request: SaveUserRequest, digest: bytes = b"") -> User:
+    """Create or change a user. `digest` is that of her new password, if she gets one."""
+    users = users_of(tx.view)
+    known = next((user for user in users if user.name == request.name), None)
+    if known is None:
+        saved = _new(tx, request, users)
+    elif request.create:
+        raise Conflict(f"user {request.name} already exists")
+    else:
+        if request.grants or request.guest or digest:
+            _refuse_sso(known)
+        saved = replace(known, grants=request.grants or (() if request.guest else known.grants))
+    if request.renew:
+        saved = replace(saved, id=tx.view.new_id(), first_id=saved.identity, sessions=(), contexts=())
+    if digest:
+        saved = replace(saved, password=digest, sessions=())
+    write_users(tx, [*(user for user in users if user is not known), saved])
+    return saved
+
+
+def stage_removal(tx: Transaction, request: RemoveUserRequest) -> None:
+    removed = named(users_of(tx.view), request.name)
+    write_users(tx, [user for user in users_of(tx.view) if user is not removed])
 
 
 def users_of(view: View) -> Sequence[User]:

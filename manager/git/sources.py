@@ -21,7 +21,7 @@ from pyswarm.backups.rehearsal import is_rehearsal
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
 from pyswarm.objects import GitSource, Grant, Reason, Secret, StackRevision
 from pyswarm.rules.revisions import in_progress
-from pyswarm.transport.rpc import Peer
+from pyswarm.transport.rpc import author_peer
 
 MAX_NOTES, MAX_NOTE_LENGTH = 100, 500
 
@@ -107,7 +107,7 @@ def credentials(view: View, factory: ObjectFactory, source: GitSource, now: floa
     """
     stack, name = source.id, source.settings.secret
     try:
-        access = access_of(view, Peer("user", source.author_id) if source.author_id else Peer("admin"), now)
+        access = access_of(view, author_peer(source.author, source.author_id), now)
         access.authorize_stack(view, DeployRequest(stack=stack))
     except PermissionDenied:
         raise PermissionDenied(

@@ -65,7 +65,7 @@ def control_handlers(parts: LeaderParts) -> Handlers:
     drains = DrainService(dispatcher, parts.image_keeper)
     dns = DnsService(controller, clock, permissions, factory)
     sso = SsoService(controller, clock, permissions, factory)
-    users = UserService(controller, clock, factory.seal, factory.unseal)
+    users = UserService(controller, clock, permissions)
     return Handlers(
         "Control",
         bind(methods.INFO, cluster.info),

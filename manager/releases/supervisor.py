@@ -34,7 +34,7 @@ from pyswarm.logs.batches import unpacked
 from pyswarm.logs.bounded import BoundedLog
 from pyswarm.objects import StackRevision, Task
 from pyswarm.rules.revisions import in_progress, recorded_stack
-from pyswarm.transport.rpc import Peer
+from pyswarm.transport.rpc import Peer, author_peer
 
 log = logging.getLogger(__name__)
 
@@ -164,7 +164,7 @@ class RevisionSupervisor:
         if revision is None or _step(revision) != _step(decided):
             return
         owner = revision.guard if revision.guard and not revision.atomic else revision
-        author = Peer("user", owner.author_id) if owner.author_id else Peer("admin", by=owner.author)
+        author = author_peer(owner.author, owner.author_id)
         for section in output:
             revision = release_logs.with_section(self._factory, revision, section)
         steps.conclude(

@@ -12,6 +12,7 @@ from pyswarm.api.control import (
 )
 from pyswarm.api.reboots import RebootNodesRequest
 from pyswarm.api.releases import RollbackStackRequest
+from pyswarm.api.users import RemoveUserRequest, SaveUserRequest
 from pyswarm.api.variables import ChangeVariablesRequest
 from pyswarm.message import Message, dataclass
 from pyswarm.objects import Reason
@@ -26,6 +27,8 @@ Write = (
     | ChangeVariablesRequest
     | RebootNodesRequest
     | SetUpBackupsRequest
+    | SaveUserRequest
+    | RemoveUserRequest
 )
 """The requests that have `accepted_risks`."""
 
@@ -39,6 +42,8 @@ _FIELDS = {
     ChangeVariablesRequest: "change_variables",
     RebootNodesRequest: "reboot_nodes",
     SetUpBackupsRequest: "set_up_backups",
+    SaveUserRequest: "save_user",
+    RemoveUserRequest: "remove_user",
 }
 
 
@@ -55,6 +60,8 @@ class WriteBox(Message):
     change_variables: ChangeVariablesRequest | None = None
     reboot_nodes: RebootNodesRequest | None = None
     set_up_backups: SetUpBackupsRequest | None = None
+    save_user: SaveUserRequest | None = None
+    remove_user: RemoveUserRequest | None = None
 
     @classmethod
     def of(cls, write: Write) -> WriteBox:

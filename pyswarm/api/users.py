@@ -52,14 +52,18 @@ class SaveUserRequest(Message):
     """Whether to create the user. If set, an existing user raises Conflict; if not set, a missing user raises
     NotFound."""
     renew: bool = False
-    """Revoke all of the user's contexts and sessions."""
+    """Revoke all of the user's contexts and sessions. What she has set up keeps working."""
     guest: bool = False
     """Whether empty `grants` mean that the user has no role."""
+    accepted_risks: tuple[str, ...] | None = None
+    """As in CreateRequest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoveUserRequest(Message):
     name: str
+    accepted_risks: tuple[str, ...] | None = None
+    """As in CreateRequest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

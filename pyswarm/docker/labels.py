@@ -77,3 +77,9 @@ def of_container(task: Task) -> dict[str, str]:
         "com.docker.swarm.task.id": task.id,
         "com.docker.swarm.task.name": task.name,
     }
+
+
+def is_lent_to(labels: Mapping[str, str], stack: str) -> bool:
+    """Return whether an administrator has shared the object that has these labels with the stack."""
+    names = {name.strip() for name in labels.get(LENT_TO, "").split(",")}
+    return bool(names & {stack, "*"})

@@ -123,7 +123,7 @@ class User(Message):
     keep the unknown fields of a record."""
 
     id: str
-    """The id that the user's certificates and sessions refer to. Changing it revokes all of them."""
+    """The id in the user's certificates. Changing it revokes all of them, on managers of every version."""
     name: str
     grants: tuple[Grant, ...] = ()
     """A guest has none, and can only visit the domains with `sign_in`."""
@@ -136,6 +136,17 @@ class User(Message):
     """The latest export under each name, oldest first."""
     sso: SsoAccount | None = None
     """Set if the user signs in through a provider, whose mappings then decide her roles."""
+    first_id: str = ""
+    """The `id` that she had before her credentials were first revoked; "" until then."""
+
+    @property
+    def identity(self) -> str:
+        """The id by which records name her as their author. It outlives her credentials."""
+        return self.first_id or self.id
+
+    def is_author(self, author_id: str) -> bool:
+        """Return whether a record with this author is hers. A leader before 0.9.0 records her current `id`."""
+        return author_id in (self.identity, self.id)
 
 
 ENCRYPTED_SCHEMA = 2

@@ -51,6 +51,10 @@ class RiskCode(StrEnum):
     RETENTION_SHORTENED = "retention-shortened"
     SIGN_INS_END = "sign-ins-end"
     PROVIDER_CALLBACK_CHANGES = "provider-callback-changes"
+    CREDENTIALS_END = "credentials-end"
+    GIT_DEPLOYS_END = "git-deploys-end"
+    GIT_DEPLOYS_CONTINUE = "git-deploys-continue"
+    SECRETS_KNOWN = "secrets-known"
     FROM_OLDER_LEADER = "from-older-leader"
     """A warning that release 0.7.0 sends only as text."""
 

@@ -178,8 +178,15 @@ class Peer:
     """An administrator's name, recorded in events."""
     session: str = ""
     """The session token of a user signed in to the web UI, used instead of a certificate's id."""
+    author_id: str = ""
+    """The identity of the user for whom a manager does work that she has set up. It needs no credential of hers."""
     address: str = field(default="", compare=False)
     """The IP address that the connection came from."""
+
+
+def author_peer(name: str, author_id: str) -> Peer:
+    """Return the caller for work that a record's author has set up. Only an administrator has no `author_id`."""
+    return Peer("user", author_id=author_id) if author_id else Peer("admin", by=name)
 
 
 def identify_local(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
@@ -241,6 +248,8 @@ def _original(metadata: Mapping[str, str]) -> Peer:
     role, node_id, cluster_id = (*metadata[FOR_KEY].split(" "), "", "")[:3]
     if role == "session":
         return Peer("user", session=node_id)
+    if role == "author":
+        return Peer("user", author_id=node_id)
     if role not in ("anyone", "worker", "manager", "admin", "user"):
         raise PermissionDenied(f"a call cannot be forwarded on behalf of a caller with the role {role!r}")
     return Peer(role, unquote(node_id), cluster_id, by=unquote(metadata.get(BY_KEY, "")))
@@ -250,6 +259,8 @@ def on_behalf_of(peer: Peer) -> tuple[str, str]:
     """Return the metadata with which a manager forwards a call from `peer`."""
     if peer.session:
         return FOR_KEY, f"session {peer.session}"
+    if peer.author_id:
+        return FOR_KEY, f"author {peer.author_id}"
     return FOR_KEY, f"{peer.role} {quote(peer.node_id)} {peer.cluster_id}".rstrip()
 
 

@@ -1021,26 +1021,30 @@ class UsersResponse(_message.Message):
     def __init__(self, users: _Optional[_Iterable[_Union[_objects_pb2.User, _Mapping]]] = ..., sso: _Optional[_Union[_objects_pb2.SsoSettings, _Mapping]] = ...) -> None: ...
 
 class SaveUserRequest(_message.Message):
-    __slots__ = ("name", "grants", "password", "create", "renew", "guest")
+    __slots__ = ("name", "grants", "password", "create", "renew", "guest", "accepted_risks")
     NAME_FIELD_NUMBER: _ClassVar[int]
     GRANTS_FIELD_NUMBER: _ClassVar[int]
     PASSWORD_FIELD_NUMBER: _ClassVar[int]
     CREATE_FIELD_NUMBER: _ClassVar[int]
     RENEW_FIELD_NUMBER: _ClassVar[int]
     GUEST_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     name: str
     grants: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Grant]
     password: str
     create: bool
     renew: bool
     guest: bool
-    def __init__(self, name: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[_objects_pb2.Grant, _Mapping]]] = ..., password: _Optional[str] = ..., create: _Optional[bool] = ..., renew: _Optional[bool] = ..., guest: _Optional[bool] = ...) -> None: ...
+    accepted_risks: _objects_pb2.StringList
+    def __init__(self, name: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[_objects_pb2.Grant, _Mapping]]] = ..., password: _Optional[str] = ..., create: _Optional[bool] = ..., renew: _Optional[bool] = ..., guest: _Optional[bool] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class RemoveUserRequest(_message.Message):
-    __slots__ = ("name",)
+    __slots__ = ("name", "accepted_risks")
     NAME_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_RISKS_FIELD_NUMBER: _ClassVar[int]
     name: str
-    def __init__(self, name: _Optional[str] = ...) -> None: ...
+    accepted_risks: _objects_pb2.StringList
+    def __init__(self, name: _Optional[str] = ..., accepted_risks: _Optional[_Union[_objects_pb2.StringList, _Mapping]] = ...) -> None: ...
 
 class SetPasswordRequest(_message.Message):
     __slots__ = ("name", "password", "current")
@@ -1955,7 +1959,7 @@ class AllowInPreviewsRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ..., kind: _Optional[str] = ..., name: _Optional[str] = ..., revoke: _Optional[bool] = ...) -> None: ...
 
 class WriteBox(_message.Message):
-    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes", "set_up_backups")
+    __slots__ = ("create", "update", "remove", "deploy", "remove_stack", "rollback_stack", "change_variables", "reboot_nodes", "set_up_backups", "save_user", "remove_user")
     CREATE_FIELD_NUMBER: _ClassVar[int]
     UPDATE_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
@@ -1965,6 +1969,8 @@ class WriteBox(_message.Message):
     CHANGE_VARIABLES_FIELD_NUMBER: _ClassVar[int]
     REBOOT_NODES_FIELD_NUMBER: _ClassVar[int]
     SET_UP_BACKUPS_FIELD_NUMBER: _ClassVar[int]
+    SAVE_USER_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_USER_FIELD_NUMBER: _ClassVar[int]
     create: CreateRequest
     update: UpdateRequest
     remove: RemoveRequest
@@ -1974,7 +1980,9 @@ class WriteBox(_message.Message):
     change_variables: ChangeVariablesRequest
     reboot_nodes: RebootNodesRequest
     set_up_backups: SetUpBackupsRequest
-    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ..., reboot_nodes: _Optional[_Union[RebootNodesRequest, _Mapping]] = ..., set_up_backups: _Optional[_Union[SetUpBackupsRequest, _Mapping]] = ...) -> None: ...
+    save_user: SaveUserRequest
+    remove_user: RemoveUserRequest
+    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., update: _Optional[_Union[UpdateRequest, _Mapping]] = ..., remove: _Optional[_Union[RemoveRequest, _Mapping]] = ..., deploy: _Optional[_Union[DeployRequest, _Mapping]] = ..., remove_stack: _Optional[_Union[RemoveStackRequest, _Mapping]] = ..., rollback_stack: _Optional[_Union[RollbackStackRequest, _Mapping]] = ..., change_variables: _Optional[_Union[ChangeVariablesRequest, _Mapping]] = ..., reboot_nodes: _Optional[_Union[RebootNodesRequest, _Mapping]] = ..., set_up_backups: _Optional[_Union[SetUpBackupsRequest, _Mapping]] = ..., save_user: _Optional[_Union[SaveUserRequest, _Mapping]] = ..., remove_user: _Optional[_Union[RemoveUserRequest, _Mapping]] = ...) -> None: ...
 
 class CheckRisksRequest(_message.Message):
     __slots__ = ("writes",)

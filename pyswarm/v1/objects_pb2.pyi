@@ -3002,7 +3002,7 @@ class SsoAccount(_message.Message):
     def __init__(self, issuer: _Optional[str] = ..., subject: _Optional[str] = ..., email: _Optional[str] = ..., groups: _Optional[_Iterable[str]] = ..., mapped: _Optional[bool] = ...) -> None: ...
 
 class User(_message.Message):
-    __slots__ = ("id", "name", "grants", "password", "sessions", "created_at", "contexts", "sso")
+    __slots__ = ("id", "name", "grants", "password", "sessions", "created_at", "contexts", "sso", "first_id")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     GRANTS_FIELD_NUMBER: _ClassVar[int]
@@ -3011,6 +3011,7 @@ class User(_message.Message):
     CREATED_AT_FIELD_NUMBER: _ClassVar[int]
     CONTEXTS_FIELD_NUMBER: _ClassVar[int]
     SSO_FIELD_NUMBER: _ClassVar[int]
+    FIRST_ID_FIELD_NUMBER: _ClassVar[int]
     id: str
     name: str
     grants: _containers.RepeatedCompositeFieldContainer[Grant]
@@ -3019,7 +3020,8 @@ class User(_message.Message):
     created_at: float
     contexts: _containers.RepeatedCompositeFieldContainer[IssuedContext]
     sso: SsoAccount
-    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[Grant, _Mapping]]] = ..., password: _Optional[bytes] = ..., sessions: _Optional[_Iterable[_Union[SignedIn, _Mapping]]] = ..., created_at: _Optional[float] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ..., sso: _Optional[_Union[SsoAccount, _Mapping]] = ...) -> None: ...
+    first_id: str
+    def __init__(self, id: _Optional[str] = ..., name: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[Grant, _Mapping]]] = ..., password: _Optional[bytes] = ..., sessions: _Optional[_Iterable[_Union[SignedIn, _Mapping]]] = ..., created_at: _Optional[float] = ..., contexts: _Optional[_Iterable[_Union[IssuedContext, _Mapping]]] = ..., sso: _Optional[_Union[SsoAccount, _Mapping]] = ..., first_id: _Optional[str] = ...) -> None: ...
 
 class ImageBackup(_message.Message):
     __slots__ = ("reference", "in_registry", "snapshot", "at", "reason")

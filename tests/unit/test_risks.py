@@ -288,6 +288,21 @@ async def test_a_restore_names_a_removed_member_of_the_backup(cluster, monkeypat
         assert row.text in await client(world, row, monkeypatch)
 
 
+@pytest.mark.parametrize("client", [in_terminal, in_browser])
+async def test_removing_a_user_lists_what_to_rotate(cluster, monkeypatch, client):
+    """It has no place in `ROWS`: an older leader does not know this risk."""
+
+    def add_user(manager, project):
+        manager(
+            "user", "create", "eve", "--role", "operator=shop", "--password-stdin", input="a long password"
+        )
+
+    row = Row("the stored variables of shop", "user rm eve", ("DELETE", "/api/users/eve"))
+    async with cluster(prepare=add_user) as world:
+        assert row.text in await client(world, row, monkeypatch)
+        assert "eve" not in [user.name for user in world.manager.objects(lambda view: view.cluster.users)]
+
+
 async def test_a_reboot_waits_for_consent_to_its_pauses(cluster, monkeypatch):
     """It has no place in `ROWS`: its command waits for a machine, and an older leader refuses it."""
 

@@ -19,6 +19,7 @@ from manager.changes.risks import (
     service_data,
     services,
     sign_in,
+    users,
     volumes,
 )
 from manager.changes.risks.staged import Staged
@@ -68,6 +69,10 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
     reboots.find_paused_services,
     reboots.find_stopped_runs,
     reboots.find_fenced_volumes,
+    users.find_ended_credentials,
+    users.find_ended_deploys,
+    users.find_continued_deploys,
+    users.find_known_secrets,
 )
 
 

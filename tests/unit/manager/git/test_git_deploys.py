@@ -742,3 +742,30 @@ def test_a_commit_that_adds_an_override_file_warns_unless_the_files_are_named(sw
     warning = "stack store was deployed with file compose.yml (revision 1)"
     assert warning not in swarm("stack", "plan", "--git", repository.url, "-c", "compose.yml").stderr
     assert warning in swarm("stack", "deploy", "--git", repository.url).stderr
+
+
+def test_git_deploys_outlive_revoked_credentials_and_stop_with_their_user(swarm, repository):
+    swarm("user", "create", "ann", "--role", "operator=shop", "--password-stdin", input="a long password\n")
+    ann = Peer("user", swarm.objects(lambda view: view.cluster.users[0].id))
+    first = repository.push("First", compose(1))
+    request = ConnectGitRequest(stack="shop", settings=GitSettings(url=repository.url, follow=True))
+    call(swarm, swarm.control.connect_git(request, ann))
+    wait_for_commit(swarm, first)
+
+    for version in 2, 3:
+        said = swarm("user", "update", "--revoke", "ann").stderr
+        assert "ann connected are still deployed, to shop" in said
+        with pytest.raises(PermissionDenied, match="contexts were revoked"):
+            call(swarm, swarm.control.connect_git(request, ann))
+        commit = repository.push("Next", compose(version))
+        announce(swarm)
+        assert not wait_for_commit(swarm, commit).failure
+        assert image(swarm) == pinned(version)
+        # A manager of 0.8.0 compares a certificate only with this field.
+        (user,) = swarm.objects(lambda view: view.cluster.users)
+        assert user.id != ann.node_id
+        ann = Peer("user", user.id)
+
+    said = swarm("user", "rm", "ann").stderr
+    assert "stack shop is no longer deployed from git" in said
+    assert "the webhook secret of shop" in said
