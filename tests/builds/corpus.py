@@ -16,6 +16,7 @@ from typing import Any
 import yaml
 
 from pyswarm.api.node_commands import BuildImage
+from tests.builds.archives import archive
 
 HERE = Path(__file__).parent
 CASES: Mapping[str, Mapping[str, Any]] = yaml.safe_load((HERE / "corpus.yml").read_text())
@@ -62,6 +63,8 @@ def builds(case: Mapping[str, Any], directory: Path) -> Iterator[BuildImage]:
             (context / "Dockerfile").write_bytes(change["dockerfile"].encode())
         for name, entry in change.get("files", {}).items():
             write_entry(context, name, entry)
+        for name, mode in change.get("modes", {}).items():
+            (context / name).chmod(int(mode, 8))
         for name in ("args", "labels", "secrets"):
             merged = {**options[name], **change.get(name, {})}
             options[name] = {key: value for key, value in merged.items() if value is not None}
@@ -108,6 +111,8 @@ def write_entry(context: Path, name: str, entry: str | Mapping[str, Any] | None)
             path.mkdir(int(mode, 8))
         case {"tar": members}:
             path.write_bytes(_archive(members))
+        case {"archive": compression, "damage": damage}:
+            path.write_bytes(archive(compression, damage))
         case {"text": text, **more}:
             path.write_text(text)
             os.chown(path, *map(int, more.get("owner", "0:0").split(":")))

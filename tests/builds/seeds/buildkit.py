@@ -78,10 +78,13 @@ class _BuildKit:
     def build(self, request: BuildImage) -> Outcome:
         (tag,) = request.tags
         # The host's network is pyswarm's default.
-        flags = [f"--tag={tag}", "--network=host", "--progress=plain", "--file=-", *buildx_flags(request)]
+        flags = [f"--tag={tag}", "--network=host", "--progress=plain", *buildx_flags(request)]
+        dockerfile = Path(request.context, "Dockerfile").read_bytes().decode()
+        if "--parents" in dockerfile:
+            flags.append("--file=-")
         process = subprocess.run(
             [self._buildx, "build", *flags, request.context],
-            input=_without_parents(Path(request.context, "Dockerfile").read_text()),
+            input=_without_parents(dockerfile),
             env=self._environment,
             capture_output=True,
             text=True,

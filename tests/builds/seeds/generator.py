@@ -9,8 +9,12 @@ import re
 from dataclasses import dataclass, field
 from typing import Any
 
+from tests.builds.seeds.untidy import make_untidy
+
 Case = dict[str, Any]
 
+LAST_TIDY_SEED = 1000
+"""Later seeds have one generated stage, with untidy input."""
 MARKER = re.compile(r"ran-\d+-(\d+)")
 """Each RUN prints its seed and its number. Quotes keep the instruction's own text from matching."""
 PORT = 8000
@@ -109,7 +113,9 @@ FILE_EDITS = (
 
 
 def generate(seed: int) -> Case:
-    return _Generator(seed).case()
+    if seed <= LAST_TIDY_SEED:
+        return _Generator(seed).case(stage_counts=(1, 1, 2, 2, 3))
+    return make_untidy(_Generator(seed).case(stage_counts=(1,)), seed)
 
 
 @dataclass
@@ -137,9 +143,9 @@ class _Generator:
     def _maybe(self, probability: float, *choices: str) -> str:
         return self._pick(*choices) if self._chance(probability) else ""
 
-    def case(self) -> Case:
+    def case(self, stage_counts: tuple[int, ...]) -> Case:
         lines = ["ARG GLOBAL=global BASE=base"]
-        for number in range(self._pick(1, 1, 2, 2, 3)):
+        for number in range(self._pick(*stage_counts)):
             lines += self._write_stage(f"stage{number}")
         dockerfile = _text(lines)
         return {

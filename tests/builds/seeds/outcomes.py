@@ -78,7 +78,7 @@ def _content(path: Path) -> list[str]:
     # Recorded outcomes must not depend on the versions of busybox and zlib.
     if data.startswith(b"\x7fELF") and data == BUSYBOX.read_bytes():
         return ["busybox"]
-    if data.startswith(b"\x1f\x8b"):
+    if data.startswith(b"\x1f\x8b") and path.name != "vendor.tar":  # which may be damaged
         return [f"gzip of {hashlib.sha256(gzip.decompress(data)).hexdigest()[:12]}"]
     if b"\0" in data:
         return [f"sha256:{hashlib.sha256(data).hexdigest()}"]
