@@ -13,6 +13,7 @@ from pyswarm.images.expansion import expand
 from pyswarm.images.instructions import Instruction, instructions, naming_line
 
 _MOUNT = re.compile(r"--mount=([^\s\\]+)")
+_PREDEFINED = re.compile(r"(BUILD|TARGET)(PLATFORM|OS|OSVERSION|ARCH|VARIANT)|TARGETSTAGE")
 _SYNONYMS = {"dst": "target", "destination": "target", "src": "source", "readwrite": "rw", "readonly": "ro"}
 PACKED = ".pyswarm-contexts"
 """The directory, inside the archive of a build context, that holds the additional build contexts. A build request
@@ -26,14 +27,18 @@ def global_arguments(
     budget: Budget | None = None,
     predefined: Mapping[str, str] | None = None,
 ) -> Mapping[str, str]:
-    """Return the values of the arguments that are declared before the first FROM, and of all `given` ones.
+    """Return the values of the arguments that are declared before the first FROM, or predefined.
 
     A default in the Dockerfile overrides a `predefined` value, but not a `given` one.
     """
-    values, budget = {**(predefined or {}), **given}, budget or Budget()
+    budget = budget or Budget()
+    values = dict(predefined or {})
+    values.update((name, value) for name, value in given.items() if _PREDEFINED.fullmatch(name))
     for each in takewhile(lambda each: each.keyword == "ARG", dockerfile):
         for name, equals, default in (word.partition("=") for word in each.words):
-            if equals and name not in given:
+            if name in given:
+                values[name] = given[name]
+            elif equals:
                 with naming_line(each.line):
                     values[name] = expand(default, values, each.escape, budget)
     return values

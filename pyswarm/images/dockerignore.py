@@ -11,9 +11,10 @@ from pyswarm.host import listed_files
 from pyswarm.images.dockerfiles import ignored
 from pyswarm.images.wildcards import join_with_wildcards
 
-DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
+DOCKERFILES = ("Dockerfile", "dockerfile", "Containerfile")
 _MAX_PATTERN = 4096
 _TOKEN = re.compile(r"\*\*/?|\[(?:\\.|[^\]\\])*\]|\\?.", re.DOTALL)
+_CLASS_MEMBER = re.compile(r"\\?.", re.DOTALL)
 _SLASH = re.compile("/")
 
 
@@ -35,7 +36,7 @@ def dockerfile_text(context: Path, dockerfile: str) -> str:
     for name in (dockerfile,) if dockerfile else DOCKERFILES:
         file = context / name
         if file.is_file():
-            text = file.read_text(errors="surrogateescape")
+            text = file.read_bytes().decode(errors="surrogateescape")  # a lone carriage return ends no line
             if "\0" in text:
                 raise Invalid(f"{name} contains NUL bytes, as a file in UTF-16 does: save it as UTF-8")
             return text
@@ -50,9 +51,13 @@ class Pattern:
         if len(text) > _MAX_PATTERN:
             raise Invalid(f"the pattern {text[:40]!r}... is longer than {_MAX_PATTERN} characters")
         wildcards, runs = [""], [""]
-        for token in _TOKEN.findall(text):
+        tokens = _TOKEN.findall(text)
+        is_suffix = tokens[:1] == ["**"] and not any(token[0] in "*?[\\" for token in tokens[1:])
+        for number, token in enumerate(tokens, 1):
             if token[0] == "*":
-                wildcards.append(token)
+                # As in Docker, `**.md` matches every name that ends so, but `docs/**.md` means `docs/**/.md`.
+                means_directories = token == "**" and number < len(tokens) and not is_suffix
+                wildcards.append("**/" if means_directories else token)
                 runs.append("")
             else:
                 runs[-1] += _character(token, text)
@@ -72,12 +77,23 @@ class Pattern:
         return True
 
 
+def name_pattern(text: str) -> Pattern:
+    """Return the pattern for one name in a source of COPY, where `**` is the same as `*`. Raises Invalid."""
+    tokens = _TOKEN.findall(text)
+    if "[" in tokens:
+        raise Invalid(f"the pattern {text!r} lacks a closing ]: write [[] to match the character [")
+    return Pattern(re.sub(r"(\\.)|\*+", lambda match: match[1] or "*", text))
+
+
 def _character(token: str, pattern: str) -> str:
     """Return the regular expression for one character of a pattern: a literal, `?` or a class such as `[a-z]`."""
     if len(token) == 1 or token[0] == "\\":
         return "[^/]" if token == "?" else re.escape(token[-1])
+    negation = "^" if token[1] == "^" else ""  # in Go, `[!a]` is not a negation
+    members = _CLASS_MEMBER.findall(token[1:-1].removeprefix("^"))
+    escaped = "".join(member if member == "-" else re.escape(member[-1]) for member in members)
     try:
-        return re.compile(token.replace("[!", "[^")).pattern
+        return re.compile(f"[{negation}{escaped}]").pattern
     except re.error as error:
         raise Invalid(
             f"the pattern {pattern!r} has an invalid character class {token}: {error.msg}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Generator, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 from pyswarm.errors import Invalid
@@ -13,11 +13,12 @@ from pyswarm.errors import Invalid
 MAX_DOCKERFILE = 1024 * 1024
 """The most characters in a Dockerfile."""
 _FLAG = re.compile(r"""\s*(--(?:"[^"]*"|'[^']*'|\S)+)""")
+_END_OF_FLAGS = re.compile(r"\A--\s+")
 _HALF_PAIR = re.compile("[\ud800-\udc7f\udd00-\udfff]")
 """The surrogates that do not stand for a byte of a file which is not UTF-8."""
 _LINE = re.compile(r"[^\n]*\n|[^\n]+")
 _ESCAPE = re.compile(r"#\s*escape\s*=\s*([\\`])\s*\Z", re.IGNORECASE)
-_DIRECTIVE = re.compile(r"#\s*\w+\s*=")
+_DIRECTIVE = re.compile(r"#\s*(check|escape|syntax)\s*=\s*\S", re.IGNORECASE)
 _INSTRUCTION = re.compile(r"\s*(ONBUILD\s+)?([A-Za-z]+)(?:\s+|\Z)", re.IGNORECASE)
 _KEYWORDS = (
     *("ADD", "ARG", "CMD", "COPY", "ENTRYPOINT", "ENV", "EXPOSE", "FROM", "HEALTHCHECK", "LABEL"),
@@ -108,10 +109,16 @@ def naming_line(line: int) -> Generator[None]:
 def _joined(line: str, following: Iterator[str], escape: str) -> str:
     """Join a line with its continuation lines, skipping comments and empty lines between them."""
     parts: list[str] = []
-    while (line := line.rstrip()).endswith(escape):
-        parts.append(line[:-1])
+    while (start := _continued_text(line, escape)) is not None:
+        parts.append(start)
         line = next((each for each in following if each.strip() and not each.lstrip().startswith("#")), "")
     return "".join((*parts, line))
+
+
+def _continued_text(line: str, escape: str) -> str | None:
+    """Return a line without its last escape character, if that continues it. One that follows another does not."""
+    text = line.rstrip("\r\n").rstrip(" \t")
+    return text[:-1] if text.endswith(escape) and not text.endswith(escape * 2) else None
 
 
 def _words(text: str, escape: str) -> list[str]:
@@ -138,13 +145,18 @@ def _split_flags(rest: str) -> tuple[list[str], str]:
     while found := _FLAG.match(rest, at):
         flags.append(found[1])
         at = found.end()
-    return flags, rest[at:].strip()
+    return flags, _END_OF_FLAGS.sub("", rest[at:].strip())
 
 
 def exec_form(text: str) -> Sequence[str] | None:
     """Return the words of an instruction in exec form; None for one in shell form."""
-    with suppress(ValueError, RecursionError):
-        if text.startswith("["):
-            # Go's JSON decoder replaces an escape that is half of a surrogate pair.
-            return [_HALF_PAIR.sub("\ufffd", str(word)) for word in json.loads(text)]
-    return None
+    try:
+        words = json.loads(text) if text.startswith("[") else None
+    except (ValueError, RecursionError):
+        return None
+    if words is None:
+        return None
+    if not all(isinstance(word, str) for word in words):
+        raise Invalid('a JSON list may contain only strings: put each item in quotes, as in ["sleep", "10"]')
+    # Go's JSON decoder replaces an escape that is half of a surrogate pair.
+    return [_HALF_PAIR.sub("\ufffd", word) for word in words]

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from node_agent.images.builds.context_files import ContextFiles
-from node_agent.images.builds.copy.contexts import adopt_context, copy_context
+from node_agent.images.builds.copy.contexts import adopt_context, copy_context, normalize_root
 from node_agent.images.builds.copy.source_tree import SourceTree
 from node_agent.images.builds.plan.steps import FromContext
 from node_agent.images.builds.remote_context import fetch_context, is_remote
@@ -54,6 +54,7 @@ class BuildContexts:
         if not root.is_dir():
             raise Invalid(f"the build context {location} is not a directory")
         if self.mirror and root.is_relative_to(self.mirror.root.resolve()):
+            normalize_root(root)
             return SourceTree(location, files=self.mirror)
         if is_main and self.own:
             adopt_context(root, SourceTree(root).first_file(ignore_file_names(dockerfile)))

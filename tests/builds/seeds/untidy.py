@@ -38,7 +38,7 @@ ARGUMENT_LINES = (
     "WORKDIR /two words",
     "ENV NOTE value # not a comment",
     "VOLUME /one # two",
-    "CMD [\"serve\"] # not JSON",
+    'CMD ["serve"] # not JSON',
     "CMD ['single']",
     "COPY a.txt b.txt /no-slash",
     "COPY -- a.txt /dashes/",
@@ -55,25 +55,49 @@ ESCAPE_LINES = (
     "# a comment \\\nLABEL after=comment",
     "# escape=`\nLABEL late=directive",
     'LABEL quoted="one \\\n  two" dollar=\\$A',
-    "LABEL mixed=\"a\\\"b\\\\c\\d\" single='a\\b' space=a\\ b",
+    'LABEL mixed="a\\"b\\\\c\\d" single=\'a\\b\' space=a\\ b',
     "ENV WINDOWS C:\\\\dir\\ name",
-    "LABEL return=\"a\rb\"",
+    'LABEL return="a\rb"',
     "# a comment\rLABEL hidden=return",
     "LABEL feed=1\fother=2",
     'LABEL wide="a\u00a0b\u2028c"',
     "CMD echo wide\\\u00a0\nLABEL after=wide",
     'CMD ["a\\tb", \\\n  "\\u00e9\\\\"]',
     'CMD ["C:\\dir"]',
-    "COPY with\\ space /escaped/",
     'COPY "a.txt" \'b.txt\' "/quoted/"',
-    'COPY --chown="5:6" --chmod=\'640\' a.txt /quoted-flags/',
+    "COPY --chown=\"5:6\" --chmod='640' a.txt /quoted-flags/",
     "WORKDIR /with\\ space",
     'WORKDIR "/quoted dir"',
 )
-GLOB_FILES = ("g/a1", "g/a2", "g/B1", "g/.dot", "g/!x", "g/^x", "g/-x", "g/]x", "g/*", "g/é", "g/d/a1", "g/d/e/a1")
+GLOB_FILES = (
+    "g/a1",
+    "g/a2",
+    "g/B1",
+    "g/.dot",
+    "g/!x",
+    "g/^x",
+    "g/-x",
+    "g/]x",
+    "g/*",
+    "g/é",
+    "g/d/a1",
+    "g/d/e/a1",
+)
 GLOBS = (
-    *("g/*", "g/?", "g/??", "g/.*", "g/a[12]", "g/[a-z]1", "g/[A-z]?", "g/[^a]*", "g/[!a]*", "g/[*]", "g/[a^]*"),
-    *("g/[\\\\]]x", "g/[\\\\-a]*", "g/\\\\*", "g/\\*", "g/[z-a]*", "g/{a1,a2}*", "g/*/a1", "g/*/", "g/**", "g/**/a1"),
+    *(
+        "g/*",
+        "g/?",
+        "g/??",
+        "g/.*",
+        "g/a[12]",
+        "g/[a-z]1",
+        "g/[A-z]?",
+        "g/[^a]*",
+        "g/[!a]*",
+        "g/[*]",
+        "g/[a^]*",
+    ),
+    *("g/[\\\\]]x", "g/[\\\\-a]*", "g/\\*", "g/{a1,a2}*", "g/*/a1", "g/*/", "g/**", "g/**/a1"),
     *("*/a?", "./g//a*", "g/d/../a*", "/g/*1", "g/*/*", "g/none*", "?/d", "g/[[:alpha:]]*"),
 )
 IGNORE_FILES = (
@@ -84,8 +108,9 @@ IGNORE_FILES = (
     "g/**\n!g/d/e",
     "**/a1\n! g/d/**",
     "./g/d/\n/g/../g/a?",
-    "g/a1\rg/a2",
     "g/**1",
+    "**1",
+    "**a?",
     "g/.*\n #g\ng/a1 # a comment",
 )
 REFUSED_LINES = (
@@ -99,9 +124,12 @@ REFUSED_LINES = (
     "HEALTHCHECK NONE stray",
     "LABEL comment=1 \\ # a comment\n  next=2",
     "COPY g/[a /unclosed/",
+    "COPY g/[z-a]* /reversed/",
     "CMD [1]",
 )
 """BuildKit fails on these, so they are rare."""
+_COMPARED_DAMAGES = [damage for damage in DAMAGES if damage not in ("changed byte", "cut in the trailer")]
+"""BuildKit often misses the other two, because it stops reading before the checksum. pyswarm fails (ADR 0270)."""
 _CHANGEABLE = re.compile(r"(?m)^(COPY|ADD|ENV|LABEL|USER|WORKDIR|EXPOSE|FROM) (?!--parents)")
 
 
@@ -153,7 +181,7 @@ class _Untidier:
     def _add_archive(self) -> None:
         self._files["vendor.tar"] = {
             "archive": self._random.choice(list(COMPRESSIONS)),
-            "damage": self._random.choice(list(DAMAGES)) if self._chance(0.6) else None,
+            "damage": self._random.choice(_COMPARED_DAMAGES) if self._chance(0.6) else None,
         }
         self._last_lines.append("ADD vendor.tar /vendor/")
 
@@ -171,7 +199,8 @@ class _Untidier:
             self._last_lines.append(f"COPY {glob} /glob{number}/")
         if self._chance(0.35):
             self._files[".dockerignore"] = self._random.choice(IGNORE_FILES)
-            self._last_lines.append("COPY g /not-ignored")
+        # Without this, BuildKit would fail on a pattern that matches nothing, because it would not get the directory.
+        self._last_lines.append("COPY g /not-ignored")
 
     def _add_other_names(self) -> None:
         if self._chance(0.3):

@@ -2,51 +2,27 @@
 
 from __future__ import annotations
 
-import bz2
-import gzip
-import lzma
 import os
 import posixpath
 import stat
 import tarfile
-import zlib
-from collections.abc import Generator, Iterator
-from contextlib import contextmanager
-from io import BufferedIOBase, BufferedReader
+from collections.abc import Iterator
 from pathlib import Path
-from typing import BinaryIO
-
-import zstandard
 
 from node_agent.images.builds.copy.paths import file_type, locate
 from node_agent.images.builds.copy.writer import Metadata, Owner, Writer, is_kept_attribute, set_time
+from node_agent.images.builds.tar_reading import MALFORMED, Stream, read_archive, starts_like_archive
 from node_agent.storage import confined
 from pyswarm.errors import Invalid
 
-_Stream = BufferedIOBase | BinaryIO
 _CHUNK = 1 << 18
 _ATTRIBUTE_HEADER = "SCHILY.xattr."
 _NODES = {tarfile.CHRTYPE: stat.S_IFCHR, tarfile.BLKTYPE: stat.S_IFBLK, tarfile.FIFOTYPE: stat.S_IFIFO}
-_MALFORMED = (
-    tarfile.TarError,
-    EOFError,
-    zlib.error,
-    lzma.LZMAError,
-    zstandard.ZstdError,
-    ValueError,
-    OverflowError,
-)
 
 
 def is_archive(path: str) -> bool:
     """Return whether a file starts like a tar archive, which may be compressed. Its name does not count."""
-    if file_type(path) != stat.S_IFREG:
-        return False
-    try:
-        with _open(path) as (archive, _):
-            return archive.next() is not None
-    except (*_MALFORMED, OSError):  # gzip and bz2 raise OSError for bad data
-        return False
+    return file_type(path) == stat.S_IFREG and starts_like_archive(path)
 
 
 def unpack(path: str, destination: str, writer: Writer) -> None:
@@ -54,7 +30,7 @@ def unpack(path: str, destination: str, writer: Writer) -> None:
     writer.make_directories(destination)
     directory_times: dict[str, int] = {}
     try:
-        with _open(path) as (archive, stream):
+        with read_archive(path) as (archive, stream):
             for member in _members(archive, stream):
                 writer.check_stop()
                 _extract(archive, member, destination, writer)
@@ -64,21 +40,13 @@ def unpack(path: str, destination: str, writer: Writer) -> None:
             directory = locate(destination, name)  # again, since a later entry may have made a parent a link
             if file_type(directory) == stat.S_IFDIR:
                 set_time(directory, mtime_ns)
-    except _MALFORMED as error:
+    except (*MALFORMED, OSError) as error:
+        if isinstance(error, OSError) and error.errno is not None:  # about the destination, not the archive
+            raise
         raise Invalid(f"cannot unpack {posixpath.basename(path)}: {error}") from error
 
 
-@contextmanager
-def _open(path: str) -> Generator[tuple[tarfile.TarFile, _Stream]]:
-    with (
-        open(path, "rb") as file,
-        _decompressed(file) as stream,
-        tarfile.open(fileobj=stream, mode="r:") as archive,
-    ):
-        yield archive, stream
-
-
-def _members(archive: tarfile.TarFile, stream: _Stream) -> Iterator[tarfile.TarInfo]:
+def _members(archive: tarfile.TarFile, stream: Stream) -> Iterator[tarfile.TarInfo]:
     """Yield an archive's entries. The caller must read each file to its end.
 
     `TarFile.next` would keep all of them in memory, and the option `stream=True` needs Python 3.13."""
@@ -88,30 +56,14 @@ def _members(archive: tarfile.TarFile, stream: _Stream) -> Iterator[tarfile.TarI
         member = _read_member(archive, stream)
 
 
-def _read_member(archive: tarfile.TarFile, stream: _Stream) -> tarfile.TarInfo | None:
+def _read_member(archive: tarfile.TarFile, stream: Stream) -> tarfile.TarInfo | None:
     padding = -stream.tell() % tarfile.BLOCKSIZE
     if len(stream.read(padding)) < padding:
         raise tarfile.ReadError("unexpected end of data")
-    start = stream.tell()
     try:
-        return tarfile.TarInfo.fromtarfile(archive)
+        return archive.tarinfo.fromtarfile(archive)
     except tarfile.HeaderError:
-        if stream.tell() > start + tarfile.BLOCKSIZE:  # an extended header lacks its entry
-            raise
-        return None  # a block that is not a header ends the archive
-
-
-def _decompressed(file: BufferedReader) -> _Stream:
-    start = file.peek()
-    if start.startswith(b"\x1f\x8b\x08"):
-        return gzip.open(file)
-    if start.startswith(b"BZh"):
-        return bz2.open(file)
-    if start.startswith(b"\xfd7zXZ\x00"):
-        return lzma.open(file)
-    if start.startswith(zstandard.FRAME_HEADER):
-        return zstandard.ZstdDecompressor().stream_reader(file, read_across_frames=True)
-    return file
+        return None  # the archive's end
 
 
 def _extract(archive: tarfile.TarFile, member: tarfile.TarInfo, destination: str, writer: Writer) -> None:

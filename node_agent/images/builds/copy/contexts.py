@@ -23,10 +23,15 @@ def copy_context(source: Path, ignore_file: Path | None, target: Path) -> None:
     adopt_context(target, None)
 
 
+def normalize_root(root: Path) -> None:
+    """Give a context's top directory the owner and mode that it has in BuildKit, whatever the client's are."""
+    confined.set_owner_and_mode(root, 0, 0, 0o755)
+
+
 def adopt_context(root: Path, ignore_file: Path | None) -> None:
     """Prepare an uploaded or fetched context in place, so that a mount shows the same files as COPY."""
     kept = set(included_names(root, ignore_file))
-    confined.set_owner_and_mode(root, 0, 0, 0o755)
+    normalize_root(root)
     for name, status in confined.walk(root):
         if name not in kept:
             confined.remove(root / name)

@@ -11,7 +11,6 @@ import stat
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import NamedTuple
 
@@ -21,7 +20,7 @@ from node_agent.images.builds.copy.writer import ROOT, Metadata, Owner, is_kept_
 from node_agent.images.builds.plan.steps import Copy
 from node_agent.images.store.image_files import file_contents
 from pyswarm.errors import Invalid
-from pyswarm.images.dockerignore import Pattern, excluded, ignored_by
+from pyswarm.images.dockerignore import Pattern, excluded, ignored_by, name_pattern
 from pyswarm.objects.anonymous_volumes import clean_path
 
 _WILDCARD = re.compile(r"[*?\[]")
@@ -143,12 +142,12 @@ class SourceTree:
         top = self.get(directory) if require_directory else resolve(self.root, directory)
         names = [""]
         for part in source.removeprefix(directory).lstrip("/").split("/"):
-            pattern = re.sub(r"\\(.)", r"[\1]", part).replace("[^", "[!")  # from Go's syntax to Python's
+            pattern = name_pattern(part)
             names = [
                 f"{name}/{child}"
                 for name in names
                 for child in _names_in(f"{top}{name}")
-                if fnmatchcase(child, pattern)
+                if pattern.match(child)
             ]
         return [clean_path(directory + name) for name in names]
 

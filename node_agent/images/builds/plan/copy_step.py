@@ -13,10 +13,10 @@ from node_agent.images.builds.plan.scope import Scope, written_paths
 from node_agent.images.builds.plan.steps import URL, Copy, FromContext, InlineFile
 from pyswarm.errors import Invalid
 from pyswarm.images.expansion import expand_document
+from pyswarm.images.git_urls import is_git_url
 from pyswarm.images.instructions import HEREDOC, Document, Instruction
 
 _CHECKSUM = re.compile(r"sha256:[0-9a-f]{64}|sha384:[0-9a-f]{96}|sha512:[0-9a-f]{128}")
-_GIT_URL = re.compile(r"git@[^/]+:|(git|ssh)://|https?://[^#]*\.git(#|\Z)")
 _FLAGS = {
     "COPY": ("chmod", "chown", "exclude", "from", "link", "parents"),
     "ADD": ("checksum", "chmod", "chown", "exclude", "keep-git-dir", "link", "unpack"),
@@ -27,7 +27,7 @@ def plan_copy(instruction: Instruction, scope: Scope) -> Copy:
     flags = Flags(instruction, _FLAGS[instruction.keyword], scope.expand)
     is_add = instruction.keyword == "ADD"
     sources, destination = _split_paths(instruction, scope)
-    if any(map(_GIT_URL.match, sources)):
+    if any(map(is_git_url, sources)):
         raise Invalid(
             "a git repository as a source is not supported: "
             "clone it in a RUN step, or pass it as an additional build context"
