@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import hashlib
 import posixpath
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from compose import convert_fields, model
 from compose.errors import Report
@@ -40,6 +41,8 @@ class Build:
     additional_contexts: Mapping[str, str]
     secrets: Mapping[str, bytes]
     """Build secrets by id."""
+    secret_digests: tuple[str, ...] = field(default=(), repr=False)
+    """The SHA-256 of each of the project's secret files. A context may hold one that only another service uses."""
     ssh: tuple[str, ...] = ()
     ulimits: tuple[str, ...] = ()
     """Entries of the form `name=soft:hard`."""
@@ -113,6 +116,11 @@ class Builds:
                 )
         return contexts, tuple(bases)
 
+    def _secret_digests(self) -> tuple[str, ...]:
+        keys = (key for key, secret in self._project.secrets.items() if secret.file and not secret.external)
+        contents = (self._project.contents["secret", key].data for key in keys)
+        return tuple(sorted(hashlib.sha256(data).hexdigest() for data in contents if data))
+
     def _key(self, entry: str) -> str:
         """Return a `build.ssh` entry (`ID=PATH`) with a relative PATH resolved against the project's directory."""
         id, _, path = entry.partition("=")
@@ -154,6 +162,7 @@ class Builds:
             additional_contexts=contexts,
             bases=bases,
             secrets=secrets,
+            secret_digests=self._secret_digests(),
             ssh=tuple(map(self._key, build.ssh)),
             ulimits=tuple(
                 convert_fields.build_ulimit(key, value) for key, value in sorted(build.ulimits.items())

@@ -79,6 +79,8 @@ class StackSpecs:
     external_secrets: tuple[str, ...] = ()
     external_configs: tuple[str, ...] = ()
     builds: tuple[Build, ...] = ()
+    build_only_secrets: tuple[str, ...] = ()
+    """Names of the secrets that only builds use. They are not in `secrets`, because the cluster does not store them."""
     previews: PreviewSettings | None = None
     warnings: tuple[Problem, ...] = field(default=(), compare=False)
     """They are no part of the state, and those of two loads are never equal."""
@@ -150,9 +152,10 @@ class _Converter:
         volumes, external_volumes = self._volumes(list(services.values()))
         if (previews := read_settings(self._project.tree, self._report)) and previews.basic_auth:
             previews = replace(previews, basic_auth=self._secret_name(previews.basic_auth))
-        secrets = self._file_objects(
-            "secret", self._project.secrets, self._setting_secrets(volumes, previews)
-        )
+        needed = self._setting_secrets(volumes, previews)
+        build_only = self._build_only_secrets(needed)
+        stored = {key: entry for key, entry in self._project.secrets.items() if key not in build_only}
+        secrets = self._file_objects("secret", stored, needed)
         configs = self._file_objects("config", self._project.configs)
         builder = Builds(self._project, self._stack, self._report)
         builds = [build for name in self._selected if (build := builder.of(name)) is not None]
@@ -169,6 +172,7 @@ class _Converter:
             external_secrets=self._external("secret", self._project.secrets),
             external_configs=self._external("config", self._project.configs),
             builds=tuple(builds),
+            build_only_secrets=tuple(sorted(map(self._secret_name, build_only))),
             previews=previews,
             warnings=(*self._project.warnings, *self._report.warnings),
             advice=tuple(advise_on_values(self._project, selected, previews)),
@@ -804,6 +808,15 @@ class _Converter:
         backups = {volume.backup.secret for volume in volumes if volume.backup is not None}
         names = backups | {member_name(self._stack, name) for name in backups}
         return names | {previews.basic_auth} if previews is not None else names
+
+    def _build_only_secrets(self, needed: Collection[str]) -> set[str]:
+        """Return the keys of the secrets that a build uses, and neither an enabled service nor a setting (`needed`)."""
+        all_services = (*self._project.services.values(), *self._project.disabled.values())
+        keys = {mount.source for service in all_services if service.build for mount in service.build.secrets}
+        for service in self._services.values():
+            keys -= {mount.source for mount in service.secrets}
+            keys -= {key for _, _, key in convert_domains.secrets_of(service)}
+        return {key for key in keys if self._secret_name(key) not in needed}
 
     def _external(
         self, kind: Literal["secret", "config"], entries: Mapping[str, model.FileObject]

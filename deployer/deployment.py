@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from compose import deployment as requests
 from deployer import (
+    build_secrets,
     credentials,
     decrypted_values,
     defaults,
@@ -175,6 +176,8 @@ class Deployment:
         services = await client.services([stack_filter(stack.name)])
         running = [s.spec for s in services if workload_of(s.spec) is not ONE_OFF and not s.pending_delete]
         await ownership.check(client, stack, running, on_event)
+        for text in await build_secrets.stored_copy_warnings(client, stack.specs):
+            on_event(Notice(text))
         options = replace(options, prune=options.prune or IS_ALWAYS_PRUNED.holds(_kind_of(stack, options)))
         deployment = cls(
             client, stack, options, on_event, start=start, running=running, notes=note_filter.found

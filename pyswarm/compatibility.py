@@ -217,5 +217,6 @@ class Feature:
         "a rollback with --skip-step is refused",
         lambda dry_run: dry_run.stack_revision is not None and bool(dry_run.stack_revision.steps),
     )
+    SECRET_DIGESTS = _by_version("0.9.0", "a secret's file can stay in a node's copy of a build context")
     KEPT_LOGS = _by_version("0.9.0", "a task's log is deleted with the task's record")
     ROUTE_CHECKS = _by_version("0.9.0", "failed requests count neither against its tasks nor their updates")

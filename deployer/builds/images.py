@@ -18,10 +18,11 @@ from deployer.events import BuildFinished, BuildOutput, BuildStarted, Event, Lis
 from deployer.notes import lasting_notice
 from pyswarm.api.node_commands import PrefetchLayers
 from pyswarm.clock import RandomIds
-from pyswarm.compatibility import Feature, supports
+from pyswarm.compatibility import Feature, Reported, supports
 from pyswarm.concurrency import Background
 from pyswarm.errors import Outage, PyswarmError, reworded
 from pyswarm.images.references import tagged
+from pyswarm.objects import Node
 from pyswarm.specs import ServiceSpec, with_images
 from pyswarm.status.note_codes import NoteCode
 from pyswarm.transport.meter import TransferMeter
@@ -54,6 +55,8 @@ async def build_images(
         supports(manager, Feature.RELEASE_IMAGES) for manager in await client.managers()
     )
     batch = await _new_batch(client, builds)
+    has_secret_files = any(build.secret_digests for build in builds)
+    sends_secret_digests = has_secret_files and await _all_support(client, Feature.SECRET_DIGESTS)
     digests: dict[str, str] = {}
     image_ids: dict[str, str] = {}
     prefetches = Background()
@@ -86,6 +89,7 @@ async def build_images(
             for_deploy=for_deploy,
             pinned_images=dict(image_ids),
             batch=batch,
+            secret_digests=build.secret_digests if sends_secret_digests else (),
         )
         meter = TransferMeter(lambda amount: on_event(Uploading(amount, build.image)))
         try:
@@ -112,8 +116,11 @@ async def _new_batch(client: Client, builds: Sequence[Build]) -> str:
     """Return a value for `BuildImage.batch`, which matters only if several builds bypass the cache."""
     if sum(build.no_cache for build in builds) < 2:
         return ""
-    is_supported = all(supports(node, Feature.BUILD_BATCHES) for node in await client.nodes())
-    return RandomIds().new_id() if is_supported else ""
+    return RandomIds().new_id() if await _all_support(client, Feature.BUILD_BATCHES) else ""
+
+
+async def _all_support(client: Client, feature: Reported[Node]) -> bool:
+    return all(supports(node, feature) for node in await client.nodes())
 
 
 def log_line(event: Event) -> bytes:

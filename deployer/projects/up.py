@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+from deployer.build_secrets import stored_copy_warnings
 from deployer.projects import anonymous_volumes
 from deployer.projects import specs as local
 from deployer.projects.apply import apply
@@ -44,6 +45,8 @@ async def create_containers(scope: Scope, specs: StackSpecs, options: UpOptions)
 
     Images and providers come first, because the specs need their ids and variables."""
     await _check_external_networks(scope, specs)
+    for text in await stored_copy_warnings(scope.client, specs):
+        scope.display.warn(text)
     specs = await _resolve(scope, specs, options)
     if not specs.services and not scope.observed.loaded().all_resources:
         return plan_starts(scope.observed, specs)

@@ -33,7 +33,9 @@ def parse_git_url(url: str) -> GitUrl:
     repository, _, query = address.partition("?")
     values = _parse_query(query)
     fragment_ref, _, fragment_directory = fragment.partition(":")
-    refs = [prefix + values[key].removeprefix(prefix) for key, prefix in _REF_PREFIXES.items() if key in values]
+    refs = [
+        prefix + values[key].removeprefix(prefix) for key, prefix in _REF_PREFIXES.items() if key in values
+    ]
     checksum = _only("commit", values.get("checksum"), values.get("commit"))
     return GitUrl(
         repository=repository,

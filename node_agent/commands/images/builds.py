@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
@@ -77,7 +78,9 @@ class BuildCommands:
             return partial(self._run, request, exchange)
         async with self._budget.receiving(BUILD):
             if request.mirror:
-                mirror = self._mirrors.updated(request.mirror, exchange.send, exchange.messages())
+                mirror = self._mirrors.updated(
+                    request.mirror, exchange.send, exchange.messages(), _secret_digests(request)
+                )
                 files = await resources.enter_async_context(mirror)
                 return partial(self._run, _with_context_root(request, files.root), exchange, files=files)
             archive = (
@@ -129,6 +132,11 @@ class BuildCommands:
                 platform=request.platform,
             )
             return {"id": await self._commits.take(work / "files.tar", metadata)}
+
+
+def _secret_digests(request: ask.BuildImage) -> set[str]:
+    values = (secret.get("value", "").encode(errors="surrogateescape") for secret in request.secrets)
+    return {*request.secret_digests, *(hashlib.sha256(value).hexdigest() for value in values if value)}
 
 
 def _with_context_root(request: ask.BuildImage, root: Path) -> ask.BuildImage:

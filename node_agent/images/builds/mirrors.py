@@ -11,7 +11,7 @@ import json
 import os
 import re
 import shutil
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection
 from contextlib import asynccontextmanager, closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -22,7 +22,7 @@ from node_agent.threads import in_thread
 from pyswarm.clock import Clock
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, Unavailable
-from pyswarm.images.context_listing import MAX_ENTRIES, Entry, part_digest, split
+from pyswarm.images.context_listing import MAX_ENTRIES, Entry, part_digest, part_of, split
 
 MAX_MIRRORS = 32
 MAX_IDLE = 7 * 86_400.0
@@ -45,12 +45,29 @@ class _Mirror:
     build_ended: asyncio.Event = field(default_factory=asyncio.Event)
     users: int = 0
     """How many requests are using the mirror or waiting for it."""
+    secret_digests: set[str] = field(default_factory=set[str])
+    """The digests of the files to delete when the last request ends."""
 
     def load(self) -> None:
         self.root.mkdir(exist_ok=True)
         listing = read_listing(self.root)
         self.parts = split(listing)
         self.digests = [part_digest(part) for part in self.parts]
+        self.listing = listing
+
+    def delete_files(self, digests: Collection[str]) -> None:
+        """Delete the files with these digests. The client sends them again for its next build. Blocking."""
+        if self.listing is None:  # an update was interrupted
+            self.load()
+        listing = self.listing
+        assert listing is not None
+        paths = [path for path, entry in listing.items() if entry.digest in digests]
+        self.listing = None
+        for path in paths:
+            (self.root / path).unlink()
+            number = part_of(path)
+            del listing[path], self.parts[number][path]
+            self.digests[number] = part_digest(self.parts[number])
         self.listing = listing
 
 
@@ -66,11 +83,11 @@ class Mirrors:
 
     @asynccontextmanager
     async def updated(
-        self, name: str, send: Send, messages: AsyncIterator[bytes]
+        self, name: str, send: Send, messages: AsyncIterator[bytes], secret_digests: Collection[str] = ()
     ) -> AsyncGenerator[ContextFiles]:
         """Update the node's copy of a build context (a mirror) to match a client's files, and keep it unchanged while
         the block runs. Concurrent builds with identical files share the mirror; a build with different files waits
-        until they finish.
+        until they finish. Files with `secret_digests` stay only while the mirror is in use.
         """
         if not _NAME.fullmatch(name):
             raise Invalid(
@@ -78,6 +95,7 @@ class Mirrors:
             )
         await in_thread(self.directory.mkdir, parents=True, exist_ok=True, mode=0o700)
         async with self._using(name) as mirror:
+            mirror.secret_digests.update(secret_digests)
             async with mirror.changing:
                 try:
                     listing = await self._update(mirror, send, messages)
@@ -98,6 +116,17 @@ class Mirrors:
         mirror.users += 1
         try:
             yield mirror
+        finally:
+            await unbroken(self._release(mirror))
+
+    async def _release(self, mirror: _Mirror) -> None:
+        try:
+            if mirror.users == 1 and mirror.secret_digests:
+                async with (
+                    mirror.changing
+                ):  # a request that arrives meanwhile waits, and adds its own digests
+                    digests, mirror.secret_digests = mirror.secret_digests, set()
+                    await asyncio.to_thread(mirror.delete_files, digests)
         finally:
             mirror.users -= 1
             self._forget_listings()

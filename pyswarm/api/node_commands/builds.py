@@ -87,6 +87,9 @@ class BuildImage(NodeRequest[Built]):
     batch: str = ""
     """A random id for the builds of one command, which share their common steps even with `no_cache`. Nodes before
     0.8.0 refuse this argument."""
+    secret_digests: tuple[str, ...] = ()
+    """The SHA-256 of the files that must not stay in `mirror` after the build, besides those of `secrets`. Nodes before
+    0.9.0 refuse this argument."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,0 +1,25 @@
+"""Finds the secrets that only builds use, but that the cluster stores, as releases before 0.9.0 did."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pyswarm.specs import VERSION_OF_LABEL
+from pyswarm.stack_names import stack_filter
+
+if TYPE_CHECKING:
+    from compose.convert import StackSpecs
+    from pyswarm.client import Client
+
+
+async def stored_copy_warnings(client: Client, specs: StackSpecs) -> list[str]:
+    """Return a warning for each stored version. A deploy does not remove it, since another stack may use it."""
+    if not specs.build_only_secrets:
+        return []
+    stored = [secret.spec for secret in await client.secrets([stack_filter(specs.stack)])]
+    return [
+        f"only builds use the secret {spec.name}, but the cluster stores it, so the stack's operators can read it: "
+        f"run `pyswarm secret rm {spec.name}`, and replace its value"
+        for spec in stored
+        if spec.labels.get(VERSION_OF_LABEL, spec.name) in specs.build_only_secrets
+    ]
