@@ -103,7 +103,7 @@ subjects = $(sort $(patsubst $(1).%,%,$(filter $(1).%,$(.VARIABLES))))
 targets = $(addprefix test-,$(call subjects,$(1)))
 
 # On this machine: the command.
-host.build-seeds = $(BIN)/python -m tests.builds.seeds $(or $(SEED),1-$(or $(SEEDS),1000))
+host.build-seeds = $(BIN)/python -m tests.builds.seeds $(or $(SEED),1-$(or $(SEEDS),1400))
 host.compose-scenarios = $(PYTEST) tests/e2e/test_compose_scenarios.py
 host.compose-seeds = $(BIN)/python -m tests.scenarios.seeds $(or $(SEED),1-$(or $(SEEDS),300))
 host.dns = $(PYTEST) -s tests/e2e/test_dns.py

@@ -176,7 +176,7 @@ async def test_an_images_triggers_do_not_run_when_it_is_mounted(lab: Lab, images
     assert committed["Config"]["OnBuild"] == ["COPY /etc/os-release /copied", "RUN false", "RUN true"]
 
 
-@pytest.mark.parametrize("path", ["context.tar", "Dockerfile", "repository.git#main:sub"])
+@pytest.mark.parametrize("path", ["context.tar", "Dockerfile", "repository.git#main:sub", "repository.git?branch=main&subdir=sub"])
 async def test_a_context_behind_a_url(path: str, lab: Lab, images: Images) -> None:
     served = lab.directory / "served"
     (served / "sub").mkdir(parents=True)
@@ -190,9 +190,13 @@ async def test_a_context_behind_a_url(path: str, lab: Lab, images: Images) -> No
     with serving(
         ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=served))
     ) as server:
-        image_id = await images.builds.builder.build(
-            BuildImage(context=f"http://127.0.0.1:{server.server_port}/{path}"), print
-        )
+        url = f"http://127.0.0.1:{server.server_port}/{path}"
+        image_id = await images.builds.builder.build(BuildImage(context=url), print)
+        if "?" in url:
+            commit = (served / ".git/refs/heads/main").read_text()
+            await images.builds.builder.build(BuildImage(context=f"{url}&checksum={commit[:12]}"), print)
+            with pytest.raises(Invalid, match="checksum 0000000, but refs/heads/main is at"):
+                await images.builds.builder.build(BuildImage(context=f"{url}&checksum=0000000"), print)
     assert (await images.store.listing.inspect(image_id))["Config"]["Labels"] == {"version": "1"}
 
 

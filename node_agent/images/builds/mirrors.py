@@ -57,6 +57,8 @@ class _Mirror:
 
     def delete_files(self, digests: Collection[str]) -> None:
         """Delete the files with these digests. The client sends them again for its next build. Blocking."""
+        if not self.root.exists():
+            return
         if self.listing is None:  # an update was interrupted
             self.load()
         listing = self.listing

@@ -92,6 +92,28 @@ async def test_only_changes_are_sent_even_after_a_restart(node: Node, context: P
     assert await Node(tmp_path).sync(context) < 5_000
 
 
+async def test_a_secrets_file_stays_only_while_a_build_runs(node: Node, context: Path) -> None:
+    (context / "token").write_text("confidential")
+    (context / "twin").hardlink_to(context / "token")
+    digest = read_listing(context)["token"].digest
+    for options in ({"secrets": ({"id": "a", "value": "confidential"},)}, {"secret_digests": (digest,)}):
+        await node.sync(context, **options)
+        assert node.seen[-1] == read_listing(context)
+        assert [path.name for path in node.mirrors.directory.glob("*/context/*")] == ["Dockerfile"]
+
+
+async def test_a_broken_transfer_leaves_no_secrets_file(node: Node, context: Path) -> None:
+    (context / "a-token").write_text("confidential")
+    (context / "large").write_bytes(os.urandom(3_000_000))
+    node.link.breaks_after = 2_400_000
+    with pytest.raises(Unavailable, match="interrupted"):
+        await node.sync(context, secrets=({"id": "a", "value": "confidential"},))
+    async with asyncio.timeout(10):
+        while list(node.mirrors.directory.glob("*/context/a-token")):  # noqa: ASYNC110 - the node has no event
+            await asyncio.sleep(0.01)
+    assert list(node.mirrors.directory.glob("*/context/Dockerfile"))
+
+
 @pytest.mark.parametrize("seed", range(3))
 async def test_the_mirror_follows_any_change(node: Node, context: Path, seed: int) -> None:
     rng = random.Random(seed)
