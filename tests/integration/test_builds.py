@@ -176,7 +176,9 @@ async def test_an_images_triggers_do_not_run_when_it_is_mounted(lab: Lab, images
     assert committed["Config"]["OnBuild"] == ["COPY /etc/os-release /copied", "RUN false", "RUN true"]
 
 
-@pytest.mark.parametrize("path", ["context.tar", "Dockerfile", "repository.git#main:sub", "repository.git?branch=main&subdir=sub"])
+@pytest.mark.parametrize(
+    "path", ["context.tar", "Dockerfile", "repository.git#main:sub", "repository.git?branch=main&subdir=sub"]
+)
 async def test_a_context_behind_a_url(path: str, lab: Lab, images: Images) -> None:
     served = lab.directory / "served"
     (served / "sub").mkdir(parents=True)

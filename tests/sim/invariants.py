@@ -103,6 +103,8 @@ def meets_constraints(constraints: Iterable[str], node: Node) -> bool:
         key, _, value = constraint.partition(operator)
         if key == "node.hostname":
             actual = node.description.hostname
+        elif key == "node.id":
+            actual = node.id
         elif key.startswith("node.labels."):
             actual = node.spec.labels.get(key.removeprefix("node.labels."), "")
         else:

@@ -89,7 +89,7 @@ def _decompressed(file: BufferedReader) -> Stream:
     if start.startswith(b"BZh"):
         return bz2.open(file)
     if start.startswith(b"\xfd7zXZ\x00"):
-        return lzma.open(file)
+        return lzma.open(file, format=lzma.FORMAT_XZ)
     if start.startswith(zstandard.FRAME_HEADER):
         return zstandard.ZstdDecompressor().stream_reader(file, read_across_frames=True)
     return file

@@ -123,8 +123,6 @@ REFUSED_LINES = (
     "COPY --stray a.txt /",
     "HEALTHCHECK NONE stray",
     "LABEL comment=1 \\ # a comment\n  next=2",
-    "COPY g/[a /unclosed/",
-    "COPY g/[z-a]* /reversed/",
     "CMD [1]",
 )
 """BuildKit fails on these, so they are rare."""

@@ -144,6 +144,8 @@ def test_a_git_urls_query_is_refused_by_name(query, cause):
         parse_git_url(f"{REPOSITORY}?{query}")
 
 
-@pytest.mark.parametrize("url", ["https://example.test/get?file=a.git", f"{REPOSITORY}/raw/a", "http://a.git"])
+@pytest.mark.parametrize(
+    "url", ["https://example.test/get?file=a.git", f"{REPOSITORY}/raw/a", "http://a.git"]
+)
 def test_other_urls_are_downloads(url):
     assert not is_git_url(url)
