@@ -15,10 +15,12 @@ WIDE_SEEDS = (60, 96, 333, 673)
 """Together, these use most instructions and flags."""
 CACHE_MOUNT_SEEDS = (7, 654)
 """Their rebuilds must start with a new cache mount."""
+UNTIDY_SEEDS = (1012, 1015, 1036, 1039)
+"""They have a Containerfile, a stray argument, a damaged archive, escapes, patterns and directory modes."""
 
 
 def test_builds_and_rebuilds_equal_buildkits() -> None:
-    expected = record(WIDE_SEEDS + CACHE_MOUNT_SEEDS, RECORDED, sandboxed=False)
+    expected = record(WIDE_SEEDS + CACHE_MOUNT_SEEDS + UNTIDY_SEEDS, RECORDED, sandboxed=False)
     assert compare(expected, sandboxed=False) == {}
 
 
