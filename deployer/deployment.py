@@ -26,7 +26,7 @@ from deployer.anonymous_volumes import with_renewal
 from deployer.binds import bundles, nodes, project_files
 from deployer.binds.copying import copied
 from deployer.binds.replaced import replaced_bind_warnings
-from deployer.builds.images import build_images, log_line, with_built_images
+from deployer.builds.images import build_images, log_lines, with_built_images
 from deployer.builds.kept_listings import KeptListings
 from deployer.builds.node_choice import choose_build_node
 from deployer.builds.platforms import platform_warnings, with_build_platforms
@@ -330,7 +330,7 @@ class Deployment:
         limit = max(BUILD_TIMEOUT, options.timeout or 0.0)
 
         def on_event(event: Event) -> None:
-            self.build_log.write(log_line(event))
+            self.build_log.write(log_lines(event))
             self.on_event(event)
 
         self.build_node = await choose_build_node(

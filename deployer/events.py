@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:
-    from pyswarm.api import DeployAction, PlannedRecords
+    from pyswarm.api import BuildEvent, DeployAction, PlannedRecords
     from pyswarm.diagnosis.convergence.progress import Progress
     from pyswarm.objects import Reason
 
@@ -44,7 +44,18 @@ class BuildStarted:
 
 
 @dataclass(frozen=True, slots=True)
+class BuildProgress:
+    """An event of an image's build, and the lines that it adds to the build's log."""
+
+    image: str
+    event: BuildEvent
+    lines: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True)
 class BuildOutput:
+    """One of the lines of the preceding `BuildProgress`."""
+
     image: str
     line: str
 
@@ -122,6 +133,7 @@ Event = (
     Notice
     | BindDecided
     | BuildStarted
+    | BuildProgress
     | BuildOutput
     | Uploading
     | BuildFinished

@@ -17,7 +17,7 @@ from compose.load import load_name
 from compose.start import shown_path
 from deployer.binds import device_volumes
 from deployer.binds.content import DiskReader
-from deployer.builds.images import log_line
+from deployer.builds.images import log_lines
 from deployer.checkout import Checkout
 from deployer.decrypted_values import hidden_in_errors, hide_in_problems
 from deployer.deployment import Deployment, Options
@@ -159,8 +159,8 @@ class _Messages:
         self.warnings = [_with_relative_paths(text, job) for text in (*checkout.warnings(), *problems)]
 
     def collect(self, event: Event) -> None:
-        if line := log_line(event):
-            sys.stderr.buffer.write(line)
+        if lines := log_lines(event):
+            sys.stderr.buffer.write(lines)
             sys.stderr.flush()
         elif isinstance(event, BindDecided):
             self.notes.append(_with_relative_paths(f"{event.path}: {event.text}", self._job))

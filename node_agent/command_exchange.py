@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
 from node_agent.threads import entered
-from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api import BuildEvent, NodeCommand, NodeReply
 from pyswarm.api.node_commands import NodeRequest
 from pyswarm.errors import Unavailable
+from pyswarm.images.build_lines import BuildText
 from pyswarm.transport.compression import Piece, pack_pieces, unpack
 
 DEPTH = 4
 """Maximum number of data chunks queued for the caller."""
+BATCH = 128 * 1024
+"""The size of a build's waiting events, in characters, at which its steps are held up."""
+_EVENT_SIZE = 100
+"""What an event counts towards `BATCH`, apart from its texts."""
 
 RequestT = TypeVar("RequestT", bound=NodeRequest[Any])
 
@@ -27,12 +32,33 @@ class Exchange:
         self._more = rest
         self._replies: asyncio.Queue[NodeReply | None] = asyncio.Queue()
         self._reply_slots = asyncio.Semaphore(DEPTH)
+        self._batch: list[BuildEvent] = []
+        self._batch_size = 0
+        self._batch_taken = asyncio.Event()
+        self._text = BuildText(for_older_reader=True)
         if first.can_compress:
             self._replies.put_nowait(NodeReply(kind="compress"))
 
     def progress(self, line: str) -> None:
         """Send a line of progress output to the command's caller."""
         self._replies.put_nowait(NodeReply(kind="progress", text=line))
+
+    def report(self, event: BuildEvent) -> None:
+        """Send a build's event, in one reply with all that wait. The source of a step's output must also `drain`."""
+        if not self._batch:
+            self._replies.put_nowait(NodeReply(kind="events"))  # it is filled when its turn comes
+        self._batch.append(event)
+        self._batch_size += _EVENT_SIZE + len(event.text) + (len(event.step.instruction) if event.step else 0)
+
+    def note(self, line: str) -> None:
+        """Send a line of a build's progress that belongs to no step."""
+        self.report(BuildEvent(kind="output", text=line))
+
+    async def drain(self) -> None:
+        """Wait until there is room for more events."""
+        while self._batch_size >= BATCH:
+            self._batch_taken.clear()
+            await self._batch_taken.wait()
 
     def layers(self, image_id: str) -> None:
         """Tell the caller of a build that its result will have the layers of this image."""
@@ -95,9 +121,20 @@ class Exchange:
         """Yield the progress and data replies until `work` is done."""
         work.add_done_callback(lambda _: self._replies.put_nowait(None))
         while (reply := await self._replies.get()) is not None:
-            yield reply
+            for part in self._take_batch() if reply.kind == "events" else (reply,):
+                yield part
             if reply.kind == "data":
                 self._reply_slots.release()
+
+    def _take_batch(self) -> Iterator[NodeReply]:
+        events, self._batch, self._batch_size = tuple(self._batch), [], 0
+        self._batch_taken.set()
+        if self._first.reads_events:
+            yield NodeReply(kind="events", events=events)
+            return
+        for event in events:
+            for line in self._text.format(event):
+                yield NodeReply(kind="progress", text=line)
 
 
 Handler = Callable[[Any, Exchange], Awaitable[Any]]  # Any: the request and its result

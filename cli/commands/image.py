@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -36,6 +36,7 @@ from cli.parsing.service_flags import BYTES
 from deployer import credentials
 from deployer.builds.submit import build_on
 from engine_api import structs
+from pyswarm.api import BuildEvent
 from pyswarm.api.node_commands import (
     Answer,
     BuildImage,
@@ -54,6 +55,7 @@ from pyswarm.clock import rfc3339
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct, Time
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.images.build_lines import BuildText
 from pyswarm.images.references import parse
 from pyswarm.printable import plain_lines
 from pyswarm.remote import node_client
@@ -129,8 +131,8 @@ async def _send_to_each(
 
 def _progress_printer(name: str) -> node_client.ProgressCallback:
     def print_line(text: str) -> None:
-        for line in plain_lines(text) or [""]:
-            click.echo(f"{name}: {line}" if name else line, err=True)
+        prefix = f"{name}: " if name else ""
+        click.echo("\n".join(prefix + line for line in plain_lines(text) or [""]), err=True)
 
     return print_line
 
@@ -494,7 +496,7 @@ async def build(
     )
     for node_id, name in await targets(client, node, all_nodes):
         response = await build_on(
-            client, request, node_id, stderr_printer(quiet, name), credentials.registry_auths(show_warning)
+            client, request, node_id, _build_printer(quiet, name), credentials.registry_auths(show_warning)
         )
         click.echo(response["id"])
         if iidfile is not None:
@@ -509,9 +511,15 @@ def build_args(given: Sequence[str], environment: Mapping[str, str] = os.environ
     return {name: value for name, value in found.items() if value is not None}
 
 
-def stderr_printer(quiet: bool, name: str = "") -> node_client.ProgressCallback:
-    """Return a function that prints progress lines to standard error, or discards them if `quiet`."""
-    return (lambda text: None) if quiet else _progress_printer(name)
+def _build_printer(quiet: bool, name: str) -> Callable[[BuildEvent], None]:
+    """Return a function that prints a build's events to standard error, unless `quiet`."""
+    text, show = BuildText(), _progress_printer(name)
+
+    def print_event(event: BuildEvent) -> None:
+        if not quiet and (lines := text.format(event)):
+            show("\n".join(lines))
+
+    return print_event
 
 
 def _secret(text: str) -> BuildSecret:

@@ -59,13 +59,14 @@ class BuildProgress:
     def _log(self, event: events.Event) -> None:
         if isinstance(event, events.Uploading):
             self._display(event)
-        elif isinstance(event, events.BuildOutput):
-            self._log_line(event.image, event.line)
+        elif isinstance(event, events.BuildProgress):
+            self._log_lines(event.image, event.lines)
         elif isinstance(event, events.BuildFinished):
             # BuildKit ends its log with these lines, from which scripts read the image's names.
             for name in dict.fromkeys((event.image, *self._builds[event.image].tags)):
-                self._log_line(event.image, f"naming to {parse(name).pull_name} done")
+                self._log_lines(event.image, [f"naming to {parse(name).pull_name} done"])
 
-    def _log_line(self, image: str, line: str) -> None:
-        """Print a line with the name of its service, because builds run concurrently."""
-        click.echo(f"[{self._builds[image].service}] {plain(line)}", err=self._to_stderr)
+    def _log_lines(self, image: str, lines: Sequence[str]) -> None:
+        """Print lines with the name of their service, because builds run concurrently."""
+        service = self._builds[image].service
+        click.echo("".join(f"[{service}] {plain(line)}\n" for line in lines), nl=False, err=self._to_stderr)

@@ -10,48 +10,39 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
 from cli.output.terminal import control
+from pyswarm.api import BuildEvent, BuildStep
 from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently
-from pyswarm.images.build_lines import CACHED, STAGE_END, Heading, parse_heading
+from pyswarm.images.current_step import CurrentStep
 from pyswarm.printable import one_line, plain
 
 _REDRAW = 0.2
 """Seconds between redraws of the progress display."""
 _CACHE_DELAY = 0.5
-"""Seconds after which a silent step counts as running. The line that reports a cached step comes at once."""
+"""Seconds after which a silent step counts as running. An older agent starts a step before it reports it as cached."""
 _WORKING_INSTRUCTIONS = ("RUN", "COPY", "ADD")
 
 
 @dataclass(slots=True, eq=False)
 class Activity:
-    """The progress of one build or pull, parsed from its output."""
+    """The progress of one build or pull."""
 
     title: str
-    step: str = ""
-    last_line: str = ""
     started: float = 0.0
-    _seen: set[Heading] = field(default_factory=set[Heading])
-
-    def feed(self, line: str) -> bool:
-        """Update the progress from one line of output. Returns whether the line starts a new step."""
-        line = one_line(line)
-        heading = parse_heading(line)
-        if heading is None:
-            if line and not STAGE_END.fullmatch(line):
-                self.last_line = line
-            return False
-        stage = f"stage {heading.stage}, " if heading.stage else ""
-        self.step, self.last_line = f"{stage}step {heading.position}: {heading.instruction}", ""
-        is_new = heading not in self._seen
-        self._seen.add(heading)
-        return is_new
+    current: CurrentStep = field(default_factory=CurrentStep)
 
     def lines(self, seconds: float, width: int) -> list[str]:
         """Return the lines to draw, none longer than `width`."""
         minutes, rest = divmod(int(seconds), 60)
-        details = (f"  {text}" for text in (self.step, self.last_line) if text)
+        step = _describe(self.current.step) if self.current.step else ""
+        details = (f"  {text}" for text in (step, one_line(self.current.last_line)) if text)
         lines = (f"{self.title} ({minutes}:{rest:02})", *details)
         return [line if len(line) <= width else f"{line[: width - 1]}…" for line in lines]
+
+
+def _describe(step: BuildStep) -> str:
+    stage = f"stage {step.stage}, " if step.stage else ""
+    return one_line(f"{stage}step {step.position}: {step.instruction}")
 
 
 _running: list[Activity] = []
@@ -65,7 +56,14 @@ def is_interactive() -> bool:
 
 @asynccontextmanager
 async def activity(title: str, clock: Clock) -> AsyncGenerator[Callable[[str], None]]:
-    """Show the progress of a build or pull, and yield a function to call with each line of its output.
+    """Show the progress of a pull on a terminal, and yield a function to call with each line of its output."""
+    async with build_activity(title, clock) as show:
+        yield lambda line: show(BuildEvent(kind="output", text=line))
+
+
+@asynccontextmanager
+async def build_activity(title: str, clock: Clock) -> AsyncGenerator[Callable[[BuildEvent], None]]:
+    """Show the progress of a build, and yield a function to call with each of its events.
 
     On a terminal, the progress is redrawn in place and erased at the end. Otherwise one line is printed per
     step, prefixed with `title` while other builds or pulls are running too.
@@ -73,7 +71,7 @@ async def activity(title: str, clock: Clock) -> AsyncGenerator[Callable[[str], N
     state = begin(title, clock)
     try:
         async with run_concurrently(redraw(clock)):
-            yield lambda line: show_line(state, line)
+            yield lambda event: _show_event(state, event)
     finally:
         end(state)
 
@@ -84,17 +82,18 @@ def begin(title: str, clock: Clock) -> Activity:
     return state
 
 
-def show_line(state: Activity, line: str) -> None:
-    if step := piped_step(state, line):
+def _show_event(state: Activity, event: BuildEvent) -> None:
+    if step := _piped_step(state, event):
         print(step, file=sys.stderr, flush=True)
 
 
-def piped_step(state: Activity, line: str) -> str:
-    """Update the progress from one line of output, and return the line to print for it in a pipe; "" for none."""
-    if not state.feed(line) or is_interactive():
+def _piped_step(state: Activity, event: BuildEvent) -> str:
+    """Update the progress, and return the line to print for the event in a pipe; "" for none."""
+    state.current.update(event)
+    if event.kind != "started" or event.step is None or is_interactive():
         return ""
     prefix = f"{state.title}: " if len(_running) > 1 else ""
-    return f"  {prefix}{state.step}"
+    return f"  {prefix}{_describe(event.step)}"
 
 
 class ExecutedSteps:
@@ -104,16 +103,17 @@ class ExecutedSteps:
         self._state = state
         self._write = write
         self._undecided: str | None = None
-        """The newest step, until the next line tells whether it is cached."""
+        """The line of the newest step, until the next event tells whether it is cached."""
+        self._undecided_step: BuildStep | None = None
         self._timer: asyncio.TimerHandle | None = None
 
-    def feed(self, line: str) -> None:
-        if line.startswith(CACHED):
+    def feed(self, event: BuildEvent) -> None:
+        if event.kind == "cached" and event.step == self._undecided_step:
             self._undecided = None
         self.flush()
-        step, heading = piped_step(self._state, line), parse_heading(line)
-        if step and heading and heading.instruction.upper().startswith(_WORKING_INSTRUCTIONS):
-            self._undecided = step
+        line = _piped_step(self._state, event)
+        if line and event.step is not None and event.step.keyword in _WORKING_INSTRUCTIONS:
+            self._undecided, self._undecided_step = line, event.step
             self._timer = asyncio.get_running_loop().call_later(_CACHE_DELAY, self.flush)
 
     def flush(self) -> None:

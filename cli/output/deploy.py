@@ -86,8 +86,10 @@ class _Display:
                     self._release()
                 if not self._quiet:
                     self._routine(f"{path}: {text}")
-            case events.BuildStarted() | events.BuildOutput() | events.BuildFinished():
+            case events.BuildStarted() | events.BuildProgress() | events.BuildFinished():
                 self._show_build(event)
+            case events.BuildOutput():
+                pass  # `BuildProgress` has the same lines
             case events.Accepted(stack, actions):
                 self._show_accepted(stack, actions)
             case events.PreDeployStarted(service):
@@ -126,7 +128,7 @@ class _Display:
 
     def _show_upload(self, amount: str, image: str | None) -> None:
         if image in self._builds and activity.is_interactive():
-            self._builds[image].feed(f"sending the context: {amount}")
+            self._builds[image].current.last_line = f"sending the context: {amount}"
         elif not self._quiet:
             self._release()
             self._uploads[image].show(f"Sending the files of {image or 'the project'}:", amount)
@@ -156,7 +158,7 @@ class _Display:
         for line in (closing_lines if self._verify_lines else notes)(services):
             self._progress(line)
 
-    def _show_build(self, event: events.BuildStarted | events.BuildOutput | events.BuildFinished) -> None:
+    def _show_build(self, event: events.BuildStarted | events.BuildProgress | events.BuildFinished) -> None:
         match event:
             case events.BuildStarted(image):
                 if self._verbose:
@@ -167,11 +169,12 @@ class _Display:
                     build = self._builds[image] = activity.begin(f"Building {image}", self._clock)
                     self._steps[image] = activity.ExecutedSteps(build, self._routine)
                     asyncio.get_running_loop().call_later(_SLOW_BUILD, self._release_if_running, build)
-            case events.BuildOutput(image, line):
+            case events.BuildProgress(image, progress_event, lines):
                 if self._verbose:
-                    warn(f"{image}: {line}")
+                    for line in lines:
+                        warn(f"{image}: {line}")
                     return
-                self._steps[image].feed(line)
+                self._steps[image].feed(progress_event)
             case events.BuildFinished(image):
                 if (build := self._builds.get(image)) is not None:
                     self._end_build(image)

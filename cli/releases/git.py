@@ -18,7 +18,7 @@ from cli.backups.rehearsal import warn_if_rehearsal
 from cli.completers import complete_stacks
 from cli.consent import confirm_loss, will_ask, yes_option
 from cli.lazy import LazyGroup
-from cli.output.activity import activity
+from cli.output.activity import build_activity
 from cli.output.deploy import deploy_display
 from cli.output.outcome import show_outcome
 from cli.output.status import deploy_warnings
@@ -29,6 +29,7 @@ from deployer import credentials
 from deployer.events import if_interrupted
 from deployer.rollout import Rollout, continues
 from pyswarm.api import (
+    BuildEvent,
     ChangeGitRequest,
     ConnectGitRequest,
     PlanGitRequest,
@@ -40,6 +41,7 @@ from pyswarm.diagnosis.repositories import CommitStatus, commit_status, list_war
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.images.build_lines import EventReader
 from pyswarm.objects import GitSettings, GitSource, Reason, StackRevision
 from pyswarm.remote import releases
 from pyswarm.remote.resuming import MAX_OUTAGE, RetryWindow
@@ -250,14 +252,19 @@ async def _show_builds(client: Client, name: str) -> None:
         return []
 
     while True:
-        build, step = next((each for each in await running() if each.step), None), ""
+        build = next((each for each in await running() if each.step), None)
         if build is None:
             continue
-        async with activity(f"Building {build.image}", current_app().clock) as show:
+        older_leader, shown = EventReader(), None
+        async with build_activity(f"Building {build.image}", current_app().clock) as show:
             while build is not None:
-                if build.step != step:
-                    show(step := build.step)
-                show(build.last_line)
+                if build.current is None:
+                    for event in older_leader.read_older_line(build.step):
+                        show(event)
+                elif build.current != shown:
+                    shown = build.current
+                    show(BuildEvent(kind="started", step=shown))
+                show(BuildEvent(kind="output", text=build.last_line))
                 build = {each.id: each for each in await running()}.get(build.id)
 
 

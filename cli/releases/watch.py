@@ -65,7 +65,7 @@ class _Round:
                 self.show_note(f"{level}: {text}")
             case events.BindDecided(path, text, routine=False) if event.is_missing or not self.is_repeat:
                 self.show_note(f"{path}: {text}")
-            case events.BuildStarted(image) | events.BuildOutput(image):
+            case events.BuildStarted(image) | events.BuildProgress(image):
                 self._show(f"building {image}")
             case events.Uploading(amount):
                 self.status.show("sending files:", amount)

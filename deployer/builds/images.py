@@ -14,13 +14,24 @@ from deployer.builds.output_tail import OutputTail
 from deployer.builds.parallel import run_builds
 from deployer.builds.prefetch import prefetch
 from deployer.builds.submit import build_on, request_for
-from deployer.events import BuildFinished, BuildOutput, BuildStarted, Event, Listener, Notice, Uploading
+from deployer.events import (
+    BuildFinished,
+    BuildOutput,
+    BuildProgress,
+    BuildStarted,
+    Event,
+    Listener,
+    Notice,
+    Uploading,
+)
 from deployer.notes import lasting_notice
+from pyswarm.api import BuildEvent
 from pyswarm.api.node_commands import PrefetchLayers
 from pyswarm.clock import RandomIds
 from pyswarm.compatibility import Feature, Reported, supports
 from pyswarm.concurrency import Background
 from pyswarm.errors import Outage, PyswarmError, reworded
+from pyswarm.images.build_lines import BuildText
 from pyswarm.images.references import tagged
 from pyswarm.objects import Node
 from pyswarm.specs import ServiceSpec, with_images
@@ -62,11 +73,14 @@ async def build_images(
     prefetches = Background()
 
     async def run(build: Build) -> None:
-        tail = OutputTail()
+        tail, text = OutputTail(), BuildText()
 
-        def on_line(line: str) -> None:
-            tail.add(line)
-            on_event(BuildOutput(build.image, line))
+        def on_progress(event: BuildEvent) -> None:
+            tail.add(event)
+            lines = text.format(event)
+            on_event(BuildProgress(build.image, event, lines))
+            for line in lines:
+                on_event(BuildOutput(build.image, line))
 
         def on_layers(image_id: str) -> None:
             if services:
@@ -93,9 +107,9 @@ async def build_images(
         )
         meter = TransferMeter(lambda amount: on_event(Uploading(amount, build.image)))
         try:
-            built = await build_on(client, request, node, on_line, auths, listings, on_layers, meter)
+            built = await build_on(client, request, node, on_progress, auths, listings, on_layers, meter)
         except Outage:
-            on_event(BuildOutput(build.image, "interrupted"))
+            on_progress(BuildEvent(kind="output", text="interrupted"))
             raise  # the build is not at fault
         except PyswarmError as error:
             output = "".join(f"\n  {line}" for line in tail.lines())
@@ -123,11 +137,11 @@ async def _all_support(client: Client, feature: Reported[Node]) -> bool:
     return all(supports(node, feature) for node in await client.nodes())
 
 
-def log_line(event: Event) -> bytes:
-    """Return the event's line in a build log, if it has one. It names the image, because builds run concurrently."""
-    return (
-        f"{event.image} | {event.line}\n".encode(errors="replace") if isinstance(event, BuildOutput) else b""
-    )
+def log_lines(event: Event) -> bytes:
+    """Return the event's lines in a build log, if it has any. Each names the image, because builds run concurrently."""
+    if not isinstance(event, BuildProgress):
+        return b""
+    return "".join(f"{event.image} | {line}\n" for line in event.lines).encode(errors="replace")
 
 
 def with_built_images(specs: StackSpecs, digests: Mapping[str, str]) -> StackSpecs:

@@ -7,7 +7,7 @@ import asyncio
 import io
 import os
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -16,6 +16,7 @@ from typing import IO, TYPE_CHECKING
 from deployer.builds import context_archive
 from deployer.builds.context_sync import LocalContext
 from deployer.builds.kept_listings import KeptListings
+from pyswarm.api import BuildEvent
 from pyswarm.api.node_commands import BuildImage, Built, build_secret
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid
@@ -68,7 +69,7 @@ async def build_on(
     client: Client,
     request: BuildImage,
     node: str,
-    on_progress: node_client.ProgressCallback,
+    on_event: Callable[[BuildEvent], None],
     logins: Mapping[str, str] | None = None,
     listings: KeptListings | None = None,
     on_layers: node_client.ProgressCallback = lambda _: None,
@@ -78,7 +79,14 @@ async def build_on(
 
     `logins` holds the registry credentials for the build.
     """
-    meter = meter or TransferMeter(lambda amount: on_progress(f"Sending the context: {amount}"), interval=5.0)
+
+    async def on_build(event: BuildEvent) -> None:
+        on_event(event)
+
+    def on_upload(amount: str) -> None:
+        on_event(BuildEvent(kind="output", text=f"Sending the context: {amount}"))
+
+    meter = meter or TransferMeter(on_upload, interval=5.0)
     contexts = request.additional_contexts
     folders = {name: Path(location).resolve() for name, location in contexts.items() if not _remote(location)}
     is_local = request.context != "-" and not _remote(request.context)
@@ -90,11 +98,11 @@ async def build_on(
         additional_contexts={**contexts, **locations},
     )
     if _remote(request.context):
-        return await node_client.ask(client, request, node=node, say=on_progress, on_layers=on_layers)
+        return await node_client.ask(client, request, node=node, on_build=on_build, on_layers=on_layers)
     extra_contexts = [(locations[name], folder) for name, folder in folders.items()]
     if is_local:
         built = await _build_from_mirror(
-            client, request, extra_contexts, node, on_progress, listings, on_layers, meter
+            client, request, extra_contexts, node, on_build, listings, on_layers, meter
         )
         if built is not None:
             return built
@@ -106,7 +114,7 @@ async def build_on(
             question,
             node=node,
             data=meter.count(context_archive.read_chunks(file)),
-            say=on_progress,
+            on_build=on_build,
             on_layers=on_layers,
         )
 
@@ -116,7 +124,7 @@ async def _build_from_mirror(
     request: BuildImage,
     extra_contexts: Sequence[tuple[str, Path]],
     node: str,
-    on_progress: node_client.ProgressCallback,
+    on_build: node_client.BuildCallback,
     listings: KeptListings | None,
     on_layers: node_client.ProgressCallback,
     meter: TransferMeter,
@@ -142,7 +150,7 @@ async def _build_from_mirror(
             question,
             lambda receive: meter.count(context.dialogue(receive)),
             node=node,
-            say=on_progress,
+            on_build=on_build,
             on_layers=on_layers,
         )
     except Feature.BUILD_MIRRORS.refusal:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import platform
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from contextlib import aclosing
 from typing import Any, cast
 
 import grpc
@@ -22,6 +23,7 @@ from engine_api.buildkit.inputs import build_image
 from engine_api.buildkit.pb import messages_pb2 as pb
 from engine_api.buildkit.progress import Steps
 from engine_api.buildkit.session import Session
+from engine_api.buildkit.status_queue import StatusQueue
 from engine_api.http.request import Backend
 from pyswarm import __version__
 from pyswarm.api.node_commands import PruneImages
@@ -53,7 +55,7 @@ class Build:
         """A future that completes when the build ends, normally with the client's `LLBBridge.Return` call. If that call
         reports an error, the future raises it."""
         self.response: dict[str, str] = {}
-        self.statuses: asyncio.Queue[pb.StatusResponse | None] = asyncio.Queue()
+        self.statuses = StatusQueue()
 
     def finish(self, error: PyswarmError | None = None) -> None:
         if not self.returned.done():
@@ -62,7 +64,7 @@ class Build:
             else:
                 self.returned.set_exception(error)
                 self.returned.exception()  # mark the exception as retrieved: the client may be gone
-        self.statuses.put_nowait(None)
+        self.statuses.close()
 
 
 class Builder:
@@ -107,9 +109,9 @@ class Builder:
     async def status(
         self, solve_request: pb.StatusRequest, context: Any
     ) -> AsyncGenerator[pb.StatusResponse]:
-        build = self._build(solve_request.ref)
-        while (update := await build.statuses.get()) is not None:
-            yield update
+        async with aclosing(self._build(solve_request.ref).statuses.read()) as updates:
+            async for update in updates:
+                yield update
 
     async def workers(self, solve_request: pb.Empty, context: Any) -> pb.ListWorkersResponse:
         return pb.ListWorkersResponse(record=[_worker()])
@@ -160,7 +162,7 @@ class Builder:
         if frontend != request.FRONTEND:
             raise Invalid(f"only Dockerfile builds are supported, not {frontend or 'a raw LLB definition'}")
         steps = Steps(ref, self._backend.clock)
-        build.statuses.put_nowait(steps.begin("[internal] load the build's files"))
+        build.statuses.add(steps.begin("[internal] load the build's files"))
         try:
             async with asyncio.timeout(SESSION_TIMEOUT):
                 solve_request = await asyncio.shield(build.request)
@@ -171,17 +173,17 @@ class Builder:
                 session,
                 options,
                 wanted,
-                lambda text: build.statuses.put_nowait(steps.line(text)),
+                lambda event: build.statuses.put(steps.convert(event)),
             )
         except TimeoutError:
             raise Unavailable("the client did not open a session for its build") from None
         except PyswarmError as error:
-            build.statuses.put_nowait(steps.end(str(error)))
+            build.statuses.add(steps.end(str(error)))
             raise
         digest = f"sha256:{id}"
         if solve_request.exporter:  # a target that is only another's context has none
-            build.statuses.put_nowait(steps.export(digest, wanted.tags))
-        build.statuses.put_nowait(steps.end())
+            build.statuses.add(steps.export(digest, wanted.tags))
+        build.statuses.add(steps.end())
         build.response = {"containerimage.config.digest": digest, "containerimage.digest": digest}
         return digest
 

@@ -30,7 +30,7 @@ async def build_image(
     session: Session,
     options: Mapping[str, str],
     build: BuildImage,
-    on_progress: node_client.ProgressCallback,
+    on_build: node_client.BuildCallback,
 ) -> str:
     """Build an image for a BuildKit client, such as `docker buildx`, and return the image id. Local files are fetched
     from the client through `session`."""
@@ -47,7 +47,7 @@ async def build_image(
         async with aclosing(session.upload(remote.removeprefix(request.UPLOADED))) as data:
             return (
                 await node_client.ask(
-                    backend.client, replace(build, dockerfile=name), data=data, say=on_progress
+                    backend.client, replace(build, dockerfile=name), data=data, on_build=on_build
                 )
             )["id"]
     async with AsyncExitStack() as stack:
@@ -62,7 +62,7 @@ async def build_image(
             build = replace(build, dockerfile_inline=text, auths=auths, secrets=private, ssh=ssh)
         if remote:
             build = replace(build, context=remote, dockerfile="" if texts else name)
-            return (await node_client.ask(backend.client, build, say=on_progress))["id"]
+            return (await node_client.ask(backend.client, build, on_build=on_build))["id"]
         locations = {key: f"{PACKED}/{number}" for number, key in enumerate(local)}
         extra_contexts = {locations[key]: contexts[key].removeprefix(_LOCAL) for key in local}
         build = replace(build, additional_contexts={**contexts, **locations})
@@ -70,7 +70,7 @@ async def build_image(
             aclosing(_contexts(session, texts.get(f"{name}.dockerignore"), extra_contexts)) as files,
             aclosing(packed(files)) as data,
         ):
-            return (await node_client.ask(backend.client, build, data=data, say=on_progress))["id"]
+            return (await node_client.ask(backend.client, build, data=data, on_build=on_build))["id"]
 
 
 async def _texts(session: Session, directory: str, *names: str) -> Mapping[str, bytes]:

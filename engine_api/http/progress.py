@@ -29,13 +29,12 @@ async def stream_progress(
     work: Callable[[ProgressCallback], Awaitable[Any]],
     line: Callable[[str], Line | None],
     last: Callable[[Any], list[Line]],
-    error_detail: Callable[[str], Line] = _message_only,
     *,
     send_headers: bool = False,
 ) -> web.StreamResponse:
     """Run `work`, and stream its progress and result to the client as Docker's JSON lines (see `lines` and
     `stream`)."""
-    return await stream(call, lines(work, line, last), error_detail, send_headers=send_headers)
+    return await stream(call, lines(work, line, last), send_headers=send_headers)
 
 
 async def lines(

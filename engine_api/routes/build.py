@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import json
-import re
-from collections.abc import Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -15,23 +15,23 @@ from aiohttp import web
 from engine_api.buildkit.pb import messages_pb2 as pb
 from engine_api.buildkit.progress import Steps
 from engine_api.events.local_events import publish_image_event
-from engine_api.http.progress import Line, body, stream_progress
+from engine_api.http.progress import Line, body, stream
 from engine_api.http.request import Call, Route, done, json_response
 from engine_api.routes.build_network import joined
+from engine_api.routes.build_output import ClassicOutput, error_detail
 from engine_api.routes.registry import tagged
 from engine_api.structs import platforms
 from engine_api.structs.fields import as_labels, as_list, as_object, as_texts
-from pyswarm.api.node_commands import RED, BuildImage, InspectImage, PruneImages
+from pyswarm.api import BuildEvent
+from pyswarm.api.node_commands import BuildImage, InspectImage, PruneImages
+from pyswarm.concurrency import run_concurrently
 from pyswarm.docker.pruning import chosen
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.images.build_lines import STAGE_END, parse_heading
 from pyswarm.images.references import familiar
 from pyswarm.remote import node_client
 
-_FAILED = re.compile(r'building at STEP "RUN (.*)": exit status (\d+)', re.DOTALL)
-_MISSING_SOURCE = re.compile(r'building at STEP "(COPY|ADD) .*": /(.*) does not exist, or is excluded')
-_RESET_COLOR = "\x1b[0m"
-"""ANSI sequence that resets the color."""
+_DEPTH = 4
+"""The number of events that may wait for the client."""
 _LIMITS = (
     ("cgroupparent", "cgroup-parent"),
     ("cpuperiod", "cpu-period"),
@@ -56,6 +56,8 @@ async def build(call: Call) -> web.StreamResponse:
     request = await _with_cache(call, arguments(call))
     data = body(call) if request.context == "-" else None
     steps = Steps(call.text("buildid"), call.backend.clock)
+    classic = ClassicOutput()
+    last_event: BuildEvent | None = None
 
     def last(result: Mapping[str, Any]) -> list[Line]:
         id = str(result["id"]).removeprefix("sha256:")
@@ -67,25 +69,51 @@ async def build(call: Call) -> web.StreamResponse:
         if as_buildkit:
             exported = _trace(steps.export(f"sha256:{id}", request.tags))
             return [exported, _trace(steps.end()), {"id": "moby.image.id", "aux": {"ID": f"sha256:{id}"}}]
-        lines: list[Line] = [{"aux": {"ID": f"sha256:{id}"}}, {"stream": f"Successfully built {id[:12]}\n"}]
+        lines: list[Line] = [
+            *classic.end(),
+            {"aux": {"ID": f"sha256:{id}"}},
+            {"stream": f"Successfully built {id[:12]}\n"},
+        ]
         return lines + [{"stream": f"Successfully tagged {name}\n"} for name in request.tags]
 
-    async def built(on_progress: node_client.ProgressCallback) -> Mapping[str, Any]:
+    async def built(on_build: node_client.BuildCallback) -> Mapping[str, Any]:
         async with joined(call.client, request) as wanted:
-            return await node_client.ask(call.client, wanted, data=data, say=on_progress)
+            return await node_client.ask(call.client, wanted, data=data, on_build=on_build)
 
-    def line(text: str) -> Line | None:
+    def convert(event: BuildEvent) -> Sequence[Line]:
+        nonlocal last_event
+        last_event = event
         if call.flag("q"):
-            return None
-        return _trace(steps.line(text.removeprefix(RED))) if as_buildkit else printed(text)
+            return []
+        if not as_buildkit:
+            return classic.convert(event)
+        status = steps.convert(event)
+        return [_trace(status)] if status.ListFields() else []
 
-    return await stream_progress(
-        call,
-        built,
-        line,
-        last,
-        _error_detail,
-    )
+    return await stream(call, _lines(built, convert, last), lambda text: error_detail(text, last_event))
+
+
+async def _lines(
+    work: Callable[[node_client.BuildCallback], Awaitable[Mapping[str, Any]]],
+    convert: Callable[[BuildEvent], Sequence[Line]],
+    last: Callable[[Mapping[str, Any]], Sequence[Line]],
+) -> AsyncGenerator[Line]:
+    """Run a build, and yield the lines of its events and of its result. It waits while the client does not read."""
+    pending: asyncio.Queue[BuildEvent | None] = asyncio.Queue()
+    slots = asyncio.Semaphore(_DEPTH)
+
+    async def put(event: BuildEvent) -> None:
+        await slots.acquire()
+        pending.put_nowait(event)
+
+    async with run_concurrently(work(put)) as (working,):
+        working.add_done_callback(lambda _: pending.put_nowait(None))
+        while (event := await pending.get()) is not None:
+            for line in convert(event):
+                yield line
+            slots.release()
+        for line in last(await working):
+            yield line
 
 
 def _trace(status: pb.StatusResponse) -> Line:
@@ -105,28 +133,6 @@ async def _with_cache(call: Call, request: BuildImage) -> BuildImage:
             await node_client.ask(call.client, InspectImage(name=name))
             return request
     return replace(request, cache_from=(), no_cache=True)
-
-
-def _error_detail(text: str) -> Line:
-    """Convert a build's error message to the `errorDetail` object that Docker reports."""
-    if missing := _MISSING_SOURCE.search(text):
-        problem = "file not found in build context or excluded by .dockerignore"
-        return {"message": f"{missing[1]} failed: {problem}: stat {missing[2]}: file does not exist"}
-    found = _FAILED.search(text)
-    if found is None:
-        return {"message": text}
-    command = found[1] if found[1].startswith("[") else f"/bin/sh -c {found[1]}"
-    return {"code": int(found[2]), "message": f"The command '{command}' returned a non-zero code: {found[2]}"}
-
-
-def printed(text: str) -> Line | None:
-    """Convert a line of a build's output to Docker's format. Returns None if Docker has no such line."""
-    if STAGE_END.fullmatch(text):
-        return None
-    if text.startswith(RED):
-        return {"stream": f"{text}\n{_RESET_COLOR}"}
-    step = parse_heading(text)
-    return {"stream": f"Step {step.position} : {step.instruction}\n" if step is not None else f"{text}\n"}
 
 
 def arguments(call: Call) -> BuildImage:

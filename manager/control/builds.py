@@ -14,11 +14,9 @@ from manager.controller import Controller
 from pyswarm.api import BuildsResponse, Empty, NodeCommand, NodeReply, RunningBuild
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, read
 from pyswarm.clock import Clock, RandomIds
-from pyswarm.images.build_lines import parse_heading
+from pyswarm.images.build_lines import EventReader, format_heading
+from pyswarm.images.current_step import MAX_LINE, CurrentStep
 from pyswarm.transport.rpc import Peer
-
-MAX_LINE = 300
-"""The maximum number of characters that are kept of a line of output."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,18 +58,19 @@ class BuildTracker:
             id=id, image=image, stack=subject.stack, node_id=command.node, started_at=self.clock.now()
         )
 
+        reader, current = EventReader(), CurrentStep()
+
         def note(reply: NodeReply) -> None:
-            if reply.kind == "progress":
-                self._running[id] = _with_line(self._running[id][0], reply.text[:MAX_LINE].strip()), caller
+            for event in reader.read(reply):
+                current.update(event)
+            build = replace(started, last_line=current.last_line)
+            if current.step is not None:
+                step = replace(current.step, instruction=current.step.instruction[:MAX_LINE])
+                build = replace(build, step=format_heading(step), current=step)
+            self._running[id] = build, caller
 
         self._running[id] = started, caller
         try:
             yield note
         finally:
             del self._running[id]
-
-
-def _with_line(build: RunningBuild, line: str) -> RunningBuild:
-    if parse_heading(line):
-        return replace(build, step=line, last_line="")
-    return replace(build, last_line=line or build.last_line)

@@ -1,6 +1,6 @@
 """Runs one build inside the sandbox, using the agent's build code and the sandbox's own image store.
 
-The build request and the node's settings are read from standard input. The build's output goes to standard output,
+The build request and the node's settings are read from standard input. The build's events go to standard output,
 and an error to standard error. The build context is read from an archive in the sandbox's work directory (`WORK`),
 and the built image is saved as an archive in the directory of the sandbox's image store (`STORE`).
 """
@@ -19,6 +19,7 @@ from node_agent.images.builds.remote_context import unpack_context
 from node_agent.images.collection.collector import ImageUsers
 from node_agent.images.transfer.archive import Archives
 from node_agent.interfaces import Paths
+from node_agent.sandbox.event_pipe import write_event
 from node_agent.sandbox.jail import STORE, WORK
 from pyswarm.api import node_commands
 from pyswarm.api.node_commands import BuildInSandbox
@@ -30,11 +31,6 @@ from pyswarm.images.dockerfiles import PACKED
 CONTEXT, BASES, RESULT = "context.tar", "bases.tar", "image.tar"
 _NO_TASKS = ImageUsers(references=list, unmount_unused=lambda: asyncio.sleep(0))
 """No task runs an image of the sandbox's store."""
-
-
-def _print_progress(line: str) -> None:
-    sys.stdout.write(f"{line}\n")
-    sys.stdout.flush()
 
 
 def _unpacked(request: BuildInSandbox) -> BuildInSandbox:
@@ -65,7 +61,7 @@ async def _build(request: BuildInSandbox, access: RegistryAccess, apparmor_profi
     request = replace(request, network="host")
     sent = request.context == "-"
     image_id = await builds.builder.build(
-        _unpacked(request) if sent else request, _print_progress, own_context=sent
+        _unpacked(request) if sent else request, write_event, own_context=sent
     )
     await collector.remove_superseded_cache(results=True)
     await builds.cache.sync()

@@ -24,14 +24,14 @@ from node_agent.images.collection.disk_budget import BUILD, DiskBudget
 from node_agent.images.store.library import Library
 from node_agent.images.transfer.archive import Archives
 from node_agent.interfaces import NetworkPort, Paths
-from node_agent.sandbox import bases, jail, result
+from node_agent.sandbox import bases, event_pipe, jail, result
 from node_agent.sandbox.build_process import BASES, CONTEXT, RESULT
 from node_agent.sandbox.limits import BuildCgroups, Limits
 from node_agent.threads import in_thread
 from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import BuildInSandbox, Built
 from pyswarm.clock import Clock
-from pyswarm.concurrency import run_concurrently, unbroken, until_first
+from pyswarm.concurrency import both, run_concurrently, unbroken, until_first
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.host import durable
@@ -98,10 +98,10 @@ class SandboxedBuilds:
             if request.context == "-":
                 async with self._budget.receiving(BUILD):
                     await exchange.save(directory / CONTEXT)
-            return await self._budget.run(BUILD, build, exchange.progress, partial(_delete_cache, directory))
+            return await self._budget.run(BUILD, build, exchange.note, partial(_delete_cache, directory))
 
         if self._caches.lock(directory).locked():
-            exchange.progress("Waiting for another build that uses the same build cache")
+            exchange.note("Waiting for another build that uses the same build cache")
         async with self._caches.lock(directory):
             try:
                 await asyncio.to_thread(_open_sandbox, directory)
@@ -196,7 +196,7 @@ class SandboxedBuilds:
         request = replace(request, pinned_images=pins)
         for controller, limit in (("memory", "memory"), ("pids", "process")):
             if controller in self._node.missing_controllers:
-                exchange.progress(
+                exchange.note(
                     f"Warning: this node has no {controller} cgroup controller: the build has no {limit} limit"
                 )
         job = json.dumps(
@@ -220,7 +220,7 @@ class SandboxedBuilds:
                 *("unshare", "--mount", "--pid", "--ipc", "--uts", "--cgroup", "--kill-child"),
                 *(sys.executable, "-m", jail.__name__, str(directory), str(self._paths.task_run(build_id))),
             )
-            if not (error := await _execute(command, job, exchange.progress)):
+            if not (error := await _execute(command, job, exchange)):
                 return copied
             if self._cgroups.node_ran_out_of_memory(build_id):
                 error += f"\n{NODE_RAN_OUT}"
@@ -232,7 +232,7 @@ class SandboxedBuilds:
             raise Invalid(error)
 
 
-async def _execute(command: Sequence[str], job: str, on_progress: Callable[[str], None]) -> str:
+async def _execute(command: Sequence[str], job: str, exchange: Exchange) -> str:
     """Run the build sandbox's `command`, and write `job`, the build request as JSON, to its standard input.
 
     Returns the command's error output if it fails, or "" if it succeeds.
@@ -240,16 +240,25 @@ async def _execute(command: Sequence[str], job: str, on_progress: Callable[[str]
     errors: deque[str] = deque(maxlen=10)
     # Kill the whole group: a child that `unshare` has only just forked would not die with its parent.
     async with spawn(
-        *command, stdin=asyncio.subprocess.PIPE, env=_ENVIRONMENT, cwd="/", group=True
+        *command,
+        stdin=asyncio.subprocess.PIPE,
+        env=_ENVIRONMENT,
+        cwd="/",
+        limit=event_pipe.MAX_LINE,
+        group=True,
     ) as process:
         assert process.stdin is not None and process.stdout is not None and process.stderr is not None
         process.stdin.write(job.encode())
         process.stdin.close()
-        async with asyncio.TaskGroup() as readers:
-            readers.create_task(_lines(process.stdout, on_progress))
-            readers.create_task(_lines(process.stderr, errors.append))
+        await both(_forward_events(process.stdout, exchange), _lines(process.stderr, errors.append))
         code = await process.wait()
     return ("\n".join(errors) or "the build was killed") if code else ""
+
+
+async def _forward_events(stream: asyncio.StreamReader, exchange: Exchange) -> None:
+    async for event in event_pipe.read_events(stream):
+        exchange.report(event)
+        await exchange.drain()
 
 
 async def _lines(stream: asyncio.StreamReader, on_line: Callable[[str], None]) -> None:

@@ -1,8 +1,45 @@
-"""Messages of the Control service about the image builds that are running."""
+"""Messages of the Control service about image builds and their progress."""
 
 from __future__ import annotations
 
+from typing import Literal
+
 from pyswarm.message import Message, dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BuildStep(Message):
+    id: int = 0
+    """Unique within its build."""
+    stage: str = ""
+    """For example `1/2`; "" in a build of one stage."""
+    position: str = ""
+    """The step's position in its stage, for example `3/5`."""
+    instruction: str = ""
+
+    @property
+    def keyword(self) -> str:
+        """The instruction's first word in capitals, such as `RUN`."""
+        return "".join(self.instruction.split(maxsplit=1)[:1]).upper()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BuildEvent(Message):
+    """Progress of a build. A step is `started`, may have `output`, and ends as `done`, `cached` or `failed`. One that
+    is found in the cache at once is only `cached`. Steps of different stages overlap. In a build of several stages,
+    `stage_done` names the last step of each. Later releases may add kinds."""
+
+    kind: Literal["started", "output", "done", "cached", "failed", "stage_done"]
+    step: BuildStep | None = None
+    """None for output that belongs to no step, such as a warning."""
+    text: str = ""
+    """For `output`: one or more lines, without the last line break. For `failed`: the reason."""
+    is_error: bool = False
+    """Whether the output is from standard error. Set only for a build with `mark_errors`."""
+    exit_code: int = 0
+    """For `failed`: the exit code of the step's command, if it ran."""
+    missing_source: str = ""
+    """For `failed`: the path that the build context lacks, if that is the reason."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -15,9 +52,11 @@ class RunningBuild(Message):
     node_id: str = ""
     started_at: float = 0.0
     step: str = ""
-    """The line of output that began the current step, such as `STEP 2/5: RUN make`."""
+    """The heading of the current step, such as `STEP 2/5: RUN make`."""
     last_line: str = ""
     """The current step's latest output."""
+    current: BuildStep | None = None
+    """The current step. Leaders before 0.9.0 send only its heading."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -134,6 +134,9 @@ class Demand(Message):
     logs: LogsRequest | None = None
     exec: ExecStart | None = None
     command: NodeCommand | None = None
+    reads_events: bool = False
+    """Whether the leader understands a build's events. One before 0.9.0 passes on a client's wish for them unread,
+    but needs text itself."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

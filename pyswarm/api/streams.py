@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
+from pyswarm.api.builds import BuildEvent
 from pyswarm.errors import PyswarmError, arguments_of, class_name, kind_name, named
 from pyswarm.message import Message, dataclass
 
@@ -135,15 +136,17 @@ class NodeCommand(Message):
     eof: bool = False
     can_compress: bool = False
     """Offers to compress the input. An agent that can unpack it replies `compress`."""
+    reads_events: bool = False
+    """Asks for a build's progress as `events` replies. Agents before 0.9.0 send `progress` lines all the same."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeReply(Message):
-    """One message of an agent's response to a `NodeCommand`. Any `progress`, `layers` and `data` messages come first,
-    and the last is a `result` (JSON) or an `error`. A deploy's build sends `layers` with the id of an image whose
-    layers its result will have."""
+    """One message of an agent's response to a `NodeCommand`. Any `progress`, `events`, `layers` and `data` messages
+    come first, and the last is a `result` (JSON) or an `error`. A deploy's build sends `layers` with the id of an image
+    whose layers its result will have."""
 
-    kind: Literal["progress", "layers", "data", "result", "error", "compress"]
+    kind: Literal["progress", "layers", "data", "result", "error", "compress", "events"]
     text: str = ""
     data: bytes = b""
     error_class: str = ""
@@ -152,6 +155,7 @@ class NodeReply(Message):
     """Name of the error's more specific class, if it has one (`pyswarm.errors.kind_name`)."""
     error_arguments: tuple[str, ...] = ()
     """The error's fields, if it has any (`pyswarm.errors.arguments_of`)."""
+    events: tuple[BuildEvent, ...] = ()
 
     def error(self) -> PyswarmError:
         """Return the error that an `error` reply reports."""

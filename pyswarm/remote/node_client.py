@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING, Any, overload
 
 from google.protobuf.message import DecodeError
 
-from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api import BuildEvent, NodeCommand, NodeReply
 from pyswarm.api.node_commands import Answer, AwaitRemoval, ForwardPort, NodeRequest
 from pyswarm.errors import Invalid, Outage, PyswarmError
+from pyswarm.images.build_lines import EventReader
 from pyswarm.objects import Node, NodeState, Task
 from pyswarm.transport import wire
 
@@ -28,6 +29,8 @@ _OFFER_WAIT = 1.0
 """Seconds for which a large upload waits to learn whether it may be compressed. Nodes before 0.7.0 do not say."""
 
 ProgressCallback = Callable[[str], None]
+BuildCallback = Callable[[BuildEvent], Awaitable[None]]
+"""Receives a build's events. While it waits, the build's output is held up."""
 
 
 def _ignore_progress(text: str) -> None:
@@ -44,6 +47,7 @@ async def ask(
     data: AsyncIterator[bytes] | None = None,
     say: ProgressCallback = _ignore_progress,
     on_layers: ProgressCallback = _ignore_progress,
+    on_build: BuildCallback | None = None,
 ) -> Answer: ...
 @overload
 async def ask(
@@ -55,6 +59,7 @@ async def ask(
     data: AsyncIterator[bytes] | None = None,
     say: ProgressCallback = _ignore_progress,
     on_layers: ProgressCallback = _ignore_progress,
+    on_build: BuildCallback | None = None,
 ) -> Any: ...
 async def ask(
     client: Client,
@@ -65,14 +70,17 @@ async def ask(
     data: AsyncIterator[bytes] | None = None,
     say: ProgressCallback = _ignore_progress,
     on_layers: ProgressCallback = _ignore_progress,
+    on_build: BuildCallback | None = None,
 ) -> Any:
     """Send a command to a node's agent and return the result. Raises the agent's error.
 
     `verb` is a request object from `pyswarm.api.node_commands`, or a command name whose arguments are in `args`. `node`
     is a node id, or "" for the node of the manager that the client is connected to. `data` is streamed after the
-    request, `say` receives progress lines, and `on_layers` the `layers` replies of a build.
+    request, `say` receives progress lines, and `on_layers` the `layers` replies of a build. `on_build` receives a
+    build's progress as events.
     """
-    async with aclosing(_replies(client, _command(node, verb, args, eof=data is None), data)) as replies:
+    command = _command(node, verb, args, eof=data is None)
+    async with aclosing(_replies(client, command, data, on_build)) as replies:
         async for reply in replies:
             if reply.kind == "progress":
                 say(reply.text)
@@ -105,6 +113,7 @@ async def converse(
     node: str = "",
     say: ProgressCallback = _ignore_progress,
     on_layers: ProgressCallback = _ignore_progress,
+    on_build: BuildCallback | None = None,
 ) -> Answer:
     """Run an interactive command on a node's agent, and return its result. Unlike with `ask`, the data to send can
     depend on the agent's replies.
@@ -130,7 +139,7 @@ async def converse(
             yield message
 
     async def read_output() -> Answer:
-        async with aclosing(_replies(client, request.command(node, eof=False), data())) as replies:
+        async with aclosing(_replies(client, request.command(node, eof=False), data(), on_build)) as replies:
             async for reply in replies:
                 if reply.kind == "data":
                     received.put_nowait(reply.data)
@@ -212,9 +221,13 @@ def _command(
 
 
 async def _replies(
-    client: Client, command: NodeCommand, data: AsyncIterator[bytes] | None = None
+    client: Client,
+    command: NodeCommand,
+    data: AsyncIterator[bytes] | None = None,
+    on_build: BuildCallback | None = None,
 ) -> AsyncGenerator[NodeReply]:
     """Yield the replies up to and including the result. Raises the agent's error if one comes instead."""
+    command, reader = replace(command, reads_events=on_build is not None), EventReader()
     # A forwarded connection may mix secrets with a stranger's text, which compressed sizes would reveal.
     offered = data is not None and command.verb != ForwardPort.verb
     compress, on_reply = False, lambda: None
@@ -241,6 +254,9 @@ async def _replies(
 
     async with aclosing(client.command(inputs())) as replies:
         async for reply in replies:
+            if on_build is not None:
+                for event in reader.read(reply):
+                    await on_build(event)
             if reply.kind == "error":
                 raise reply.error()
             compress |= reply.kind == "compress"

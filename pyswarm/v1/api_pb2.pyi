@@ -940,8 +940,36 @@ class DataWarnings(_message.Message):
     warnings: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class BuildStep(_message.Message):
+    __slots__ = ("id", "stage", "position", "instruction")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    STAGE_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    INSTRUCTION_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    stage: str
+    position: str
+    instruction: str
+    def __init__(self, id: _Optional[int] = ..., stage: _Optional[str] = ..., position: _Optional[str] = ..., instruction: _Optional[str] = ...) -> None: ...
+
+class BuildEvent(_message.Message):
+    __slots__ = ("kind", "step", "text", "is_error", "exit_code", "missing_source")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    STEP_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    IS_ERROR_FIELD_NUMBER: _ClassVar[int]
+    EXIT_CODE_FIELD_NUMBER: _ClassVar[int]
+    MISSING_SOURCE_FIELD_NUMBER: _ClassVar[int]
+    kind: str
+    step: BuildStep
+    text: str
+    is_error: bool
+    exit_code: int
+    missing_source: str
+    def __init__(self, kind: _Optional[str] = ..., step: _Optional[_Union[BuildStep, _Mapping]] = ..., text: _Optional[str] = ..., is_error: _Optional[bool] = ..., exit_code: _Optional[int] = ..., missing_source: _Optional[str] = ...) -> None: ...
+
 class RunningBuild(_message.Message):
-    __slots__ = ("id", "image", "stack", "node_id", "started_at", "step", "last_line")
+    __slots__ = ("id", "image", "stack", "node_id", "started_at", "step", "last_line", "current")
     ID_FIELD_NUMBER: _ClassVar[int]
     IMAGE_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
@@ -949,6 +977,7 @@ class RunningBuild(_message.Message):
     STARTED_AT_FIELD_NUMBER: _ClassVar[int]
     STEP_FIELD_NUMBER: _ClassVar[int]
     LAST_LINE_FIELD_NUMBER: _ClassVar[int]
+    CURRENT_FIELD_NUMBER: _ClassVar[int]
     id: str
     image: str
     stack: str
@@ -956,7 +985,8 @@ class RunningBuild(_message.Message):
     started_at: float
     step: str
     last_line: str
-    def __init__(self, id: _Optional[str] = ..., image: _Optional[str] = ..., stack: _Optional[str] = ..., node_id: _Optional[str] = ..., started_at: _Optional[float] = ..., step: _Optional[str] = ..., last_line: _Optional[str] = ...) -> None: ...
+    current: BuildStep
+    def __init__(self, id: _Optional[str] = ..., image: _Optional[str] = ..., stack: _Optional[str] = ..., node_id: _Optional[str] = ..., started_at: _Optional[float] = ..., step: _Optional[str] = ..., last_line: _Optional[str] = ..., current: _Optional[_Union[BuildStep, _Mapping]] = ...) -> None: ...
 
 class BuildsResponse(_message.Message):
     __slots__ = ("builds",)
@@ -1233,36 +1263,40 @@ class ExecOutputMessage(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class NodeCommand(_message.Message):
-    __slots__ = ("node", "verb", "args", "data", "eof", "can_compress")
+    __slots__ = ("node", "verb", "args", "data", "eof", "can_compress", "reads_events")
     NODE_FIELD_NUMBER: _ClassVar[int]
     VERB_FIELD_NUMBER: _ClassVar[int]
     ARGS_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     EOF_FIELD_NUMBER: _ClassVar[int]
     CAN_COMPRESS_FIELD_NUMBER: _ClassVar[int]
+    READS_EVENTS_FIELD_NUMBER: _ClassVar[int]
     node: str
     verb: str
     args: str
     data: bytes
     eof: bool
     can_compress: bool
-    def __init__(self, node: _Optional[str] = ..., verb: _Optional[str] = ..., args: _Optional[str] = ..., data: _Optional[bytes] = ..., eof: _Optional[bool] = ..., can_compress: _Optional[bool] = ...) -> None: ...
+    reads_events: bool
+    def __init__(self, node: _Optional[str] = ..., verb: _Optional[str] = ..., args: _Optional[str] = ..., data: _Optional[bytes] = ..., eof: _Optional[bool] = ..., can_compress: _Optional[bool] = ..., reads_events: _Optional[bool] = ...) -> None: ...
 
 class NodeReply(_message.Message):
-    __slots__ = ("kind", "text", "data", "error_class", "error_kind", "error_arguments")
+    __slots__ = ("kind", "text", "data", "error_class", "error_kind", "error_arguments", "events")
     KIND_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     ERROR_CLASS_FIELD_NUMBER: _ClassVar[int]
     ERROR_KIND_FIELD_NUMBER: _ClassVar[int]
     ERROR_ARGUMENTS_FIELD_NUMBER: _ClassVar[int]
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
     kind: str
     text: str
     data: bytes
     error_class: str
     error_kind: str
     error_arguments: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, kind: _Optional[str] = ..., text: _Optional[str] = ..., data: _Optional[bytes] = ..., error_class: _Optional[str] = ..., error_kind: _Optional[str] = ..., error_arguments: _Optional[_Iterable[str]] = ...) -> None: ...
+    events: _containers.RepeatedCompositeFieldContainer[BuildEvent]
+    def __init__(self, kind: _Optional[str] = ..., text: _Optional[str] = ..., data: _Optional[bytes] = ..., error_class: _Optional[str] = ..., error_kind: _Optional[str] = ..., error_arguments: _Optional[_Iterable[str]] = ..., events: _Optional[_Iterable[_Union[BuildEvent, _Mapping]]] = ...) -> None: ...
 
 class StatsRequest(_message.Message):
     __slots__ = ("tasks",)
@@ -1655,16 +1689,18 @@ class ListenRequest(_message.Message):
     def __init__(self, session_id: _Optional[str] = ...) -> None: ...
 
 class Demand(_message.Message):
-    __slots__ = ("id", "logs", "exec", "command")
+    __slots__ = ("id", "logs", "exec", "command", "reads_events")
     ID_FIELD_NUMBER: _ClassVar[int]
     LOGS_FIELD_NUMBER: _ClassVar[int]
     EXEC_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
+    READS_EVENTS_FIELD_NUMBER: _ClassVar[int]
     id: str
     logs: LogsRequest
     exec: ExecStart
     command: NodeCommand
-    def __init__(self, id: _Optional[str] = ..., logs: _Optional[_Union[LogsRequest, _Mapping]] = ..., exec: _Optional[_Union[ExecStart, _Mapping]] = ..., command: _Optional[_Union[NodeCommand, _Mapping]] = ...) -> None: ...
+    reads_events: bool
+    def __init__(self, id: _Optional[str] = ..., logs: _Optional[_Union[LogsRequest, _Mapping]] = ..., exec: _Optional[_Union[ExecStart, _Mapping]] = ..., command: _Optional[_Union[NodeCommand, _Mapping]] = ..., reads_events: _Optional[bool] = ...) -> None: ...
 
 class AnswerMessage(_message.Message):
     __slots__ = ("demand_id", "log", "exec", "reply")

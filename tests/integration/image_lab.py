@@ -21,6 +21,7 @@ from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.collection.collector import ImageUsers
 from node_agent.images.transfer.pull import Fetch
 from node_agent.interfaces import Paths
+from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Unavailable
@@ -95,7 +96,7 @@ async def build_from_client(
     lab: Lab, images: Images, request: BuildImage, say: Callable[[str], None] = print
 ) -> str:
     """Build as the command line does, which synchronises the context; returns the image's id."""
-    return (await build_on(link_to(images, lab.paths).client, request, "", say))["id"]
+    return (await build_on(link_to(images, lab.paths).client, request, "", as_lines(say)))["id"]
 
 
 @dataclass(frozen=True)

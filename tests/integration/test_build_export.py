@@ -11,6 +11,7 @@ import pytest
 
 from node_agent.images.builds.commits import Commit
 from node_agent.images.builds.export import packing
+from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import BuildImage
 from tests.integration.image_lab import another, built, serve_registry
 
@@ -23,7 +24,7 @@ CHANGES = "RUN rm -r /etc/group /data && mkdir /data && cat /proc/sys/kernel/ran
 
 async def build(lab, images, text, progress=print, **options):
     request = BuildImage(context=str(lab.context), dockerfile_inline=text, **options)
-    return await images.builds.builder.build(request, progress)
+    return await images.builds.builder.build(request, as_lines(progress))
 
 
 async def root_of(images, reference):

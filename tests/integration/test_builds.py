@@ -19,6 +19,7 @@ import pytest
 
 from node_agent.images.assembly import Images
 from node_agent.images.builds.commits import Commit
+from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from pyswarm.images.access import RegistryAccess
@@ -111,7 +112,7 @@ async def test_steps_get_the_nodes_proxy_but_the_image_does_not(lab, base_archiv
     """
     request = BuildImage(context=str(lab.context), dockerfile_inline=text, args={"HTTPS_PROXY": ""})
     lines: list[str] = []
-    image_id = await images.builds.builder.build(request, lines.append)
+    image_id = await images.builds.builder.build(request, as_lines(lines.append))
     assert "http://127.0.0.1:1,inherited,own," in lines
     assert "COPIED=" in (await images.store.listing.inspect(image_id))["Config"]["Env"]
 
@@ -149,7 +150,7 @@ async def test_a_mount_keeps_what_the_image_had_at_its_target(
         RUN --mount=type=cache,id=/apt,target=/late ls /late >> /seen
     """
     request, lines = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("result",)), []
-    image_id = await images.builds.builder.build(request, lines.append)
+    image_id = await images.builds.builder.build(request, as_lines(lines.append))
     files = (await _described(images, request))["files"]
     assert files["/seen"] == r"0:0 644 'kept mounted mounted\ncached\n'"
     assert files["/apt/list"] == files["/file"] == r"0:0 644 'kept\n'"

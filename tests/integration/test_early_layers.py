@@ -13,6 +13,7 @@ from deployer.builds.submit import build_on
 from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.builds.export import early_layers
 from node_agent.images.store import held_layers
+from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import BuildImage, PrefetchLayers
 from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import Invalid
@@ -28,7 +29,7 @@ SIZE = 1_000_000
 async def build(lab, images, text, tag, progress=print):
     """Build an image, and return it pinned."""
     request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=(tag,))
-    await images.builds.builder.build(request, progress)
+    await images.builds.builder.build(request, as_lines(progress))
     return f"{tag}@{await images.transfer.lookups.resolve(tag)}"
 
 

@@ -14,6 +14,7 @@ from deployer.builds.submit import build_on
 from node_agent.images.collection.collector import Loss
 from node_agent.images.collection.space import GIB, MIB, Space
 from node_agent.images.store import cache_use
+from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import BuildImage, CollectImages, IdentifyImages, ResolveImage, TagImage
 from pyswarm.errors import Invalid
 from pyswarm.remote.node_client import ask
@@ -41,7 +42,7 @@ class Node:
             context=str(self.lab.context), dockerfile_inline=text, tags=(tag,), for_deploy=for_deploy
         )
         client = link_to(self.images, self.lab.paths).client
-        return f"sha256:{(await build_on(client, request, '', self.output.append))['id']}"
+        return f"sha256:{(await build_on(client, request, '', as_lines(self.output.append)))['id']}"
 
     def fill_disk(self, free: int) -> None:
         """Leave only `free` MiB."""

@@ -18,6 +18,7 @@ from deployer.builds.submit import build_on
 from node_agent.images.assembly import Images
 from node_agent.images.transfer.direct import DirectImages
 from node_agent.images.transfer.wire_format import Piece
+from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import (
     BuildImage,
     CollectImages,
@@ -328,7 +329,7 @@ async def test_only_the_obsolete_images_of_deploys_are_collected(lab: Lab, image
         request = BuildImage(
             context=str(lab.context), dockerfile_inline=text, tags=(tag,), for_deploy=for_deploy
         )
-        return f"{tag}@{(await build_on(builder, request, '', output.append))['digests'][tag]}"
+        return f"{tag}@{(await build_on(builder, request, '', as_lines(output.append)))['digests'][tag]}"
 
     async def collect(node, *keep: str) -> set[str]:
         await ask(node, LocateImages(references=released))

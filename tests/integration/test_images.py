@@ -19,6 +19,7 @@ from node_agent.images.assembly import Images
 from node_agent.images.builds.commits import ImageMetadata
 from node_agent.images.store.program import Buildah
 from node_agent.storage import mounts
+from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import RED, BuildImage, BuildSecret
 from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound, PermissionDenied, Unavailable
 from pyswarm.host import tmpfs
@@ -40,7 +41,7 @@ async def test_build_ensure_mount(lab: Lab, images: Images) -> None:
     request = BuildImage(
         context=str(lab.context), tags=("demo:1", "demo:latest"), args={"GREETING": "moin"}, labels={"a": "b"}
     )
-    image_id = await images.builds.builder.build(request, lines.append)
+    image_id = await images.builds.builder.build(request, as_lines(lines.append))
     assert any(line.startswith("STEP 1/") for line in lines)
     config = await images.for_tasks.ensure("demo:1", "", "")
     assert config.id == image_id
@@ -116,7 +117,7 @@ async def test_a_failed_build_names_its_step(lab: Lab, images: Images) -> None:
     )
     lines: list[str] = []
     with pytest.raises(Invalid, match=r'building at STEP "RUN echo oops >&2; exit 7".*exit status 7'):
-        await images.builds.builder.build(request, lines.append)
+        await images.builds.builder.build(request, as_lines(lines.append))
     assert any("exit 7" in line for line in lines)
     assert [line for line in lines if line.startswith(RED)] == [f"{RED}oops"]
     assert json.loads(await images.store.library.buildah.run("containers", "--json") or "null") is None, (
@@ -166,7 +167,7 @@ RUN exit 1
     )
     lines: list[str] = []
     try:
-        await images.builds.builder.build(request, lines.append)
+        await images.builds.builder.build(request, as_lines(lines.append))
     except Invalid as error:
         pytest.fail(f"{error}\n" + "\n".join(lines))
     root = await images.for_tasks.mount(await images.for_tasks.ensure("options:1", "never", ""))
@@ -414,7 +415,7 @@ async def test_a_cancelled_build_ends_its_step(lab: Lab, images: Images) -> None
         dockerfile_inline=f"FROM scratch\nCOPY busybox /bin/sh\nRUN echo pid $$; sleep {seconds}; true\n",
     )
     task = asyncio.create_task(
-        images.builds.builder.build(request, lambda line: running.set() if line == "pid 1" else None)
+        images.builds.builder.build(request, as_lines(lambda line: running.set() if line == "pid 1" else None))
     )
     await asyncio.wait_for(running.wait(), 60)
     task.cancel()
@@ -539,7 +540,7 @@ RUN grep CapEff /proc/self/status > /capabilities
         extra_hosts=("gateway:host-gateway",),
     )
     lines: list[str] = []
-    await images.builds.builder.build(request, lines.append)
+    await images.builds.builder.build(request, as_lines(lines.append))
     assert any("RUN <<EOF (set -e for each in 1 2;" in line for line in lines), lines
     config = await images.for_tasks.ensure("today", "never", "")
     assert config.labels == {}

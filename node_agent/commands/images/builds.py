@@ -54,7 +54,7 @@ class BuildCommands:
             async with AsyncExitStack() as resources:
                 build = await self._prepare_build(request, exchange, resources)
                 recorded = partial(self._library.ownership.record_build, request, build)
-                image = await self._budget.run(BUILD, recorded, exchange.progress)
+                image = await self._budget.run(BUILD, recorded, exchange.note)
         except NoSpace:
             if request.mirror:
                 await self._mirrors.remove(request.mirror)
@@ -112,7 +112,8 @@ class BuildCommands:
             networks = StepNetworks(self._network, self._paths, resources)
             return await self._builder.build(
                 request,
-                exchange.progress,
+                exchange.report,
+ drain=exchange.drain,
                 own_context=own_context,
                 files=files,
                 on_layers=on_layers,

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 
 from node_agent.runtime import kernel_log
 from node_agent.threads import in_thread
-from pyswarm.errors import Fatal, Invalid
+from pyswarm.errors import Fatal, Invalid, reworded
 from pyswarm.host import oom_score
 
 NODE_RAN_OUT = "The node ran out of memory, and builds are killed before services: add memory or swap"
@@ -29,5 +29,6 @@ async def explaining_oom_kills(cgroup: str = "/") -> AsyncGenerator[None]:
             for kill in reversed(await in_thread(kernel_log.oom_kills, records)):
                 if kill.score == oom_score.BUILD:
                     cause = NODE_RAN_OUT if kill.came_from_above(cgroup) else _AT_LIMIT
-                    raise Invalid(f"{error}\n{cause}") from error
+                    text = f"{error}\n{cause}"
+                    raise (reworded(error, text) if isinstance(error, Invalid) else Invalid(text)) from error
             raise

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
 from node_agent.images.builds.base_images import BaseImages
@@ -27,10 +28,15 @@ from node_agent.images.store.library import Library
 from node_agent.images.store.platforms import normal_platform
 from node_agent.images.store.program import Progress
 from node_agent.threads import in_thread
+from pyswarm.api import BuildEvent
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Invalid
 from pyswarm.images.references import parse
+
+
+async def _never_wait() -> None:
+    """The `drain` of a receiver that keeps no queue."""
 
 
 class Builder:
@@ -51,39 +57,42 @@ class Builder:
     async def build(
         self,
         request: BuildImage,
-        progress: Progress,
+        on_event: Callable[[BuildEvent], None],
         *,
+        drain: Callable[[], Awaitable[None]] = _never_wait,
         own_context: bool = False,
         files: ContextFiles | None = None,
         on_layers: Progress | None = None,
         networks: StepNetworks | None = None,
     ) -> str:
-        """Build an image from a Dockerfile and return its id. Every line of output goes to `progress`.
+        """Build an image from a Dockerfile and return its id. Its progress goes to `on_event`.
 
+        A step's output is read only after `drain` has returned.
         Set `own_context` if the build context is a private copy that this build may modify. Pass `files` if the context
         is a cached copy of a client's directory. Such a copy already lacks the files that `.dockerignore` excludes.
         `on_layers` gets the ids of images whose layers the result will have. Without `networks`, a step reaches
         the outside only in the node's network. Raises Invalid, naming the failed step.
         """
         library, request = self._library, _normalize(request)
+        log = BuildLog(on_event, drain)
         options = await in_thread(read_options, request, self._node, library.access)
-        registries = RegistryCache(library, self._cache, self._exporter, request, progress)
+        registries = RegistryCache(library, self._cache, self._exporter, request, log.note)
         async with library.ownership.building() as protect, library.buildah.scratch("build") as scratch:
             contexts = BuildContexts(
                 request=request, own=own_context, mirror=files, scratch=scratch, access=library.access
             )
             build_inputs = BuildInputs(
-                library.store, self._bases, await contexts.fetch_main(), protect, progress
+                library.store, self._bases, await contexts.fetch_main(), protect, log.note
             )
             plan = await build_inputs.plan()
             for warning in (*plan.warnings, *options.warnings):
-                progress(f"Warning: {warning}")
+                log.note(f"Warning: {warning}")
             inputs = await build_inputs.gather(plan)
             if request.no_cache:  # as in BuildKit, it also empties the build's cache mounts
                 for cache_id in _cache_mount_ids(plan):
                     await self._cache.cache_mounts.discard(cache_id, request.batch)
 
-            log, early = BuildLog(progress), EarlyLayers(self._exporter)
+            early = EarlyLayers(self._exporter)
             downloads = Downloads(scratch, library.access)
             operations = Operations(self._cache, self._reader, downloads, self._runner, options, networks)
             layers = StepLayers(self._cache, registries, operations, log, request)

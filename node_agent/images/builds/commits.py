@@ -157,7 +157,7 @@ class Commits:
         async with self._buildah.scratch("commit") as empty:
             text = "\n".join((f"FROM {base}", *changes, ""))
             return await self._builder.build(
-                BuildImage(context=str(empty), dockerfile_inline=text), lambda line: None
+                BuildImage(context=str(empty), dockerfile_inline=text), lambda event: None
             )
 
 

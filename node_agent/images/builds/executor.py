@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 from collections.abc import Generator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -15,9 +16,12 @@ from node_agent.images.builds.operations import Source, Sources
 from node_agent.images.builds.plan.steps import FromImage, FromStage, Origin, Plan, Stage, Step
 from node_agent.images.builds.step_layers import StepLayers
 from node_agent.images.store.image_store import StoredImage
+from pyswarm.api import BuildStep
 from pyswarm.concurrency import run_all
 from pyswarm.errors import Invalid, PyswarmError, reworded
-from pyswarm.images.build_lines import Heading
+
+_MAX_INSTRUCTION = 64 * 1024
+"""The number of characters of an instruction that events carry."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +52,7 @@ class Executor:
         self._log = log
         self._early = early
         self._shipped = _shipped_stages(plan)
+        self._step_ids = itertools.count(1)
         self._results: dict[int, StageResult] = {}
         self._finished = {number: asyncio.Event() for number in plan.stages}
 
@@ -55,39 +60,47 @@ class Executor:
         """Return the target stage. The first step that fails stops all others, and its error is raised."""
         stages = self._plan.stages.values()
         await run_all(
-            self._run_stage(stage, f"{position}/{len(stages)}" if len(stages) > 1 else None)
+            self._run_stage(stage, f"{position}/{len(stages)}" if len(stages) > 1 else "")
             for position, stage in enumerate(stages, 1)
         )
         return self._results[self._plan.target.number]
 
-    async def _run_stage(self, stage: Stage, label: str | None) -> None:
+    async def _run_stage(self, stage: Stage, label: str) -> None:
         total = len(stage.steps) + 1
         start = await self._get_base(stage)
-        self._log.show(Heading(label, f"1/{total}", stage.text))
+        reported = self._identify(label, f"1/{total}", stage.text)
+        self._log.finish(reported)
         snapshot, history = start.snapshot, list(start.history)
         for position, step in enumerate(stage.steps, 2):
             if stage.number in self._shipped:
                 self._early.note(start.base, snapshot.layers)
-            layer = await self._run_step(step, snapshot, Heading(label, f"{position}/{total}", step.text))
+            reported = self._identify(label, f"{position}/{total}", step.text)
+            layer = await self._run_step(step, snapshot, reported)
             history.append(HistoryEntry(step.history, layer))
             if layer is not None:
                 snapshot = snapshot.with_layer(layer)
-        if label is not None:
-            self._log.end_stage(label)
+        if label:
+            self._log.finish_stage(reported)
         self._results[stage.number] = StageResult(start.base, snapshot, tuple(history))
         self._finished[stage.number].set()
 
-    async def _run_step(self, step: Step, parent: Snapshot, heading: Heading) -> Layer | None:
+    def _identify(self, stage: str, position: str, text: str) -> BuildStep:
+        instruction = (
+            text[:_MAX_INSTRUCTION].encode(errors="replace").decode()
+        )  # a Dockerfile need not be UTF-8
+        return BuildStep(id=next(self._step_ids), stage=stage, position=position, instruction=instruction)
+
+    async def _run_step(self, step: Step, parent: Snapshot, reported: BuildStep) -> Layer | None:
         if step.operation is None:
-            self._log.show(heading)
+            self._log.finish(reported)
             return None
         sources = {origin: await self._get_source(origin) for origin in step.origins}
-        try:
-            with naming_step(step):
-                return await self._layers.get(step.operation, parent, sources, heading)
-        except Exception:
-            self._log.show_failed(heading)
-            raise
+        with naming_step(step):
+            try:
+                return await self._layers.get(step.operation, parent, sources, reported)
+            except Exception as error:
+                self._log.fail(reported, error)
+                raise
 
     async def _get_base(self, stage: Stage) -> StageResult:
         if isinstance(stage.base, FromStage):
@@ -108,15 +121,13 @@ class Executor:
         return self._inputs.sources[origin]
 
     async def _wait_for(self, stage: FromStage) -> StageResult:
-        if stage.number not in self._results:
-            self._log.show_running()
-            await self._finished[stage.number].wait()
+        await self._finished[stage.number].wait()
         return self._results[stage.number]
 
 
 @contextmanager
 def naming_step(step: Step | Stage) -> Generator[None]:
-    """Add the line and the instruction to the block's error. The Engine API of all releases reads this form."""
+    """Add the line and the instruction to the block's error. The Engine API before 0.9.0 reads this form."""
     try:
         yield
     except PyswarmError as error:

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from weakref import WeakValueDictionary
 
+from node_agent.images.builds.build_log import StepOutput
 from node_agent.images.builds.copy.digests import copy_digest, mount_digest
 from node_agent.images.builds.copy.downloads import Download, fetch
 from node_agent.images.builds.copy.execute import copy_files, make_directory
@@ -30,7 +31,6 @@ from node_agent.images.builds.plan.steps import (
 from node_agent.images.builds.run.networks import StepNetworks
 from node_agent.images.builds.run.options import RunOptions
 from node_agent.images.builds.run.runner import StepRunner
-from node_agent.images.store.program import Progress
 from node_agent.threads import in_stoppable_thread, in_thread
 from pyswarm.images.access import RegistryAccess
 
@@ -128,7 +128,7 @@ class Operations:
                 return []
 
     async def apply(
-        self, operation: Operation, parent: Snapshot, sources: Sources, output: Progress, upper: Path
+        self, operation: Operation, parent: Snapshot, sources: Sources, output: StepOutput, upper: Path
     ) -> None:
         """Execute an operation on `parent`, and leave its changes in `upper`."""
         async with AsyncExitStack() as mounts:

@@ -13,8 +13,8 @@ from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.layers.snapshot import Layer, Snapshot
 from node_agent.images.builds.operations import Operations, Sources
 from node_agent.images.builds.plan.steps import Operation, step_key
+from pyswarm.api import BuildStep
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.images.build_lines import Heading
 
 MAX_CONCURRENT_STEPS = 4
 """The limit for one build, which shares its node with services."""
@@ -41,19 +41,20 @@ class StepLayers:
         self.used: dict[str, Layer] = {}
         """The layers that the build has made or reused, by key."""
 
-    async def get(self, operation: Operation, parent: Snapshot, sources: Sources, heading: Heading) -> Layer:
+    async def get(self, operation: Operation, parent: Snapshot, sources: Sources, step: BuildStep) -> Layer:
         async with self._slots, AsyncExitStack() as locked:
-            with self._log.showing_if_slow(heading):
+            with self._log.starting_if_slow(step):
                 inputs = await self._operations.hash_inputs(operation, sources)
                 key = step_key(parent.identity, operation, inputs)
                 await locked.enter_async_context(self._cache.lock(key))
                 layer = await self._find(key, parent, operation, inputs)
             if layer is None:
-                with self._log.running(heading) as output:
-                    fill = partial(self._operations.apply, operation, parent, sources, output)
-                    layer = await self._cache.create(key, parent, fill, batch=self._batch)
+                self._log.start(step)
+                fill = partial(self._operations.apply, operation, parent, sources, self._log.output_of(step))
+                layer = await self._cache.create(key, parent, fill, batch=self._batch)
+                self._log.finish(step)
             else:
-                self._log.show_cached(heading)
+                self._log.finish_cached(step)
             self.used[key] = layer
         await self._registries.push(layer, parent, operation, inputs)
         return layer

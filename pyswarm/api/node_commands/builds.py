@@ -69,8 +69,8 @@ class BuildImage(NodeRequest[Built]):
     limits: Mapping[str, str | Sequence[str]] = field(default_factory=dict[str, str | Sequence[str]])
     """Resource limits of the build steps' containers, by names such as `memory` and `cpu-shares`."""
     mark_errors: bool = False
-    """Prefix the build steps' standard error output with the ANSI escape sequence for red (`RED`), so that the client
-    can tell it from standard output."""
+    """Mark the build steps' standard error output: as `BuildEvent.is_error`, or in a `progress` line with the ANSI
+    escape sequence for red (`RED`)."""
     mirror: str = ""
     """The name of a cached copy of the build context on the node. If this is set and `context` is "-", the client does
     not send a tar archive. Instead it updates the cached copy, with the protocol in `pyswarm.images.context_listing`.

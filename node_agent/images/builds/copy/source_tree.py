@@ -18,6 +18,7 @@ from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.builds.copy.paths import file_type, locate, reporting_paths_in, resolve
 from node_agent.images.builds.copy.writer import ROOT, Metadata, Owner, is_kept_attribute
 from node_agent.images.builds.plan.steps import Copy
+from node_agent.images.builds.step_errors import SourceMissing
 from node_agent.images.store.image_files import file_contents
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerignore import Pattern, excluded, ignored_by, name_pattern
@@ -152,8 +153,9 @@ class SourceTree:
         return [clean_path(directory + name) for name in names]
 
     def _not_found(self, name: str) -> Invalid:
-        hint = "" if self.keep_owners else ", or is excluded by .dockerignore"
-        return Invalid(f"{clean_path(name)} does not exist{hint}")
+        if self.keep_owners:
+            return Invalid(f"{clean_path(name)} does not exist")
+        return SourceMissing(clean_path(name).removeprefix("/"))
 
 
 def _names_in(path: str) -> list[str]:

@@ -3,25 +3,29 @@
 from __future__ import annotations
 
 import asyncio
+import codecs
 import json
 import os
+import re
 import shutil
 from asyncio.subprocess import DEVNULL, PIPE
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
+from node_agent.images.builds.build_log import StepOutput
 from node_agent.images.builds.layers.overlay import in_user_namespace
-from node_agent.images.store.program import Progress
+from node_agent.images.builds.step_errors import CommandFailed
 from node_agent.runtime import cgroups, host
 from node_agent.runtime.conmon import runtime_error_message
 from pyswarm.clock import RandomIds
-from pyswarm.concurrency import both, end, within
+from pyswarm.concurrency import both, end, first_result, within
 from pyswarm.errors import Invalid
 from pyswarm.host.subprocesses import spawn
 
 _MAX_LINE = 1 << 16
 """A longer line of output is passed on in pieces."""
+_LINE_BREAKS = re.compile(r"\n\n+")
 _KILL_INTERVAL = 0.1
 _STOP_TIMEOUT = 30.0
 _WATCHDOG = 'bundle=$1; shift; read -r _; sleep 1; "$@"; rm -rf "$bundle"'
@@ -44,6 +48,7 @@ class StepContainer:
         # The runtime would act on other variables of the agent, such as NOTIFY_SOCKET.
         self._environment = {"PATH": os.environ.get("PATH", os.defpath)}
         self._last_error_line = ""
+        self._stopping = asyncio.Event()
 
     @asynccontextmanager
     async def create_bundle(self) -> AsyncGenerator[Path]:
@@ -59,25 +64,27 @@ class StepContainer:
             finally:
                 shutil.rmtree(self.bundle)
 
-    async def run(self, cgroup: str, on_output: Progress, on_error_output: Progress) -> None:
+    async def run(self, cgroup: str, output: StepOutput) -> None:
         """Run the container until it exits. Raises Invalid if it fails. Cancelling kills it, and waits for that."""
-        running = asyncio.ensure_future(self._run(cgroup, on_output, on_error_output))
+        running = asyncio.ensure_future(self._run(cgroup, output))
         try:
             code = await asyncio.shield(running)
         finally:
+            self._stopping.set()
             await self._stop_despite_cancelling(running)
         if code < 0:
             raise Invalid(f"the OCI runtime was killed by signal {-code}")
         if code:
-            reason = self._start_error() or f"exit status {code}"
+            start_error = self._start_error()
+            reason = start_error or f"exit status {code}"
             if "exec format error" in self._last_error_line.lower():  # the runtime's log lacks this error
                 reason += f"\n{_FOREIGN_PROGRAM}"
-            raise Invalid(reason)
+            raise Invalid(reason) if start_error else CommandFailed(reason, code)
 
-    async def _run(self, cgroup: str, on_output: Progress, on_error_output: Progress) -> int:
-        def on_error_line(line: str) -> None:
-            self._last_error_line = line
-            on_error_output(line)
+    async def _run(self, cgroup: str, output: StepOutput) -> int:
+        def write_error(text: str) -> None:
+            self._last_error_line = text.rpartition("\n")[2]
+            output.write_error(text)
 
         command = (*self._runtime, f"--log={self._log}", "--log-format=json", "run", self._id)
         async with spawn(
@@ -86,7 +93,8 @@ class StepContainer:
             assert process.stdout is not None and process.stderr is not None
             try:
                 await both(
-                    _forward_lines(process.stdout, on_output), _forward_lines(process.stderr, on_error_line)
+                    self._forward(process.stdout, output.write, output.drain),
+                    self._forward(process.stderr, write_error, output.drain),
                 )
                 return await process.wait()
             except asyncio.CancelledError:
@@ -94,6 +102,15 @@ class StepContainer:
                 if not in_user_namespace():  # a sandbox's steps have no cgroup, and end with it
                     await within(_STOP_TIMEOUT, _destroy_cgroup(cgroup))
                 raise
+
+    async def _forward(
+        self, stream: asyncio.StreamReader, write: Callable[[str], None], drain: Callable[[], Awaitable[None]]
+    ) -> None:
+        async for text in read_lines(stream):
+            # The runtime exits only once its output is read, so a step that is stopped must not wait for the client.
+            if not self._stopping.is_set():
+                write(text)
+                await first_result(drain(), self._stopping.wait())
 
     async def _stop_despite_cancelling(self, running: asyncio.Future[int]) -> None:
         """`unbroken` is not enough: a stopping agent cancels a build repeatedly, and at last cancels every task."""
@@ -144,15 +161,19 @@ async def _destroy_cgroup(cgroup: str) -> None:
         await asyncio.sleep(_KILL_INTERVAL)
 
 
-async def _forward_lines(stream: asyncio.StreamReader, progress: Progress) -> None:
-    """Pass on each line that is not empty. A carriage return, as in a progress bar, also ends a line."""
-    rest = b""
+async def read_lines(stream: asyncio.StreamReader) -> AsyncIterator[str]:
+    """Yield the lines that are not empty, as many at once as have arrived.
+
+    A carriage return, as in a progress bar, also ends a line."""
+    decoder = codecs.getincrementaldecoder("utf-8")(errors="replace")
+    rest = ""
     while chunk := await stream.read(_MAX_LINE):
-        *lines, rest = (rest + chunk).replace(b"\r", b"\n").split(b"\n")
+        text = rest + decoder.decode(chunk).replace("\r", "\n")
+        lines, _, rest = text.rpartition("\n")
+        if lines := _LINE_BREAKS.sub("\n", lines).strip("\n"):
+            yield lines
         if len(rest) >= _MAX_LINE:
-            lines.append(rest)
-            rest = b""
-        for line in filter(None, lines):
-            progress(line.decode(errors="replace"))
-    if rest:
-        progress(rest.decode(errors="replace"))
+            yield rest
+            rest = ""
+    if rest := rest + decoder.decode(b"", final=True):
+        yield rest

@@ -15,7 +15,7 @@ from node_agent.network.tcp_proxy import Target, TcpProxy
 from node_agent.threads import in_thread
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import unbroken
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, reworded
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, TaskSpec
 
@@ -66,7 +66,7 @@ class StepNetworks:
             except Invalid as error:
                 after = await in_thread(_read_refusals, netns)
                 if after.received > before.received and after.sent > before.sent:
-                    raise Invalid(f"{error}\n{LOCALHOST_HINT}") from error
+                    raise reworded(error, f"{error}\n{LOCALHOST_HINT}") from error
                 raise
             if not privileged:
                 self._free.append(netns)

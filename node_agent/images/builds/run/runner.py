@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
 
+from node_agent.images.builds.build_log import StepOutput
 from node_agent.images.builds.build_memory import explaining_oom_kills
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.copy.source_tree import SourceTree
@@ -23,9 +25,8 @@ from node_agent.images.builds.run.networks import StepNetworks
 from node_agent.images.builds.run.oci_config import StepConfigs
 from node_agent.images.builds.run.options import RunOptions
 from node_agent.images.builds.run.step_mounts import StepMounts
-from node_agent.images.store.program import Buildah, Progress
+from node_agent.images.store.program import Buildah
 from node_agent.threads import entered, in_thread
-from pyswarm.api.node_commands import RED
 
 
 class StepRunner:
@@ -43,14 +44,15 @@ class StepRunner:
         upper: Path,
         options: RunOptions,
         sources: Mapping[Origin, SourceTree],
-        progress: Progress,
+        output: StepOutput,
         networks: StepNetworks | None = None,
     ) -> None:
         """Run a step, and leave its changes in `upper`. `sources` has the files of the origins that it mounts.
 
         Raises Invalid with a reason such as `exit status 1`. No process or mount is left, even after a cancellation.
         """
-        mark = RED if options.mark_errors else ""
+        if not options.mark_errors:
+            output = replace(output, write_error=output.write)
         container = await in_thread(
             StepContainer, self._bundles, options.runtime, systemd=self._node.uses_systemd
         )
@@ -60,14 +62,14 @@ class StepRunner:
             self._cache.mounted(snapshot, upper) as root,
             AsyncExitStack() as resources,
         ):
-            step_mounts = StepMounts(self._cache, options, sources, resources, bundle, scratch, progress)
+            step_mounts = StepMounts(self._cache, options, sources, resources, bundle, scratch, output.write)
             mounts = await step_mounts.prepare(step)
             netns = await resources.enter_async_context(_own_network(step, options, networks))
             cgroup = await in_thread(self._configs.write, bundle, step, options, root, mounts, netns)
             etc_before = await in_thread(describe_etc, root)
             targets = [mount.target for mount in mounts]
             async with entered(lambda: removing_mount_points(root, targets)), explaining_oom_kills(cgroup):
-                await container.run(cgroup, progress, lambda line: progress(mark + line))
+                await container.run(cgroup, output)
         await in_thread(remove_unchanged_etc, upper, etc_before)
 
 
