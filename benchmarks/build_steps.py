@@ -1,7 +1,8 @@
 """Time the build of a Dockerfile of 30 short steps, compared with BuildKit and earlier releases.
 
 Run it with `make bench NAME=build_steps`, as root. The steps do almost nothing, so the results show what a builder
-spends on each. The clusters are those of `deploy.py`, and the CPU time includes the command and all their daemons.
+spends on each. The last row builds a single step with much output. The clusters are those of `deploy.py`, and the CPU
+time includes the command and all their daemons.
 """
 
 from __future__ import annotations
@@ -48,10 +49,15 @@ def measure(platform: Platform, context: Path, runs: int) -> dict[str, Cost]:
             (context / name).write_text(os.urandom(8).hex())
         return cost(platform, partial(platform.build, context, "app"))
 
+    def build_loudly() -> Cost:
+        (context / "Dockerfile").write_text(f"FROM base\nRUN seq 100000 # {os.urandom(8).hex()}\n")
+        return cost(platform, partial(platform.build, context, "loud"))
+
     return {
         "first build": build_after_writing(*(f"source{part}" for part in PARTS)),
         "after an edit": median_of(runs, partial(build_after_writing, EDITED)),
         "nothing changed": median_of(runs, build_after_writing),
+        "a step prints 100,000 lines": median_of(runs, build_loudly),
     }
 
 

@@ -34,6 +34,7 @@ from node_agent.images.store.program import Buildah
 from node_agent.interfaces import Paths
 from node_agent.runtime import cgroups
 from node_agent.storage import mounts
+from node_agent.images.builds.build_log import StepOutput
 from pyswarm.api.node_commands import RED, BuildImage
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Invalid
@@ -66,14 +67,14 @@ class Steps:
             self.node, buildah, LayerCache(directory / "cache", buildah.tmp, SystemClock())
         )
 
-    async def run(self, step: Run, progress=None, **request) -> list[str]:
+    async def run(self, step: Run, progress=None, drain=lambda: asyncio.sleep(0), **request) -> list[str]:
         self.upper = Path(tempfile.mkdtemp(dir=self.directory))
         self.upper.chmod(0o755)
         options, lines = read_options(BuildImage(context=".", **request), self.node, RegistryAccess()), []
         sources = {FromContext(): SourceTree(self.context)}
-        await self.runner.run(
-            step, Snapshot(base=(self.base,)), self.upper, options, sources, progress or lines.append
-        )
+        write = progress or (lambda text: lines.extend(text.split("\n")))
+        output = StepOutput(write, lambda text: write(RED + text), drain)
+        await self.runner.run(step, Snapshot(base=(self.base,)), self.upper, options, sources, output)
         return lines
 
     def changes(self) -> set[str]:
@@ -155,6 +156,21 @@ async def test_a_program_that_the_node_cannot_execute_gets_a_hint(steps):
     (steps.base / "foreign").chmod(0o755)
     with pytest.raises(Invalid, match="install an emulator"):
         await steps.run(Run(argv=("/foreign",), platform="linux/s390x"))
+
+
+async def test_a_step_waits_for_its_reader_and_can_be_stopped_meanwhile(steps, monkeypatch):
+    monkeypatch.setattr("node_agent.images.builds.run.container._STOP_TIMEOUT", 10 * DEADLINE)
+    written, waiting = [], asyncio.Event()
+
+    async def drain():
+        waiting.set()
+        await asyncio.Event().wait()
+
+    running = asyncio.create_task(steps.run(shell("yes"), written.append, drain))
+    await asyncio.wait_for(waiting.wait(), DEADLINE)
+    running.cancel()
+    await asyncio.wait({running}, timeout=DEADLINE)
+    assert running.cancelled() and len(written) == 1
 
 
 async def test_a_user_can_write_long_lines_and_errors(steps):

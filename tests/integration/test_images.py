@@ -115,18 +115,18 @@ async def test_a_failed_build_names_its_step(lab: Lab, images: Images) -> None:
         dockerfile_inline="FROM scratch\nCOPY busybox /bin/sh\nRUN echo oops >&2; exit 7\n",
         mark_errors=True,
     )
-    lines: list[str] = []
+    events = []
     with pytest.raises(Invalid, match=r'building at STEP "RUN echo oops >&2; exit 7".*exit status 7'):
-        await images.builds.builder.build(request, as_lines(lines.append))
-    assert any("exit 7" in line for line in lines)
-    assert [line for line in lines if line.startswith(RED)] == [f"{RED}oops"]
+        await images.builds.builder.build(request, events.append)
+    started, output, failed = events[-3:]
+    assert started.step == output.step == failed.step and "exit 7" in started.step.instruction
+    assert (output.text, output.is_error, failed.kind, failed.exit_code) == ("oops", True, "failed", 7)
     assert json.loads(await images.store.library.buildah.run("containers", "--json") or "null") is None, (
         "no build container is left"
     )
-    assert not [line for line in lines if "building at STEP" in line], "the raised error is not also printed"
     with pytest.raises(Invalid, match=r"build\.network"):
         await images.builds.builder.build(
-            BuildImage(context=str(lab.context), network="bridge"), lines.append
+            BuildImage(context=str(lab.context), network="bridge"), print
         )
 
 
@@ -566,7 +566,7 @@ RUN grep CapEff /proc/self/status > /capabilities
     with pytest.raises(Invalid, match=r'"RUN <<EOF \(exit 7\)": exit status 7'):
         await images.builds.builder.build(
             BuildImage(context=str(lab.context), dockerfile_inline="FROM today\nRUN <<EOF\nexit 7\nEOF\n"),
-            lines.append,
+            as_lines(lines.append),
         )
 
 

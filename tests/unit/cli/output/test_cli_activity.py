@@ -12,24 +12,33 @@ import pytest
 
 from cli.app import App
 from cli.output import deploy
-from cli.output.activity import Activity, activity
+from cli.output.activity import Activity, build_activity
 from deployer import events
 from pyswarm.clock import SystemClock
+from tests.unit.build_events import event, events_of
 
 
 def test_the_display_shows_the_current_step_its_last_line_and_the_time() -> None:
     state = Activity("Building web")
-    for line in ("STEP 1/2: FROM a", "old", "[2/3] STEP 2/4: RUN make everything", "\x1b[31mcc\ta.c\x07", ""):
-        state.feed(line)
+    for each in events_of("STEP 1/2: FROM a", "old", "[2/3] STEP 2/4: RUN make everything", "\x1b[31mcc\ta.c\x07", ""):
+        state.current.update(each)
     assert state.lines(75.9, 30) == ["Building web (1:15)", "  stage 2/3, step 2/4: RUN ma…", "  cc a.c"]
-    state.feed("STEP 3/4: USER app")
+    state.current.update(*events_of("STEP 3/4: USER app"))
     assert state.lines(0, 80)[1:] == ["  step 3/4: USER app"]
 
 
+def test_the_display_returns_to_a_step_that_still_runs() -> None:
+    state = Activity("Building web")
+    for each in events_of("[1/2] STEP 2/2: RUN slow", "[2/2] STEP 2/2: RUN fast", "[2/2] DONE"):
+        state.current.update(each)
+    assert state.lines(0, 80)[1:] == ["  stage 1/2, step 2/2: RUN slow"]
+
+
 async def test_a_log_gets_one_line_per_step(capsys: pytest.CaptureFixture[str]) -> None:
-    async with activity("Building web", SystemClock()) as show:
-        for line in ("STEP 1/2: FROM a", "output", "STEP 2/2: RUN b"):
-            show(line)
+    async with build_activity("Building web", SystemClock()) as show:
+        for each in events_of("STEP 1/2: FROM a", "output", "STEP 2/2: RUN b"):
+            show(each)
+        show(event("output", each.step, "STEP 1/2: x"))
     assert capsys.readouterr().err == "  step 1/2: FROM a\n  step 2/2: RUN b\n"
 
 
@@ -40,7 +49,7 @@ async def test_a_deploys_log_shows_a_slow_build_while_its_step_is_silent(capsys,
     with click.Context(click.Command("deploy"), obj=App()):
         async with deploy.deploy_display(hold_routine=True) as show:
             show(events.BuildStarted("web"))
-            show(events.BuildOutput("web", "STEP 2/2: RUN make -s"))
+            show(events.BuildProgress("web", *events_of("STEP 2/2: RUN make -s"), ()))
             if not slow:
                 show(events.BuildFinished("web"))
             await asyncio.sleep(0.02)
@@ -61,8 +70,8 @@ cc a.c
     with click.Context(click.Command("deploy"), obj=App()):
         async with deploy.deploy_display() as show:
             show(events.BuildStarted("web"))
-            for line in output.splitlines():
-                show(events.BuildOutput("web", line))
+            for each in events_of(*output.splitlines()):
+                show(events.BuildProgress("web", each, ()))
     assert capsys.readouterr().err.splitlines() == [
         "Building web",
         "  stage 1/2, step 3/3: RUN make",
@@ -80,8 +89,8 @@ async def test_a_terminal_is_redrawn_while_a_step_is_silent(monkeypatch: pytest.
     ):
         patch.setattr(sys, "stderr", terminal)
         drawn = b""
-        async with activity("Building web", SystemClock()) as show:
-            show("STEP 1/1: RUN sleep 9")
+        async with build_activity("Building web", SystemClock()) as show:
+            show(*events_of("STEP 1/1: RUN sleep 9"))
             while drawn.count(b"step 1/1: RUN sleep 9") < 2:
                 drawn += await asyncio.to_thread(os.read, screen, 4096)
     assert b"Building web (0:" in drawn

@@ -14,6 +14,10 @@ from engine_api.buildkit.pb import messages_pb2 as pb
 from engine_api.buildkit.progress import Steps
 from engine_api.buildkit.session import packed
 from pyswarm.api.node_commands import BuildImage
+import asyncio
+from engine_api.buildkit.status_queue import DEPTH, StatusQueue
+from pyswarm.api import BuildStep
+from tests.unit.build_events import event
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import secrets
@@ -90,28 +94,45 @@ async def test_files_become_an_archive() -> None:
 
 
 def test_build_steps_become_buildkit_progress_messages() -> None:
-    steps = Steps("ref", SystemClock())
-    first = steps.line("STEP 1/2: FROM a").vertexes[0]
-    assert (first.name, first.HasField("completed")) == ("[1/2] FROM a", False)
-    log = steps.line("pulling").logs[0]
-    assert (log.vertex, log.msg) == (first.digest, b"pulling\n")
-    done, second = steps.line("STEP 2/2: RUN b").vertexes
-    assert (done.digest, done.HasField("completed"), second.name) == (first.digest, True, "[2/2] RUN b")
-    (failed,) = steps.end("exit status 1").vertexes
-    assert (failed.digest, failed.error) == (second.digest, "exit status 1")
+    steps, step = Steps("ref", SystemClock()), BuildStep(id=1, position="1/2", instruction="RUN a")
+    (first,) = steps.convert(event("started", step)).vertexes
+    assert (first.name, first.HasField("completed")) == ("[1/2] RUN a", False)
+    output = steps.convert(event("output", step, "STEP 1/2: x"))
+    assert (output.logs[0].vertex, output.logs[0].msg, len(output.vertexes)) == (first.digest, b"STEP 1/2: x\n", 0)
+    (done,) = steps.convert(event("done", step)).vertexes
+    assert (done.digest, done.HasField("completed")) == (first.digest, True)
     assert steps.end() == pb.StatusResponse()
 
 
 def test_the_steps_of_concurrent_stages_stay_apart() -> None:
     steps = Steps("ref", SystemClock())
-    (first,), (second,), (third,) = (steps.line(f"[{n}/3] STEP 2/2: RUN make").vertexes for n in (1, 2, 3))
-    steps.line("--> Using cache")
-    (done,) = steps.line("[3/3] DONE").vertexes
-    assert (done.digest, done.cached, done.HasField("completed")) == (third.digest, True, True)
-    assert not steps.line("[1/3] STEP 2/2: RUN make").vertexes
-    assert steps.line("output").logs[0].vertex == first.digest
+    a, b, c = (BuildStep(id=n, stage=f"{n}/3", position="2/2", instruction="RUN make") for n in (1, 2, 3))
+    (first,), (second,) = (steps.convert(event("started", step)).vertexes for step in (a, b))
+    done = steps.convert(event("cached", c)).vertexes[-1]
+    assert (done.name, done.cached, done.HasField("completed")) == ("[stage 3/3 2/2] RUN make", True, True)
+    assert steps.convert(event("output", a, "output")).logs[0].vertex == first.digest
+    steps.convert(event("failed", a))
     errors = {vertex.digest: vertex.error for vertex in steps.end("exit status 1").vertexes}
     assert errors == {first.digest: "exit status 1", second.digest: "context canceled"}
+
+
+async def test_output_waits_for_a_client_only_while_it_asks_for_the_status() -> None:
+    queue = StatusQueue()
+
+    async def flood() -> None:
+        for _ in range(10 * DEPTH):
+            await queue.put(pb.StatusResponse(logs=[pb.VertexLog(msg=b"x")]))
+
+    await flood()
+    reader = queue.read()
+    await anext(reader)
+    flooding = asyncio.create_task(flood())
+    await asyncio.sleep(0)
+    assert not flooding.done()
+    await reader.aclose()
+    await flooding
+    queue.close()
+    assert len([status async for status in queue.read()]) == DEPTH
 
 
 async def test_a_secret_without_a_user_name_is_an_identity_token() -> None:

@@ -16,7 +16,7 @@ from node_agent.commands.images.registries import RegistryCommands
 from node_agent.commands.images.store import StoreCommands
 from node_agent.commands.run import Commands
 from node_agent.images.transfer.lookup import Pin
-from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api import BuildEvent, NodeCommand, NodeReply
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import NotFound
 from tests.unit.node_link import EndlessBudget, NoOwnership
@@ -29,7 +29,7 @@ class Images:
         self.built: list[tuple[BuildImage, dict[str, bytes]]] = []
 
     async def build(self, request: BuildImage, progress: Any, **options: Any) -> str:
-        progress("STEP 1")
+        progress(BuildEvent(kind="output", text="building"))
         files = {p.name: p.read_bytes() for p in Path(request.context).rglob("*") if p.is_file()}
         self.built.append((request, files))
         return "id"
