@@ -21,11 +21,11 @@ from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.collection.collector import ImageUsers
 from node_agent.images.transfer.pull import Fetch
 from node_agent.interfaces import Paths
-from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Unavailable
 from pyswarm.images.access import RegistryAccess
+from pyswarm.images.build_lines import as_lines
 from tests.integration.empty_network import EmptyNetwork
 from tests.unit.node_link import NodeLink
 from tests.unit.timing import DEADLINE

@@ -20,10 +20,10 @@ from node_agent.images.builds import operations
 from node_agent.images.builds.operations import Operations
 from node_agent.images.store.cache_use import KEPT_BUILDS
 from node_agent.images.store.program import Buildah
-from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import BuildImage, ResolveImage, build_secret
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.images.build_lines import as_lines
 from pyswarm.remote import node_client
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, link_to, open_images
@@ -161,7 +161,9 @@ async def test_two_stages_share_a_step_even_without_the_cache(
 async def test_the_base_of_a_running_build_is_not_removed(lab: Lab, images: Images) -> None:
     base = await images.builds.builder.build(_request(lab, SHELL, "base"), print)
     request, running = _request(lab, "FROM base\nRUN echo running; sleep 1000"), asyncio.Event()
-    build = images.builds.builder.build(request, as_lines(lambda line: running.set() if line == "running" else None))
+    build = images.builds.builder.build(
+        request, as_lines(lambda line: running.set() if line == "running" else None)
+    )
     async with run_concurrently(build, running.wait()) as futures:
         await until_first(*futures)
         with pytest.raises(Conflict, match="a running build"):

@@ -11,8 +11,8 @@ import pytest
 
 from node_agent.images.builds.commits import Commit
 from node_agent.images.builds.export import packing
-from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import BuildImage
+from pyswarm.images.build_lines import as_lines
 from tests.integration.image_lab import another, built, serve_registry
 
 pytestmark = pytest.mark.root

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from node_agent.images.builds.build_log import StepOutput
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.copy.source_tree import SourceTree
 from node_agent.images.builds.layers.cache import LayerCache
@@ -34,7 +35,6 @@ from node_agent.images.store.program import Buildah
 from node_agent.interfaces import Paths
 from node_agent.runtime import cgroups
 from node_agent.storage import mounts
-from node_agent.images.builds.build_log import StepOutput
 from pyswarm.api.node_commands import RED, BuildImage
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Invalid

@@ -19,10 +19,10 @@ import pytest
 
 from node_agent.images.assembly import Images
 from node_agent.images.builds.commits import Commit
-from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from pyswarm.images.access import RegistryAccess
+from pyswarm.images.build_lines import as_lines
 from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, describe
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, open_images

@@ -13,10 +13,10 @@ from deployer.builds.submit import build_on
 from node_agent.images.builds.context_files import ContextFiles
 from node_agent.images.builds.export import early_layers
 from node_agent.images.store import held_layers
-from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import BuildImage, PrefetchLayers
 from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import Invalid
+from pyswarm.images.build_lines import as_lines
 from pyswarm.remote.node_client import ask
 from tests.integration.image_lab import AdvancedClock, another, built, link_to, serve_registry
 from tests.unit.timing import DEADLINE

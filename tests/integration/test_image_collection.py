@@ -14,9 +14,9 @@ from deployer.builds.submit import build_on
 from node_agent.images.collection.collector import Loss
 from node_agent.images.collection.space import GIB, MIB, Space
 from node_agent.images.store import cache_use
-from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import BuildImage, CollectImages, IdentifyImages, ResolveImage, TagImage
 from pyswarm.errors import Invalid
+from pyswarm.images.build_lines import as_lines
 from pyswarm.remote.node_client import ask
 from tests.integration.image_lab import AdvancedClock, Lab, LocalRegistry, link_to, open_images
 

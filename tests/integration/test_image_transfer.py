@@ -18,7 +18,6 @@ from deployer.builds.submit import build_on
 from node_agent.images.assembly import Images
 from node_agent.images.transfer.direct import DirectImages
 from node_agent.images.transfer.wire_format import Piece
-from pyswarm.images.build_lines import as_lines
 from pyswarm.api.node_commands import (
     BuildImage,
     CollectImages,
@@ -28,6 +27,7 @@ from pyswarm.api.node_commands import (
     TagImage,
 )
 from pyswarm.errors import Invalid, NotFound, Unavailable
+from pyswarm.images.build_lines import as_lines
 from pyswarm.remote.node_client import ask, named_pieces
 from tests.integration.image_lab import Lab, LocalRegistry, another, built, link_to
 from tests.integration.transfer_pair import Pair

@@ -19,12 +19,12 @@ from node_agent.images.assembly import Images
 from node_agent.images.builds.commits import ImageMetadata
 from node_agent.images.store.program import Buildah
 from node_agent.storage import mounts
-from pyswarm.images.build_lines import as_lines
-from pyswarm.api.node_commands import RED, BuildImage, BuildSecret
+from pyswarm.api.node_commands import BuildImage, BuildSecret
 from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound, PermissionDenied, Unavailable
 from pyswarm.host import tmpfs
 from pyswarm.images import registries
 from pyswarm.images.access import RegistryAccess
+from pyswarm.images.build_lines import as_lines
 from tests.e2e.cluster import until
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import AdvancedClock, Lab, LocalRegistry, built, open_images
@@ -125,9 +125,7 @@ async def test_a_failed_build_names_its_step(lab: Lab, images: Images) -> None:
         "no build container is left"
     )
     with pytest.raises(Invalid, match=r"build\.network"):
-        await images.builds.builder.build(
-            BuildImage(context=str(lab.context), network="bridge"), print
-        )
+        await images.builds.builder.build(BuildImage(context=str(lab.context), network="bridge"), print)
 
 
 @pytest.mark.extended
@@ -415,7 +413,9 @@ async def test_a_cancelled_build_ends_its_step(lab: Lab, images: Images) -> None
         dockerfile_inline=f"FROM scratch\nCOPY busybox /bin/sh\nRUN echo pid $$; sleep {seconds}; true\n",
     )
     task = asyncio.create_task(
-        images.builds.builder.build(request, as_lines(lambda line: running.set() if line == "pid 1" else None))
+        images.builds.builder.build(
+            request, as_lines(lambda line: running.set() if line == "pid 1" else None)
+        )
     )
     await asyncio.wait_for(running.wait(), 60)
     task.cancel()

@@ -113,7 +113,7 @@ class BuildCommands:
             return await self._builder.build(
                 request,
                 exchange.report,
- drain=exchange.drain,
+                drain=exchange.drain,
                 own_context=own_context,
                 files=files,
                 on_layers=on_layers,

@@ -32,5 +32,8 @@ def test_output_begins_no_step() -> None:
 
 def test_a_failed_command_is_reported_in_dockers_words_with_its_hint() -> None:
     detail = error_detail("ours", event("failed", RUN, "exit status 2\nA hint", exit_code=2))
-    assert detail == {"code": 2, "message": "The command '/bin/sh -c make' returned a non-zero code: 2\nA hint"}
+    assert detail == {
+        "code": 2,
+        "message": "The command '/bin/sh -c make' returned a non-zero code: 2\nA hint",
+    }
     assert error_detail("ours", event("done", RUN)) == {"message": "ours"}

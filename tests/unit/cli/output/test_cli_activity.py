@@ -20,7 +20,9 @@ from tests.unit.build_events import event, events_of
 
 def test_the_display_shows_the_current_step_its_last_line_and_the_time() -> None:
     state = Activity("Building web")
-    for each in events_of("STEP 1/2: FROM a", "old", "[2/3] STEP 2/4: RUN make everything", "\x1b[31mcc\ta.c\x07", ""):
+    for each in events_of(
+        "STEP 1/2: FROM a", "old", "[2/3] STEP 2/4: RUN make everything", "\x1b[31mcc\ta.c\x07", ""
+    ):
         state.current.update(each)
     assert state.lines(75.9, 30) == ["Building web (1:15)", "  stage 2/3, step 2/4: RUN ma…", "  cc a.c"]
     state.current.update(*events_of("STEP 3/4: USER app"))

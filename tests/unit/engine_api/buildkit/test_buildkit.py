@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 import tarfile
 from collections.abc import AsyncIterator
@@ -13,15 +14,14 @@ from engine_api.buildkit.definitions import define_image
 from engine_api.buildkit.pb import messages_pb2 as pb
 from engine_api.buildkit.progress import Steps
 from engine_api.buildkit.session import packed
-from pyswarm.api.node_commands import BuildImage
-import asyncio
 from engine_api.buildkit.status_queue import DEPTH, StatusQueue
 from pyswarm.api import BuildStep
-from tests.unit.build_events import event
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import secrets
 from pyswarm.images.registries import header
+from tests.unit.build_events import event
 
 
 def test_buildkit_options_become_a_build_request() -> None:
@@ -98,7 +98,11 @@ def test_build_steps_become_buildkit_progress_messages() -> None:
     (first,) = steps.convert(event("started", step)).vertexes
     assert (first.name, first.HasField("completed")) == ("[1/2] RUN a", False)
     output = steps.convert(event("output", step, "STEP 1/2: x"))
-    assert (output.logs[0].vertex, output.logs[0].msg, len(output.vertexes)) == (first.digest, b"STEP 1/2: x\n", 0)
+    assert (output.logs[0].vertex, output.logs[0].msg, len(output.vertexes)) == (
+        first.digest,
+        b"STEP 1/2: x\n",
+        0,
+    )
     (done,) = steps.convert(event("done", step)).vertexes
     assert (done.digest, done.HasField("completed")) == (first.digest, True)
     assert steps.end() == pb.StatusResponse()
