@@ -77,7 +77,7 @@ class _BuildKit:
 
     def build(self, request: BuildImage) -> Outcome:
         (tag,) = request.tags
-        # The host's network is pyswarm's default.
+        # This dockerd has no bridge, so both builders use the host's network.
         flags = [f"--tag={tag}", "--network=host", "--progress=plain", *buildx_flags(request)]
         dockerfile = Path(request.context, "Dockerfile").read_bytes().decode()
         if "--parents" in dockerfile:

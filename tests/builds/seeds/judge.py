@@ -6,6 +6,7 @@ import asyncio
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -75,7 +76,7 @@ async def _build(lab: Lab, images: Images, request: BuildImage, sandboxed: bool)
         if sandboxed:
             await build_as_from_git(lab, images, request, output.append, network_type=SharedNetwork)
         else:
-            await build_from_client(lab, images, request, output.append)
+            await build_from_client(lab, images, replace(request, network="host"), output.append)
     except Invalid as error:
         return Outcome.of_failure(str(error))
     root = await images.for_tasks.mount(await images.for_tasks.ensure("result", "never", ""))
