@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from manager.state import Changed, Key, Plan, Reconciler, State, View
-from pyswarm.objects import Meta, Object, Reason, Service, Volume, kind_of
+from pyswarm.objects import Meta, Object, Reason, kind_of
 
 log = logging.getLogger(__name__)
 
@@ -24,10 +24,6 @@ MAX_SWEEPS = 20
 UNCOMMITTED = -1
 """The placeholder `meta.version` of an object that a request has changed but that is not committed yet. It equals no
 version that a client has read, so a second request based on the old version is rejected."""
-
-
-HIDDEN_NAME = "(hidden)"
-"""Stands for a name that the user's roles do not show."""
 
 
 class Transaction:
@@ -47,10 +43,6 @@ class Transaction:
         """Whether that user has the operator role for a stack."""
         self.risks: tuple[Reason, ...] = ()
         """The risks of the change, once it has been authorized."""
-
-    def shown_name(self, obj: Service | Volume) -> str:
-        """Return the name by which an error or a warning may mention an object that the request does not name."""
-        return obj.spec.name if self.sees(obj) else HIDDEN_NAME
 
     @property
     def view(self) -> View:

@@ -4,7 +4,7 @@ requests."""
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from manager.state import View
@@ -64,12 +64,7 @@ def still_wanted(spec: EndpointSpec, endpoint: Endpoint) -> tuple[PortConfig, ..
     return tuple(kept)
 
 
-def check_ports(
-    view: View,
-    service: Service,
-    shown_name: Callable[[Service], str] = lambda other: other.spec.name,
-    leftovers: Mapping[str, str] | None = None,
-) -> None:
+def check_ports(view: View, service: Service, leftovers: Mapping[str, str] | None = None) -> None:
     """Raise Conflict if another service requests or has one of this service's published ports. Call it after all of a
     request's changes are staged, so that a port can move between services in one request.
 
@@ -95,5 +90,5 @@ def check_ports(
             raise Conflict(
                 f"service {service.spec.name}: ports[{number}]: port "
                 f"{clashes[number].published_port}/{clashes[number].protocol} is already published by "
-                f"service {shown_name(other)}: {(leftovers or {}).get(other.id, advice)}"
+                f"service {other.spec.name}: {(leftovers or {}).get(other.id, advice)}"
             )

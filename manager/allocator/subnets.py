@@ -105,17 +105,6 @@ def check_network(view: View, spec: NetworkSpec, *, exclude: Sequence[str] = ())
         _check_ingress(view, spec)
 
 
-def check_hidden_networks(spec: NetworkSpec, networks: Iterable[Network]) -> None:
-    """Raise Conflict if the spec overlaps one of these networks, without naming it."""
-    taken = [
-        UsedSubnet(used.subnet, "another network")
-        for network in networks
-        for used in (*allocated_subnets(network), *_requested_subnets(network))
-    ]
-    for where, subnet in checked_pools(spec) if taken and has_addresses(spec) else ():
-        _check_overlap(subnet, taken, where)
-
-
 def _check_overlap(subnet: IPNetwork, taken: Iterable[UsedSubnet], where: str) -> None:
     for other in taken:
         if other.subnet.version == subnet.version and other.subnet.overlaps(subnet):

@@ -12,11 +12,12 @@ from functools import cached_property
 from typing import Any, TypeVar
 
 from manager.auth.rbac import Access
-from manager.planner import HIDDEN_NAME
+from manager.names import HIDDEN_NAME, Names
 from manager.state import View
 from pyswarm.api import EventMessage, InfoResponse, ListResponse, NodeReply, ObjectBox
 from pyswarm.api.node_commands import DiskUse, ListVolumes, Sizes, Struct, VolumeCopies
 from pyswarm.diagnosis import disks
+from pyswarm.errors import PyswarmError
 from pyswarm.objects import Cluster, Finding, Node, NodeDescription, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.objects.nodes import RECORDS_CHECK
@@ -35,9 +36,16 @@ _VOLUME_KEYS = ("Name", "Driver", "Mountpoint", "CreatedAt", "Labels", "Options"
 _COPY_KEYS = ("Name", "Size", "WrittenAt", "CopiedAt", "Open")
 
 
-def filter_response(access: Access, view: View, response: T) -> T:
+def filter_response(access: Access, view: View, request: object, response: T) -> T:
     """Return a response of the Control service as the user may see it."""
-    return response if access.may("viewer") else _Filter(access, view).message(response)
+    if access.may("viewer"):
+        return response
+    return Names(view, access.sees, request).in_reply(_Filter(access, view).message(response))
+
+
+def filter_error(access: Access, view: View, request: object, error: PyswarmError) -> PyswarmError:
+    """Return an error of the Control service as the user may see it."""
+    return error if access.may("viewer") else Names(view, access.sees, request).in_error(error)
 
 
 def filter_reply(access: Access, view: View, verb: str, reply: NodeReply) -> NodeReply:

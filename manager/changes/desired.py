@@ -134,7 +134,7 @@ def check_addresses(tx: Transaction, service: Service, leftovers: Mapping[str, s
     """Raise Conflict if another service has one of this service's published ports or domains.
 
     A deploy passes the result of `manager.changes.leftovers.advise` as `leftovers`."""
-    check_ports(tx.view, service, tx.shown_name, leftovers)
+    check_ports(tx.view, service, leftovers)
     check_domains(tx, service, leftovers or {})
 
 

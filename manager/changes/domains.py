@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from manager.planner import HIDDEN_NAME, Transaction
+from manager.planner import Transaction
 from manager.state import View
 from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.errors import Conflict
@@ -50,7 +50,7 @@ def check_domains(tx: Transaction, service: Service, leftovers: Mapping[str, str
             if other.id != service.id:
                 advice = _how_to_move(spec, other.spec) if tx.sees(other) else "ask an administrator"
                 raise Conflict(
-                    f"service {spec.name}: domain {address} is already used by service {tx.shown_name(other)}: "
+                    f"service {spec.name}: domain {address} is already used by service {other.spec.name}: "
                     + leftovers.get(other.id, f"use another host or path, or {advice}")
                 )
     publishers = (
@@ -60,14 +60,14 @@ def check_domains(tx: Transaction, service: Service, leftovers: Mapping[str, str
         other_port = _proxy_port(other.spec, "ingress" if had_domains else "")
         for routed, published, port in ((service, other, other_port), (other, service, own_port)):
             if routed.spec.domains and port:
-                host = routed.spec.domains[0].host if tx.sees(routed) else HIDDEN_NAME
-                advice = f"give {tx.shown_name(published)} a domain instead"
+                host = routed.spec.domains[0].host
+                advice = f"give {published.spec.name} a domain instead"
                 if published.spec.domains and tx.sees(published):
                     advice = "remove that entry from its `ports`, because a domain needs none"
                 advice = leftovers.get(other.id, f"publish another port, or {advice}")
                 raise Conflict(
-                    f"service {tx.shown_name(published)} publishes port {port}, which every node's proxy needs for the "
-                    f"domain {host} of service {tx.shown_name(routed)}: {advice}"
+                    f"service {published.spec.name} publishes port {port}, which every node's proxy needs for the "
+                    f"domain {host} of service {routed.spec.name}: {advice}"
                 )
 
 

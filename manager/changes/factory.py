@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from itertools import filterfalse
 
-from manager.allocator.subnets import check_hidden_networks
 from manager.changes.desired import (
     check_free,
 )
@@ -44,8 +42,6 @@ class ObjectFactory:
     def network(self, tx: Transaction, spec: NetworkSpec, id: str = "") -> Network:
         validate.network(spec)
         check_free(tx.view, Network, spec.name)
-        if spec.ipam:
-            check_hidden_networks(spec, filterfalse(tx.sees, tx.view.networks()))
         self._check_network(tx.view, spec)
         network = Network(id=id or tx.view.new_id(), spec=spec)
         tx.put(network)

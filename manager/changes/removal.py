@@ -14,6 +14,7 @@ from manager.orchestrator.volume_replication import backup_secret
 from manager.planner import Transaction
 from manager.removed_volumes import record_removal
 from manager.scheduler.volume_affinity import writers
+from manager.state import View
 from pyswarm.errors import Conflict, InUse, Invalid
 from pyswarm.objects import (
     Cluster,
@@ -59,8 +60,7 @@ def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
             raise Invalid(f"a {kind} cannot be removed directly")
 
 
-def users_of(tx: Transaction, obj: Object) -> list[str]:
-    view = tx.view
+def users_of(view: View, obj: Object) -> list[str]:
     match obj:
         case Network(spec=NetworkSpec(ingress=True)):
             services: Iterable[Service] = (s for s in view.services() if needs_ingress(s.spec))
@@ -74,11 +74,11 @@ def users_of(tx: Transaction, obj: Object) -> list[str]:
             services = query.services_with_volume(view, obj)
         case _:
             services = ()
-    return sorted({tx.shown_name(s) for s in services if not s.pending_delete})
+    return sorted({s.spec.name for s in services if not s.pending_delete})
 
 
 def _refuse_in_use(tx: Transaction, obj: Secret | Config | Volume | Network) -> None:
-    view, users = tx.view, users_of(tx, obj)
+    view, users = tx.view, users_of(tx.view, obj)
     if users:
         kind_name = type(obj).__name__.lower()
         if isinstance(obj, Secret | Config):  # Docker's wording, which its clients show unchanged
@@ -98,7 +98,7 @@ def _refuse_in_use(tx: Transaction, obj: Secret | Config | Volume | Network) -> 
         if view.settings.sso is not None and view.settings.sso.provider.secret == obj.spec.name:
             raise InUse(f"secret {obj.spec.name} is in use by single sign-on: see `pyswarm user sso`")
         needed = (v for v in view.volumes() if backup_secret(view, v) == obj and writers(view, v.spec.name))
-        if names := ", ".join(tx.shown_name(volume) for volume in needed):
+        if names := ", ".join(volume.spec.name for volume in needed):
             raise InUse(
                 f"secret {obj.spec.name} is in use by the backups of the following volume(s): {names}"
             )

@@ -369,10 +369,9 @@ def _deploy_service(tx: Transaction, stack: str, spec: ServiceSpec) -> DeployAct
     if found is None:
         return replace(done, id=new_service(tx, spec).id)
     if belongs_to_other(found, stack) and not found.pending_delete:  # a removed one soon frees its name
-        owner = f"the stack or project {_owner(found)}" if tx.sees(found) else "another stack or project"
         raise Conflict(
-            f"service {spec.name} belongs to {owner}: rename the service in the Compose file, or choose "
-            "another project name"
+            f"service {spec.name} belongs to the stack or project {_owner(found)}: rename the service in the "
+            "Compose file, or choose another project name"
         )
     if found.retiring:
         found = replace(found, retiring=False)
@@ -425,7 +424,7 @@ def _remove_stack_objects(
         name = query.display_name(obj)
         if name in keep:
             continue
-        if users := users_of(tx, obj):
+        if users := users_of(tx.view, obj):
             warnings.append(
                 f"{kind} {name} was not removed: it is in use by the service(s) {', '.join(users)}"
             )

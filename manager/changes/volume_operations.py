@@ -41,7 +41,7 @@ def admit_operation(tx: Transaction, group: Iterable[Volume], wanted: Operation)
             continue
         if running is not Operation.RESTORE and lost(tx.view.node(member.node_id)):
             continue  # it cannot finish without that node
-        raise Conflict(f"volume {tx.shown_name(member)} is {running.value}: wait for that to finish")
+        raise Conflict(f"volume {member.spec.name} is {running.value}: wait for that to finish")
 
 
 def cancel_operations(tx: Transaction, group: Iterable[Volume]) -> None:
@@ -51,12 +51,12 @@ def cancel_operations(tx: Transaction, group: Iterable[Volume]) -> None:
     for volume, move in cancelled:
         if move.refill and tx.view.is_ready(move.to):  # its jobs may have the volume open
             raise Conflict(
-                f"volume {tx.shown_name(volume)} is {Operation.REFILL.value}: wait for that to finish, or "
+                f"volume {volume.spec.name} is {Operation.REFILL.value}: wait for that to finish, or "
                 "interrupt its command"
             )
         if len(cancelled) > 1 and is_swapping(volume) and tx.view.is_ready(move.to):
             raise Conflict(
-                f"volume {tx.shown_name(volume)} is {operation_of(move).value}, and a part of its group may have the "
+                f"volume {volume.spec.name} is {operation_of(move).value}, and a part of its group may have the "
                 "new data already: wait for that to finish"
             )
         stopped = without_move(volume)

@@ -7,15 +7,15 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
-from contextlib import aclosing
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterable, Sequence
+from contextlib import aclosing, contextmanager
 from dataclasses import replace
 from typing import Any
 
 from manager import query
 from manager.auth import command_permissions, counts
 from manager.auth.rbac import Access, access_of
-from manager.auth.visibility import filter_response
+from manager.auth.visibility import filter_error, filter_response
 from manager.controller import Controller, requested_by
 from manager.state import Changed, View
 from pyswarm.api import ExecInputMessage, NodeCommand, methods
@@ -48,9 +48,10 @@ class Authorizer:
 
     async def unary(self, method: Unary[RequestT, ResponseT], request: RequestT, peer: Peer) -> ResponseT:
         access = await self._admit(method, request, peer) if peer.role == "user" else Access(name=peer.by)
-        with requested_by("" if method in _SESSION_METHODS else access.name):
+        author = "" if method in _SESSION_METHODS else access.name
+        with requested_by(author), self._filtering_errors(access, request):
             response = await self._control.unary(method, request, peer)
-        return filter_response(access, self._controller.state.view, response)
+        return filter_response(access, self._controller.state.view, request, response)
 
     def stream(
         self, method: ServerStream[RequestT, ResponseT], request: RequestT, peer: Peer
@@ -62,9 +63,10 @@ class Authorizer:
     def duplex(
         self, method: Duplex[RequestT, ResponseT], requests: AsyncIterator[RequestT], peer: Peer
     ) -> AsyncGenerator[ResponseT]:
-        authorized = self._authorized_stream(requests, peer) if peer.role == "user" else requests
+        received: list[RequestT] = []  # gets the first message, which says what is requested
+        authorized = self._authorized_stream(requests, received, peer) if peer.role == "user" else requests
         return self._admitted_stream(
-            method, requests, peer, lambda: self._control.duplex(method, authorized, peer)
+            method, received, peer, lambda: self._control.duplex(method, authorized, peer)
         )
 
     async def _admitted_stream(
@@ -76,12 +78,22 @@ class Authorizer:
     ) -> AsyncGenerator[ResponseT]:
         if peer.role == "user":
             access = await self._admit(method, request, peer)
-            messages = self._while_allowed(open_stream(), peer, access)
+            messages = self._while_allowed(open_stream(), request, peer, access)
         else:
             messages = open_stream()
         async with aclosing(messages):
             async for message in messages:
                 yield message
+
+    @contextmanager
+    def _filtering_errors(self, access: Access, request: object) -> Generator[None]:
+        try:
+            yield
+        except PyswarmError as error:
+            filtered = filter_error(access, self._controller.state.view, request, error)
+            if filtered is error:
+                raise
+            raise filtered from None
 
     async def _admit(self, method: AnyMethod, request: object, peer: Peer) -> Access:
         access = await self._controller.read(
@@ -97,12 +109,15 @@ class Authorizer:
             await self._controller.read(lambda view: counts.check_request(view, request, access.sees))
         return access
 
-    async def _authorized_stream(self, messages: AsyncIterator[Any], peer: Peer) -> AsyncGenerator[Any, None]:
+    async def _authorized_stream(
+        self, messages: AsyncIterator[Any], received: list[Any], peer: Peer
+    ) -> AsyncGenerator[Any, None]:
         """Authorize the first message of an exec or node command stream, then pass all messages on. `Any` is
         the request of either method."""
         first = await anext(messages, None)
         if first is None:
             return
+        received.append(first)
         yield await self._controller.read_latest(lambda view: self._authorize_first(view, first, peer))
         async for message in messages:
             yield message
@@ -133,7 +148,7 @@ class Authorizer:
     # -------------------------------------------------------------- permission changes during a stream
 
     async def _while_allowed(
-        self, stream: AsyncGenerator[ResponseT], peer: Peer, access: Access
+        self, stream: AsyncGenerator[ResponseT], request: object, peer: Peer, access: Access
     ) -> AsyncGenerator[ResponseT]:
         if self._stream_counts[access.user_id] >= MAX_STREAMS:
             raise Conflict(f"{access.name} already has {MAX_STREAMS:,} open streams: close some of them")
@@ -152,9 +167,12 @@ class Authorizer:
         if access.until:
             end = asyncio.get_running_loop().call_later(0, cancel_when_session_ends)
         try:
-            async with aclosing(until_cut(stream, tasks, _access_changed_error)) as messages:
-                async for message in messages:
-                    yield filter_response(access, self._controller.state.view, message)
+            with self._filtering_errors(access, request):
+                async with aclosing(until_cut(stream, tasks, _access_changed_error)) as messages:
+                    async for message in messages:
+                        # A role for one stack also covers the previews that were opened since the stream began.
+                        reader = access if access.may("viewer") else self._current_access(peer) or access
+                        yield filter_response(reader, self._controller.state.view, request, message)
         finally:
             self._stream_counts -= Counter([access.user_id])
             if end is not None:

@@ -23,6 +23,7 @@ from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.images import ImageRelay
 from manager.git import builds as git_builds
 from manager.logs.query import LogQuery
+from manager.names import Names
 from manager.releases import reading
 from manager.state import View
 from manager.volumes.locks import Waiting
@@ -119,7 +120,7 @@ class AgentStreams:
         transfer = Transfer(phase="waiting", done=0, total=0)
         if holder := find_holder():
             access = await self.controller.read(partial(self.permissions.access, peer=peer))
-            transfer["waits_for"] = holder.describe(access.sees)
+            transfer["waits_for"] = Names(self.controller.state.view, access.sees).in_text(holder.describe())
         return transfer
 
     async def command(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncIterator[NodeReply]:

@@ -344,7 +344,7 @@ def _taken_routes(tx: Transaction, stack: str, spec: ServiceSpec) -> dict[str, s
     A route that names the service in `take_from` moves instead."""
     sources = {route.address: route.take_from for route in spec.domains}
     return {
-        route.address: tx.shown_name(other)
+        route.address: other.spec.name
         for other in tx.view.services_with_domains()
         if not other.pending_delete and recorded_stack(other.spec) != stack
         for route in other.spec.domains

@@ -19,12 +19,10 @@ class Holder:
     volume: Volume | None = None
     """None for work on images."""
 
-    def describe(self, sees: Callable[[Volume], bool]) -> str:
-        """Name the work for a user, who may not see the other stacks that share a repository."""
+    def describe(self) -> str:
         if self.volume is None:
             return f"the {self.work} of images"
-        title = f"volume {display_name(self.volume)}" if sees(self.volume) else "another volume"
-        return f"the {self.work} of {title}"
+        return f"the {self.work} of volume {display_name(self.volume)}"
 
 
 Waiting = dict[str, Callable[[], Holder | None]]

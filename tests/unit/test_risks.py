@@ -14,6 +14,7 @@ from engine_api.app import application
 from engine_api.http.request import Backend
 from manager.changes.volumes import bind_volume
 from pyswarm import __version__, api
+from pyswarm.api import methods
 from pyswarm.client import Client, update_request
 from pyswarm.clock import SystemClock
 from pyswarm.consent import Asking, Consent
@@ -456,6 +457,8 @@ async def test_an_operator_is_not_told_the_name_of_another_teams_job(cluster):
         (risk,) = await world.client.check_risks([move])
         assert "(hidden) is working on" in risk.text
         assert "audit" not in repr(risk)
+        await world.client._stub.unary(methods.UPDATE, replace(move, accepted_risks=(risk_id(risk),)))
+        assert volume(world.manager).move
 
 
 @pytest.mark.parametrize(("home_state", "is_advised"), [("up", True), ("down", False)])

@@ -6,7 +6,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from manager.changes.risks.staged import Staged
-from manager.planner import HIDDEN_NAME, Transaction
+from manager.names import HIDDEN_NAME
+from manager.planner import Transaction
 from manager.routing.previews import guard_preview
 from pyswarm.objects import Object, PreviewSettings, Reason, Service, StackPreviews
 from pyswarm.risks.database_ports import find_new_ports

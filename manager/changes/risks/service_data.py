@@ -12,7 +12,6 @@ from manager.changes.risks.drains import list_drained
 from manager.changes.risks.reboots import list_queued
 from manager.changes.risks.staged import Staged
 from manager.mount_contents import find_contents
-from manager.planner import HIDDEN_NAME
 from manager.state import View
 from pyswarm.data.contents import place_of
 from pyswarm.data.mounts import is_worth_keeping, written_sources
@@ -43,8 +42,7 @@ def find_discarded_data(staged: Staged) -> Iterator[Reason]:
         }
         contents = filter(is_worth_keeping, find_contents(view, service.spec) if anonymous else ())
         if paths := ", ".join(content.target for content in contents if content.target in anonymous):
-            name = staged.tx.shown_name(service)
-            paths = paths if staged.tx.sees(service) else HIDDEN_NAME
+            name = service.spec.name
             text = (
                 f"service {name} loses the data in its anonymous volume at {paths}, which goes to the trash "
                 "(`pyswarm volume trash`). Only a named volume outlasts a task of a Swarm service"
@@ -88,11 +86,10 @@ def find_foreign_volumes(staged: Staged) -> Iterator[Reason]:
                 continue
             if (owner := _find_other_owner(staged.view, volume, stack)) is None:
                 continue
-            shown = stack_of(owner) if staged.tx.sees(owner) else HIDDEN_NAME
             text = (
-                f"stack {stack} would write to volume {name}, which has the data of stack {shown}. To give it its own "
-                "volume, remove the volume's `name` from the file. To share the data or take it over, declare it with "
-                "`external: true`"
+                f"stack {stack} would write to volume {name}, which has the data of stack {stack_of(owner)}. To give "
+                "it its own volume, remove the volume's `name` from the file. To share the data or take it over, "
+                "declare it with `external: true`"
             )
             yield new_risk(RiskCode.FOREIGN_VOLUME_WRITTEN, text, stack=stack, volume=name)
 

@@ -1,7 +1,7 @@
 """The table of risks, which every change by a user passes.
 
-A row yields reasons, and must return quickly for a change that does not concern it. It names an object that the
-request does not name only through `Transaction.shown_name` or after `Transaction.sees`."""
+A row yields reasons, and must return quickly for a change that does not concern it. It may name any object: see
+`manager.names`."""
 
 from __future__ import annotations
 
@@ -23,6 +23,7 @@ from manager.changes.risks import (
     volumes,
 )
 from manager.changes.risks.staged import Staged
+from manager.names import Names
 from pyswarm.api import DeployResponse
 from pyswarm.errors import Invalid, Unconfirmed
 from pyswarm.objects import Reason
@@ -77,12 +78,13 @@ ROWS: Sequence[Callable[[Staged], Iterable[Reason]]] = (
 
 
 def find(staged: Staged) -> tuple[Reason, ...]:
-    risks = dict.fromkeys(risk for row in ROWS for risk in row(staged))
+    """Return the risks as the transaction's user reads them, since she accepts each by the id of that form."""
+    names = Names(staged.view, staged.tx.sees)
+    risks = [risk for row in ROWS for risk in row(staged)]
     # The warning about a second writer calls sharing fine for uploads, which is wrong between two stacks.
     foreign = {risk.argument("volume") for risk in risks if risk.code == RiskCode.FOREIGN_VOLUME_WRITTEN}
-    return tuple(
-        risk for risk in risks if not (risk.code in ADDED_WRITERS and risk.argument("volume") in foreign)
-    )
+    kept = (risk for risk in risks if not (risk.code in ADDED_WRITERS and risk.argument("volume") in foreign))
+    return tuple(dict.fromkeys(map(names.in_reason, kept)))
 
 
 def require_accepted(risks: Iterable[Reason], accepted: Collection[str] | None) -> None:

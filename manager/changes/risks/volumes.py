@@ -10,7 +10,6 @@ from manager.changes.restore_sources import source_of
 from manager.changes.risks.staged import Staged
 from manager.orchestrator.volume_groups import restore_group, staged_group
 from manager.orchestrator.volume_users import is_data_missing
-from manager.planner import HIDDEN_NAME
 from manager.scheduler.volume_affinity import writers
 from manager.volume_generations import copy_on
 from pyswarm.backups.reference import LATEST, BackupReference
@@ -57,7 +56,7 @@ def find_stopped_runs(staged: Staged) -> Iterator[Reason]:
         for task in filter(running, staged.view.tasks_of_node(volume.node_id)):
             mounted = (volume_name(task, mount) for mount in mounts_of(task))
             if task.job_iteration is not None and volume.spec.name in mounted:
-                job = task.service_name if staged.tx.sees(task) else HIDDEN_NAME
+                job = task.service_name
                 text = f"{job} is working on {title(volume)}, and is stopped unless it ends before the final sync"
                 yield new_risk(RiskCode.RUN_STOPPED_BY_MOVE, text, service=job, volume=volume.spec.name)
 
@@ -82,7 +81,7 @@ def find_needless_failovers(staged: Staged) -> Iterator[Reason]:
     view = staged.view
     for before, after in staged.updated(Volume):
         replica = copy_on(before, after.node_id)
-        if replica is None or not staged.tx.sees(before):
+        if replica is None:
             continue
         if view.is_ready(before.node_id) and not is_data_missing(view, before):
             name, host = before.spec.name, view.hostname(after.node_id)
@@ -99,7 +98,7 @@ def find_members_without_replica(staged: Staged) -> Iterator[Reason]:
     for before, after in staged.updated(Volume):
         if copy_on(before, after.node_id) is None:
             continue
-        for member in filter(staged.tx.sees, staged_group(view, before)):
+        for member in staged_group(view, before):
             if member.id != before.id:
                 text = (
                     f"{display_name(member)} is used together with {display_name(after)}, but has no copy on "
@@ -128,7 +127,7 @@ def find_other_services_data(staged: Staged) -> Iterator[Reason]:
                     f"this also takes the data of {others} in {display_name(member)} back, because services use "
                     f"these volumes together; --only restores just {display_name(named)}"
                 )
-                yield new_risk(RiskCode.OTHER_DATA_RESTORED, text, volume=member.spec.name)
+                yield new_risk(RiskCode.OTHER_DATA_RESTORED, text, volume=member.spec.name, services=others)
 
 
 def find_unrestored_members(staged: Staged) -> Iterator[Reason]:
@@ -150,7 +149,7 @@ def _describe_new_members(staged: Staged, restored: Sequence[Volume]) -> dict[st
     restored_ids = {volume.id for volume in restored}
     texts: dict[str, str] = {}
     for volume in restored:
-        for member in filter(staged.tx.sees, restore_group(staged.view, volume)):
+        for member in restore_group(staged.view, volume):
             if member.id not in restored_ids and exclusion(member) != "opted-out":
                 texts[member.spec.name] = (
                     f"{display_name(member)} stays as it is: it is now written together with {display_name(volume)}, "
@@ -182,7 +181,7 @@ def find_split_groups(staged: Staged) -> Iterator[Reason]:
         if source is None or KEPT_OF not in source.spec.labels:
             continue
         with_kept_data = {kept.spec.labels.get(KEPT_OF) for kept in view.volumes()}
-        for member in filter(staged.tx.sees, restore_group(view, target)):
+        for member in restore_group(view, target):
             if member.move is not None:
                 continue
             text = (
@@ -217,4 +216,4 @@ def _name_writers(staged: Staged, volume: Volume) -> set[str]:
     if volume.owner:
         return {volume.owner.service}
     source = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
-    return set(map(staged.tx.shown_name, writers(staged.view, source)))
+    return {service.spec.name for service in writers(staged.view, source)}

@@ -214,6 +214,10 @@ class Cluster:
         self.values |= {"secret_name": named["secret"].spec.name, "config_name": named["config"].spec.name}
         pause = new_risk(RiskCode.REBOOT_PAUSES_SERVICES, "", node=NODE, services="shop_box, shop_web")
         self.values["reboot_risk"] = risk_id(pause)
+        risks = (
+            new_risk(code, "", user="guest") for code in (RiskCode.CREDENTIALS_END, RiskCode.SECRETS_KNOWN)
+        )
+        self.values["guest_risks"] = "&".join(f"accepted={risk_id(risk)}" for risk in risks)
 
     # ------------------------------------------------------------------------------ servers
 

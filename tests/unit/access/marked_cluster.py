@@ -17,8 +17,15 @@ from tests.unit.access.cluster import IMAGE, NODE, SHOP, USERS, Cluster, finish_
 MARKER = "zebra"
 LABELS = {specs.STACK_LABEL: MARKER, "note": "zebra-label"}
 ENDPOINT = specs.EndpointSpec(ports=(specs.PortConfig(target_port=80, published_port=8080),))
-POOLS = (specs.IpamPool(subnet="10.77.0.0/24"),)
+POOLS = (specs.IpamPool(subnet="10.177.0.0/24"),)
 ROUTES = (specs.Route(host="zebra.test", port=80),)
+SHARED_HOST = (specs.Route(host="shop.test", path="/zebra-route", port=80),)
+OUTSIDERS_PORT = specs.EndpointSpec(ports=(specs.PortConfig(target_port=80, published_port=8081),))
+CONSTRAINT = "rack!=far"
+"""Keeps the sharing stack's service off `FAR_NODE`."""
+FAR_NODE, NEAR_NODE = "f" * 25, "n" * 25
+STORED = "service zebrafoal_db and zebraspy keep zebra_removed at /zebra-mount/1"
+"""A stored message of `shop`, as any manager may have written it."""
 VOLUMES = ("shop_spare", "shop_lent", "zebra_data", "zebra_unrecorded")
 """The volumes on the node's disk."""
 PRIVATE = "only-for-administrators"
@@ -46,6 +53,34 @@ def _marked_stack():
         secrets=(specs.SecretSpec(name="zebra_secret", labels=LABELS, data=PRIVATE.encode()),),
         configs=(specs.ConfigSpec(name="zebra_config", labels=LABELS, data=b"zebra-content"),),
         resolve_image="never",
+    )
+
+
+def _sharing_stack():
+    """Return a stack that an administrator has let share the volume, network and host of `shop`. No user has it."""
+    labels = {specs.STACK_LABEL: "zebrafoal"}
+    mounts = tuple(
+        specs.Mount(type="volume", source=name, target=f"/zebra-mount/{index}")
+        for index, name in enumerate(("shop_spare", "zebrafoal_data"))
+    )
+    task = specs.TaskSpec(
+        container=specs.ContainerSpec(image=IMAGE, mounts=mounts),
+        networks=(specs.NetworkAttachmentSpec(target="shop_net"),),
+        placement=specs.Placement(constraints=("node.labels.rack != far",)),
+    )
+    return api.DeployRequest(
+        stack="zebrafoal",
+        services=(specs.ServiceSpec(name="zebrafoal_db", labels=labels, task=task, domains=SHARED_HOST),),
+        volumes=(specs.VolumeSpec(name="zebrafoal_data", labels=labels),),
+        resolve_image="never",
+    )
+
+
+def _outsider():
+    """Return a service outside stacks, whose name does not show that it is one."""
+    task = specs.TaskSpec(container=specs.ContainerSpec(image=IMAGE))
+    return specs.ServiceSpec(
+        name="zebraspy", task=task, endpoint=OUTSIDERS_PORT, mode=specs.ServiceMode(replicas=0)
     )
 
 
@@ -79,13 +114,17 @@ class MarkedCluster(Cluster):
         lent = specs.VolumeSpec(name="shop_lent", labels=SHOP | {LENT_TO: "*"})
         await admin.unary(methods.CREATE, api.CreateRequest(spec=api.SpecBox(volume=lent)))
         await admin.unary(methods.DEPLOY, _marked_stack())
+        await admin.unary(methods.DEPLOY, _sharing_stack())
+        outsider = api.CreateRequest(spec=api.SpecBox(service=_outsider()), resolve_image="never")
+        await admin.unary(methods.CREATE, outsider)
         variables = api.ChangeVariablesRequest(stack=MARKER, values={"zebra_key": "zebra-value"})
         await admin.unary(methods.CHANGE_VARIABLES, variables)
         await admin.unary(methods.STACK_KEY, api.StackKeyRequest(stack=MARKER, create=True))
         await self._create_preview(MARKER, "zebra-preview", {"zebra_preview_key": "zebra-value"})
         allowed = api.AllowInPreviewsRequest(stack=MARKER, kind="network", name="zebra_net")
         await admin.unary(methods.ALLOW_IN_PREVIEWS, allowed)
-        await until(lambda: any(task.node_id and task.service_name == "zebra_web" for task in self._tasks()))
+        marked = {"zebra_web", "zebrafoal_db"}
+        await until(lambda: marked <= {task.service_name for task in self._tasks() if task.node_id})
         await self._controller.submit(run_tasks)
         await self._controller.submit(finish_revisions)
 
@@ -131,6 +170,25 @@ class MarkedCluster(Cluster):
             ),
         )
         tx.put(replace(view.node(NODE), description=description))
+        for id, rack in (FAR_NODE, "far"), (NEAR_NODE, "near"):
+            other = replace(view.node(NODE), id=id, role="worker", manager_status=None, meta=objects.Meta())
+            spec, bare = specs.NodeSpec(labels={"rack": rack}), replace(description, volumes=(), findings=())
+            tx.put(replace(other, spec=spec, description=replace(bare, hostname=rack)))
+        self._store_messages(tx)
+
+    def _store_messages(self, tx):
+        view = tx.view
+        reason = objects.Reason(
+            code="of-a-later-release",
+            text=STORED,
+            arguments=(objects.Argument(name="other", value="zebraspy"),),
+        )
+        (task,) = (task for task in view.tasks() if task.service_name == "shop_web")
+        tx.put(replace(task, waiting_for=STORED, status=replace(task.status, err=STORED, reason=reason)))
+        tx.put(replace(view.stack("shop").repository, failure=STORED, trouble=STORED, warnings=(STORED,)))
+        tx.put(replace(view.revisions("shop")[-1], new_warnings=(STORED,)))
+        tx.put(replace(view.get(objects.StackPreviews, "shop"), obstacle=STORED))
+        tx.put(replace(view.by_name(objects.Volume, "shop_spare"), copy_trouble=STORED))
 
     def _answers(self, demand):
         """Answer as a node does, which knows no roles. A command that names no object and is not about images gets the

@@ -518,10 +518,10 @@ WEB = (
     Web("- - - - + - -", "POST /api/channels/pager/test"),
     Web("- - - - + - -", "GET /api/users"),
     Web("- - - - + - -", "POST /api/users", {"name": "guest", "roles": "admin"}),
-    Web("- - - - + - -", "DELETE /api/users/guest"),
+    Web("- - - - + - -", "DELETE /api/users/guest?$guest_risks"),
     Web("- - - - + - -", "GET /api/people"),
     Web("- - - - + - -", "POST /api/people", {"name": "guest", "roles": "admin"}),
-    Web("- - - - + - -", "DELETE /api/people/guest"),
+    Web("- - - - + - -", "DELETE /api/people/guest?$guest_risks"),
     Web("+ + + + + - -", "POST /api/password", {"password": PASSWORD, "current": PASSWORD}),
     Web("- - - - + - -", "POST /api/password", {"name": "guest", "password": PASSWORD, "current": PASSWORD}),
 )

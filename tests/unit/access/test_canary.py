@@ -16,7 +16,21 @@ from pyswarm.objects import INTERNAL_KINDS, KINDS
 from pyswarm.stack_names import stack_of
 from tests.unit.access import table
 from tests.unit.access.cluster import SECRET, SHOP, VARIABLE, preview_deploy, preview_request, service, shop
-from tests.unit.access.marked_cluster import ENDPOINT, LOGIN, MARKER, POOLS, PRIVATE, ROUTES, MarkedCluster
+from tests.unit.access.marked_cluster import (
+    CONSTRAINT,
+    ENDPOINT,
+    FAR_NODE,
+    LOGIN,
+    MARKER,
+    NEAR_NODE,
+    OUTSIDERS_PORT,
+    POOLS,
+    PRIVATE,
+    ROUTES,
+    SHARED_HOST,
+    STORED,
+    MarkedCluster,
+)
 from tests.unit.access.requests import Engine, Rpc, Verb, Web, attempt, filled
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.needs("git")]
@@ -35,6 +49,14 @@ def create(**spec):
 SAME_PORT = replace(service("shop_new"), endpoint=ENDPOINT)
 HTTP = specs.PortConfig(target_port=80, published_port=80)
 PROXY_PORT = replace(service(), endpoint=specs.EndpointSpec(ports=(HTTP,)))
+COPIED = specs.VolumeSpec(name="shop_spare", labels=SHOP, copies=2)
+WRITER = replace(table.SECOND_WRITER, volumes=(COPIED,), dry_run=True)
+
+
+def move(node):
+    return api.UpdateRequest(kind="volume", id="shop_spare", node=node, move=True)
+
+
 PROBES = (
     *(
         Rpc("", "Control.List", api.ListRequest(kind=kind))
@@ -56,6 +78,13 @@ PROBES = (
     Rpc("", "Control.Deploy", replace(shop("hey"), services=(PROXY_PORT,), prune=True)),
     create(service=replace(service("shop_new"), domains=ROUTES)),
     create(network=specs.NetworkSpec(name="shop_new", labels=SHOP, ipam=POOLS)),
+    create(service=replace(service("shop_new"), endpoint=OUTSIDERS_PORT)),
+    create(service=replace(service("shop_new"), domains=SHARED_HOST)),
+    Rpc("", "Control.Update", move(FAR_NODE)),
+    Rpc("", "Control.Deploy", WRITER),
+    Rpc("", "Control.Remove", api.RemoveRequest(kind="network", ref="shop_net")),
+    Rpc("", "Control.RemoveStack", api.RemoveStackRequest(stack="shop")),
+    Web("", "POST /api/volumes/$volume/move", {"node": FAR_NODE}),
     Verb("", "volume.copies", {"names": ["shop_lent"]}),
     Engine("", "DELETE /volumes/shop_lent"),
     Web("", "GET /api/objects/node/$node"),
@@ -99,7 +128,9 @@ class Search:
     def _traces(self, stack, text):
         """Return the stack's names, values and ids in a text."""
         return {
-            word for word in set(re.findall(r"[\w-]+", text)) if stack in word or self._ids.get(word) == stack
+            word
+            for word in set(re.findall(r"[\w-]+", text))
+            if stack in word or stack in self._ids.get(word, "")
         }
 
     async def send(self, row):
@@ -116,6 +147,7 @@ class Search:
         ):
             _, text, _ = await attempt(cluster, row, cluster.callers[name])
             forbidden = self._secrets + [VARIABLE] * (name not in ("owner", "operator"))
+            forbidden += [CONSTRAINT] * (name in HIDDEN_STACK)
             leaked = {value for value in forbidden if value in text}
             if stack := HIDDEN_STACK.get(name):
                 leaked |= self._traces(stack, text) - self._traces(stack, f"{request} {PLANNED}")
@@ -190,6 +222,41 @@ async def test_a_refusal_does_not_tell_whether_another_stack_has_a_preview(clust
         for name in ("login", "search")
     ]
     assert present == absent
+
+
+@pytest.mark.parametrize(
+    ("row", "full", "hidden"),
+    [
+        (
+            Rpc("", "Control.Update", move(FAR_NODE)),
+            f"service zebrafoal_db could not run on that node (not matching node.labels.{CONSTRAINT})",
+            "service (hidden) could not run on that node (not matching (hidden))",
+        ),
+        (
+            Rpc("", "Control.Deploy", WRITER),
+            "volume zebrafoal_data has no copies",
+            "volume (hidden) has no copies",
+        ),
+        (Rpc("", "Control.GitSources"), STORED, "service (hidden) and (hidden) keep (hidden) at (hidden)"),
+    ],
+    ids=["refusal", "warning", "stored"],
+)
+async def test_each_reader_gets_her_own_form_of_a_message(cluster, row, full, hidden):
+    assert full in (await attempt(cluster, row, cluster.callers["admin"]))[1]
+    assert hidden in (await attempt(cluster, row, cluster.callers["owner"]))[1]
+
+
+async def test_a_refusal_does_not_name_the_other_members_of_a_volumes_group(cluster):
+    row = Rpc("", "Control.Update", move(NEAR_NODE))
+    _, text, _ = await attempt(cluster, row, cluster.callers["owner"])
+    assert "may not change volume (hidden), which is in stack (hidden)" in text
+
+
+@pytest.mark.parametrize("name", ["zebra_web", "zebra_none", "zebraspy", "zebra"])
+async def test_an_error_repeats_a_guessed_name_whether_or_not_it_exists(cluster, name):
+    row = Rpc("", "Control.Get", api.GetRequest(kind="service", ref=name))
+    _, text, _ = await attempt(cluster, row, cluster.callers["owner"])
+    assert text.startswith(f"no such service: {name}")
 
 
 @pytest.mark.parametrize(("verb", "own"), [("system.df", "shop_spare"), ("task.sizes", "$task")])

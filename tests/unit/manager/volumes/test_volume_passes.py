@@ -240,8 +240,7 @@ async def test_a_requested_backup_names_what_it_waits_for_and_is_marked(
             await controller.submit(lambda tx: [tx.put(obj) for obj in objects])
             await asyncio.sleep(1)
             holder = waiting["data"]()
-            assert holder.describe(lambda _: True) == "the restore of volume mail"
-            assert holder.describe(lambda _: False) == "the restore of another volume"
+            assert holder.describe() == "the restore of volume mail"
         request = await sent.get()
         assert (request.requested, request.keep, waiting) == (True, keep, {})
 
