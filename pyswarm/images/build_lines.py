@@ -7,7 +7,7 @@ heading. Stages run at the same time, so a step's heading is repeated whenever t
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from pyswarm.api import BuildEvent, BuildStep, NodeReply
@@ -72,17 +72,6 @@ class BuildText:
             return lines
         mark = RED if event.is_error else ""
         return [f"{mark}| {line}" if _has_fixed_form(line) else mark + line for line in lines]
-
-
-def as_lines(on_line: Callable[[str], object]) -> Callable[[BuildEvent], None]:
-    """Return a receiver of one build's events that calls `on_line` with each line of their text."""
-    text = BuildText()
-
-    def on_event(event: BuildEvent) -> None:
-        for line in text.format(event):
-            on_line(line)
-
-    return on_event
 
 
 def _has_fixed_form(output: str) -> bool:

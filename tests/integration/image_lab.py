@@ -25,8 +25,8 @@ from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Unavailable
 from pyswarm.images.access import RegistryAccess
-from pyswarm.images.build_lines import as_lines
 from tests.integration.empty_network import EmptyNetwork
+from tests.unit.build_events import as_lines
 from tests.unit.node_link import NodeLink
 from tests.unit.timing import DEADLINE
 

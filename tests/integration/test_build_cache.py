@@ -23,11 +23,11 @@ from node_agent.images.store.program import Buildah
 from pyswarm.api.node_commands import BuildImage, ResolveImage, build_secret
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.images.build_lines import as_lines
 from pyswarm.remote import node_client
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, link_to, open_images
 from tests.integration.registry_front import serving
+from tests.unit.build_events import as_lines
 
 pytestmark = pytest.mark.root
 

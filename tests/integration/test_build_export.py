@@ -12,8 +12,8 @@ import pytest
 from node_agent.images.builds.commits import Commit
 from node_agent.images.builds.export import packing
 from pyswarm.api.node_commands import BuildImage
-from pyswarm.images.build_lines import as_lines
 from tests.integration.image_lab import another, built, serve_registry
+from tests.unit.build_events import as_lines
 
 pytestmark = pytest.mark.root
 

@@ -22,13 +22,13 @@ from node_agent.images.builds.commits import Commit
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from pyswarm.images.access import RegistryAccess
-from pyswarm.images.build_lines import as_lines
 from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, describe
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, build_from_client, open_images
 from tests.integration.registry_front import serving
 from tests.integration.sandbox_builds import build_as_from_git
 from tests.suites import parameters
+from tests.unit.build_events import as_lines
 
 pytestmark = pytest.mark.root
 

@@ -16,9 +16,9 @@ from node_agent.images.store import held_layers
 from pyswarm.api.node_commands import BuildImage, PrefetchLayers
 from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import Invalid
-from pyswarm.images.build_lines import as_lines
 from pyswarm.remote.node_client import ask
 from tests.integration.image_lab import AdvancedClock, another, built, link_to, serve_registry
+from tests.unit.build_events import as_lines
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root
@@ -68,7 +68,7 @@ async def test_a_build_reports_only_layers_of_its_result_and_they_are_sent_once(
     ):
         wait = f"nc 127.0.0.1 {gate.sockets[0].getsockname()[1]} -e cat"
         text = (
-            f"FROM demo:1 AS tools\n{copies(lab, 'private')}RUN {wait}; touch /made\n"
+            f"FROM demo:1 AS tools\n{copies(lab, 'private')}RUN --network=host {wait}; touch /made\n"
             f"FROM demo:1 AS app\n{copies(lab, 'shared')}COPY --from=tools /made /\nFROM app\nCMD true"
         )
         request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("app",), for_deploy=True)

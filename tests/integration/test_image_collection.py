@@ -16,9 +16,9 @@ from node_agent.images.collection.space import GIB, MIB, Space
 from node_agent.images.store import cache_use
 from pyswarm.api.node_commands import BuildImage, CollectImages, IdentifyImages, ResolveImage, TagImage
 from pyswarm.errors import Invalid
-from pyswarm.images.build_lines import as_lines
 from pyswarm.remote.node_client import ask
 from tests.integration.image_lab import AdvancedClock, Lab, LocalRegistry, link_to, open_images
+from tests.unit.build_events import as_lines
 
 pytestmark = pytest.mark.root
 

@@ -27,10 +27,10 @@ from pyswarm.api.node_commands import (
     TagImage,
 )
 from pyswarm.errors import Invalid, NotFound, Unavailable
-from pyswarm.images.build_lines import as_lines
 from pyswarm.remote.node_client import ask, named_pieces
 from tests.integration.image_lab import Lab, LocalRegistry, another, built, link_to
 from tests.integration.transfer_pair import Pair
+from tests.unit.build_events import as_lines
 from tests.unit.timing import DEADLINE
 
 pytestmark = pytest.mark.root

@@ -24,10 +24,10 @@ from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound, Permissi
 from pyswarm.host import tmpfs
 from pyswarm.images import registries
 from pyswarm.images.access import RegistryAccess
-from pyswarm.images.build_lines import as_lines
 from tests.e2e.cluster import until
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import AdvancedClock, Lab, LocalRegistry, built, open_images
+from tests.unit.build_events import as_lines
 
 pytestmark = pytest.mark.root
 

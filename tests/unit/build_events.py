@@ -1,7 +1,7 @@
-"""Short ways to write a build's events."""
+"""Short ways to write and read a build's events."""
 
 from pyswarm.api import BuildEvent, BuildStep
-from pyswarm.images.build_lines import EventReader
+from pyswarm.images.build_lines import BuildText, EventReader
 
 
 def event(kind, step: BuildStep | None = None, text: str = "", **fields) -> BuildEvent:
@@ -12,3 +12,14 @@ def events_of(*lines: str) -> list[BuildEvent]:
     """Return the events that an older agent's lines stand for."""
     reader = EventReader()
     return [each for line in lines for each in reader.read_older_line(line)]
+
+
+def as_lines(on_line):
+    """Return a receiver of one build's events that calls `on_line` with each line of their text."""
+    text = BuildText()
+
+    def on_event(event: BuildEvent) -> None:
+        for line in text.format(event):
+            on_line(line)
+
+    return on_event
