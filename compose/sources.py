@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Literal
 
@@ -15,7 +15,6 @@ from compose.project import Project
 from compose.start import DISK, Files, keyring_of
 from compose.tree import below, mapping
 from pyswarm.api import SourceFile, StackSources
-from pyswarm.specs import ConfigSpec, SecretSpec
 
 PayloadKind = Literal["config", "secret", "unused"]
 STDIN = "stdin.yml"
@@ -87,8 +86,10 @@ class Recorder:
         used = _used(
             project, {path: data for path, data in readable.items() if path not in payloads}, environ
         )
-        used |= _variables_of(project, specs, project.configs, specs.configs).keys() & environ.keys()
-        secrets = _variables_of(project, specs, project.secrets, specs.secrets)
+        config_names = {spec.name for spec in specs.configs}
+        secret_names = {*(spec.name for spec in specs.secrets), *specs.build_only_secrets}
+        used |= _variables_of(project, specs, project.configs, config_names).keys() & environ.keys()
+        secrets = _variables_of(project, specs, project.secrets, secret_names)
         return StackSources(
             root=_text(root),
             directory=name(project.directory),
@@ -134,12 +135,11 @@ def _variables_of(
     project: Project,
     specs: StackSpecs,
     declared: Mapping[str, model.FileObject],
-    deployed: Iterable[SecretSpec | ConfigSpec],
+    names: Collection[str],
 ) -> dict[str, str]:
     """For the secrets or configs whose data comes from an environment variable, map the variable's name to the name of
-    the deployed object.
+    the object, if that is one of `names`.
     """
-    names = {spec.name for spec in deployed}
     found = {
         each.environment: _deployed_name(project, specs, key, each.name) for key, each in declared.items()
     }

@@ -195,6 +195,9 @@ async def files(call: Call) -> web.StreamResponse:
             f"revision {number} of {name} was not deployed from files: `pyswarm stack export {name}` writes a "
             "Compose file for it"
         )
+    # A secret that only builds use has no id and no value. The files need its variable, but the UI builds nothing.
+    unstored = {variable: "" for variable, id in sources.secret_variables.items() if not id}
+    variables = {**unstored, **sources.variables}
     origin = {
         "root": sources.root,
         "directory": sources.directory,
@@ -202,7 +205,7 @@ async def files(call: Call) -> web.StreamResponse:
         "env_files": sources.env_files,
         "profiles": sources.profiles,
         "variables": {
-            name: value for name, value in sources.variables.items() if name not in sources.stored_variables
+            name: value for name, value in variables.items() if name not in sources.stored_variables
         },
     }
     return json_response(

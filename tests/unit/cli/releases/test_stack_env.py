@@ -221,6 +221,13 @@ def test_a_variable_that_only_feeds_a_secret_stays_out_of_the_environment(swarm,
     assert environment(swarm) == ["A=1"]
 
 
+def test_a_variable_that_only_feeds_a_build_secret_counts_as_used(swarm, project):
+    web = service(build={"context": ".", "secrets": ["key"]})
+    write(project, {"web": web}, secrets={"key": {"environment": "KEY"}})
+    swarm("stack", "env", "set", "shop", "KEY=sesame", "SPARE=1")
+    assert "do not use: SPARE\n" in swarm("stack", "deploy", "-d", "--no-build", "shop").stderr
+
+
 @pytest.mark.parametrize("file", [".env", "web.env"])
 def test_a_value_that_is_cut_at_a_dollar_gets_one_warning_even_with_strict(swarm, project, file):
     write(project, {"web": service(env_file=file)}, name="shop")
