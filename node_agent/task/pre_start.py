@@ -1,6 +1,6 @@
 """Runs a task's `pre_start` hooks: containers that must succeed, one after the other, before its own is created.
 
-Each has its own root file system, and the task's mounts, network and limits. It runs under the task's id, so it writes
+Each has its own root file system, and otherwise the task's settings. It runs under the task's id, so it writes
 to the task's log, is removed when the task stops, and is found again by a restarted agent."""
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from node_agent.interfaces import ImageConfig, Launch
 from node_agent.task.assigned import AssignedTask
 from node_agent.task.context import NodeContext
 from node_agent.task.lifecycle import StepFailed, pull_error
+from node_agent.task.preparation import SHARED_MODES
 from pyswarm.errors import PyswarmError
 from pyswarm.images.references import registry_of
 from pyswarm.objects import Task, TaskState
@@ -73,7 +74,7 @@ class PreStart:
     async def _launch(self, hook: PreStartHook, service: Launch) -> Launch:
         storage = self._context.storage
         image = self._images[hook.image] if hook.image else service.image
-        spec = replace(service.task.spec, container=_container(hook, service.task.spec.container))
+        spec = replace(service.task.spec, container=hook_container(hook, service.task.spec.container))
         task = replace(service.task, spec=spec)
         root = await storage.mount_hook_root(task.id, await self._context.images.mount(image))
         user, home = await storage.resolve_user(task, image, root)
@@ -92,16 +93,31 @@ class PreStart:
         return exit_.code
 
 
-def _container(hook: PreStartHook, service: ContainerSpec) -> ContainerSpec:
-    """Return a hook's container. As in Docker Compose, it lacks the service's entrypoint, user and privileges."""
-    return ContainerSpec(
+def hook_container(hook: PreStartHook, service: ContainerSpec) -> ContainerSpec:
+    """Return a hook's container. It inherits every setting that is not named here, and so all restrictions."""
+    return replace(
+        service,
         image=hook.image or service.image,
+        command=None,  # a hook has no `entrypoint` with which it could override the service's
         args=hook.command or None,
         env=(*service.env, *hook.env),
-        user=hook.user,
-        dir=hook.working_dir,
+        user=hook.user or service.user,
+        dir=hook.working_dir or service.dir,
         privileged=hook.privileged,
-        labels=service.labels,
-        mounts=service.mounts,
-        network_mode=service.network_mode,
+        pids_mode=_unshared(service.pids_mode),
+        ipc_mode=_unshared(service.ipc_mode),
+        uts_mode=_unshared(service.uts_mode),
+        # No client attaches to a hook.
+        tty=False,
+        open_stdin=False,
+        attach_first=False,
+        healthcheck=None,
+        pre_start=(),
+        post_start=(),
+        pre_stop=(),
     )
+
+
+def _unshared(mode: str) -> str:
+    """Return the namespace mode, or a private one if the mode joins another container."""
+    return "" if mode.startswith(SHARED_MODES) else mode
