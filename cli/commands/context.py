@@ -126,7 +126,7 @@ def update(name: str, **options: Any) -> None:
     "--user", default="", metavar="USER", help="User that the context signs in as (see `pyswarm user`)."
 )
 @click.option(
-    "--lifetime", type=DURATION, help="How long the context is valid, such as 8760h (default 90 days)."
+    "--lifetime", type=DURATION, help="How long the context is valid, such as 8760h (default 90 days). With less than 90 days, it cannot extend itself."
 )
 @connected
 async def export(client: Client, name: str, file: str, user: str, lifetime: float | None) -> None:
@@ -138,8 +138,9 @@ async def export(client: Client, name: str, file: str, user: str, lifetime: floa
 
     key = pki.new_key()
     response = await client.issue_client(name, pki.create_request(key, name).decode(), user, lifetime)
-    if lifetime and (issued := context_expiry.of_certificate(name, response.cert)):
-        # An external CA or an older manager chooses the lifetime itself.
+    issued = context_expiry.of_certificate(name, response.cert)
+    if issued and (lifetime or pki.identity(response.cert).is_short_lived):
+        # The caller's own context, an external CA or an older manager may have decided the lifetime.
         click.echo(f"The context {context_expiry.state(issued, current_app().now())}", err=True)
     addresses = list(response.managers)
     with suppress(PermissionDenied):

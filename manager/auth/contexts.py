@@ -15,14 +15,23 @@ MAX_RECORDS, MAX_NAME = 10, 64
 """The contexts that are remembered for each user, and the length to which their names are cut."""
 
 
-def lifetime(requested: float | None, *, admin: bool) -> float:
-    """Return the seconds for which a new context is valid. Raises Invalid or PermissionDenied."""
+def lifetime(requested: float | None, *, admin: bool, remaining: float | None) -> float:
+    """Return the seconds for which a new context is valid. Raises Invalid or PermissionDenied.
+
+    `remaining` is the time that the caller's own context has left, or None if that context may renew itself."""
+    if remaining is not None and remaining <= 0:  # a connection can outlast its certificate
+        raise PermissionDenied("this context has expired: ask an administrator for a new one")
     if requested is None:
-        return pki.NODE_LIFE
+        return pki.NODE_LIFE if remaining is None else remaining
     if not MIN_LIFETIME <= requested <= MAX_LIFETIME:
         raise Invalid("a context's lifetime must be from 1 minute to 3650 days")
     if requested > pki.NODE_LIFE and not admin:
         raise PermissionDenied("a context's lifetime of more than 90 days requires the admin role")
+    if remaining is not None and requested > remaining and not admin:
+        raise PermissionDenied(
+            "this context has a limited lifetime, and cannot export one that expires later: leave out --lifetime, "
+            "or ask an administrator for a new context"
+        )
     return requested
 
 

@@ -18,6 +18,7 @@ from manager.control.permissions import Permissions
 from manager.control.users import named as named_user
 from manager.control.users import redacted_user, users_of
 from manager.controller import Controller
+from manager.keys.trust import signer_of
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import (
@@ -117,7 +118,10 @@ class ClusterService:
                 self.permissions.access(view, peer),
             )
         )
-        lifetime = contexts.lifetime(request.lifetime, admin=access.everything)
+        # An external CA chooses all lifetimes, so a short one is no administrator's limit.
+        is_limited = peer.limited_until and signer_of(cluster.root_ca).key
+        remaining = peer.limited_until - self.permissions.clock.now() if is_limited else None
+        lifetime = contexts.lifetime(request.lifetime, admin=access.everything, remaining=remaining)
         if user is not None:
             cert = await asyncio.to_thread(self.manager.sign_user, cluster, user.id, request.csr, lifetime)
         else:

@@ -21,7 +21,8 @@ class IssueClientRequest(Message):
     """The user that the certificate is for; "" means the caller. An administrator without a user record gets a
     certificate that names no user and has full access."""
     lifetime: float | None = None
-    """Seconds for which the certificate is valid; None means 90 days."""
+    """Seconds for which the certificate is valid; None means 90 days, or until the caller's context expires if
+    that was issued for less."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

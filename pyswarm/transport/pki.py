@@ -366,12 +366,10 @@ def sign(
 ) -> bytes:
     """Sign a certificate request and return the certificate (PEM), followed by `chain` (a cross-signed root, if any).
 
-    The certificate is valid for `life` seconds from `now`, but for at least an hour, and never expires later than the
-    CA's own certificate.
+    The certificate is valid for `life` seconds from `now`, but never expires later than the CA's own certificate.
     """
     public = check_request(request)
     issuer = load_certificates(root.cert)[0]
-    life = max(life, MIN_NODE_LIFE)
     end = min(_time(now + life), issuer.not_valid_after_utc)
     builder = (
         x509.CertificateBuilder()
@@ -501,6 +499,11 @@ class Identity:
     """The serial number in hexadecimal."""
     not_before: float = 0.0
     not_after: float = 0.0
+
+    @property
+    def is_short_lived(self) -> bool:
+        """Return whether the certificate was issued for less than the default lifetime."""
+        return self.not_after - self.not_before < BACKDATE + NODE_LIFE
 
 
 def identity(certificate: bytes | str | x509.Certificate) -> Identity:

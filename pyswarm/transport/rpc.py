@@ -83,6 +83,8 @@ FOR_KEY = "pyswarm-for"
 caller's certificate, or `session TOKEN` for a user signed in to the web UI."""
 BY_KEY = "pyswarm-by"
 """The metadata key for the original caller's name, percent-encoded, in a call made on their behalf."""
+UNTIL_KEY = "pyswarm-until"
+"""Metadata with the original caller's `Peer.limited_until`."""
 FROM_KEY = "pyswarm-from"
 """The metadata key for the original caller's IP address."""
 UNTRUSTED = "CERTIFICATE_VERIFY_FAILED"
@@ -182,6 +184,8 @@ class Peer:
     """The identity of the user for whom a manager does work that she has set up. It needs no credential of hers."""
     address: str = field(default="", compare=False)
     """The IP address that the connection came from."""
+    limited_until: int = field(default=0, compare=False)
+    """The Unix time at which the caller's context expires, if it has less than the default lifetime; otherwise 0."""
 
 
 def author_peer(name: str, author_id: str) -> Peer:
@@ -218,12 +222,14 @@ def identify_tls(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
         return Peer("anyone", address=source_address(context.peer()))
     role: Role = "admin" if identity.role == "client" else identity.role
     by = identity.node_id if identity.role == "client" else ""
+    is_limited = identity.role in ("client", "user") and identity.is_short_lived
     direct_peer = Peer(
         role,
         identity.node_id,
         identity.cluster_id,
         serial=identity.serial,
         by=by,
+        limited_until=int(identity.not_after) if is_limited else 0,
         address=source_address(context.peer()),
     )
     metadata = _metadata(context)
@@ -252,7 +258,8 @@ def _original(metadata: Mapping[str, str]) -> Peer:
         return Peer("user", author_id=node_id)
     if role not in ("anyone", "worker", "manager", "admin", "user"):
         raise PermissionDenied(f"a call cannot be forwarded on behalf of a caller with the role {role!r}")
-    return Peer(role, unquote(node_id), cluster_id, by=unquote(metadata.get(BY_KEY, "")))
+    by, until = unquote(metadata.get(BY_KEY, "")), int(metadata.get(UNTIL_KEY, "0"))
+    return Peer(role, unquote(node_id), cluster_id, by=by, limited_until=until)
 
 
 def on_behalf_of(peer: Peer) -> tuple[str, str]:
@@ -268,7 +275,8 @@ def _caller_metadata(peer: Peer) -> tuple[tuple[str, str], ...]:
     """Return all metadata that a manager forwards about the caller."""
     by = ((BY_KEY, quote(peer.by)),) if peer.by else ()
     source = ((FROM_KEY, peer.address),) if peer.address else ()
-    return (on_behalf_of(peer), *by, *source)
+    until = ((UNTIL_KEY, str(peer.limited_until)),) if peer.limited_until else ()
+    return (on_behalf_of(peer), *by, *source, *until)
 
 
 Identify = Callable[[grpc.aio.ServicerContext[Any, Any]], Peer]

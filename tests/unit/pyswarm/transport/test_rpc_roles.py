@@ -225,6 +225,14 @@ async def test_the_local_socket_has_the_admin_role(rig: Rig) -> None:
     await opened.close(None)
 
 
+async def test_a_manager_forwards_the_end_of_a_limited_context(rig: Rig) -> None:
+    _, opened = rig.stub("manager")
+    origin = Peer("user", "u1", "c1", limited_until=1234)
+    await Stub(opened, forwards=True).unary("Control.Info", Empty(), origin=origin)
+    assert rig.recorder.calls[-1][1].limited_until == 1234
+    await opened.close(None)
+
+
 @pytest.mark.parametrize(
     "origin",
     [
