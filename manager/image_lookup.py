@@ -22,6 +22,7 @@ from pyswarm.api.node_commands import (
     NodeRequest,
     Resolved,
     ResolveImage,
+    Struct,
 )
 from pyswarm.concurrency import run_concurrently
 from pyswarm.data.contents import server_contents
@@ -184,6 +185,19 @@ class Images:
                 for reference, names in answer.items():
                     aliases.setdefault(reference, set()).update(names)
         return aliases
+
+    async def inspect_copies(self, references: Collection[str]) -> dict[str, list[Struct]]:
+        """Return the image that each reference leads to, on all nodes that answer and have one."""
+        node_ids = await self._controller.read(_ready)
+        pairs = [(name, id) for name in sorted(references) for id in node_ids]
+        calls = _limited(
+            partial(self.ask_node, id, InspectImage(name=name), BUILT_TIMEOUT) for name, id in pairs
+        )
+        copies: dict[str, list[Struct]] = {name: [] for name in references}
+        for (name, _), answer in zip(pairs, await asyncio.gather(*calls), strict=True):
+            if not isinstance(answer, PyswarmError):
+                copies[name].append(answer)
+        return copies
 
     async def newest(self, specs: Sequence[ServiceSpec]) -> list[ServiceSpec]:
         """Pin specs that share a tag to its current digest. There is one lookup, since the tag may move between two.

@@ -142,6 +142,7 @@ class Containers:
                 upper=paths.upper,
                 mounted=paths.mounted,
                 container=target.container.id if target.container is not None else target.task,
+                stack=paths.stack,
                 name=image.name,
                 author=image.author,
                 comment=image.comment,

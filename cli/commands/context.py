@@ -126,7 +126,9 @@ def update(name: str, **options: Any) -> None:
     "--user", default="", metavar="USER", help="User that the context signs in as (see `pyswarm user`)."
 )
 @click.option(
-    "--lifetime", type=DURATION, help="How long the context is valid, such as 8760h (default 90 days). With less than 90 days, it cannot extend itself."
+    "--lifetime",
+    type=DURATION,
+    help="How long the context is valid, such as 8760h (default 90 days). A shorter one cannot renew itself.",
 )
 @connected
 async def export(client: Client, name: str, file: str, user: str, lifetime: float | None) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -142,6 +143,10 @@ async def create(
         found = await client.get(Volume, spec.name)
         if found.spec.driver.name != driver:
             raise
+        if not spec.labels.items() <= found.spec.labels.items():
+            warn(
+                f"{spec.name}: exists, and keeps its labels: change them with `pyswarm volume update --label-add`"
+            )
     click.echo(spec.name)
 
 
@@ -230,17 +235,26 @@ async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None
     metavar="NODE",
     help='Node that has the volume\'s data; tasks that mount the volume run on that node ("" for any node).',
 )
+@click.option("--label-add", multiple=True, metavar="KEY=VALUE", help="Add or update a label.")
 @unsupported_option("--availability", why=NO_CSI)
 @yes_option
 @connected
-async def update(client: Client, ref: str, node: str | None) -> None:
-    """Set the node that holds a volume's data.
+async def update(client: Client, ref: str, node: str | None, label_add: tuple[str, ...]) -> None:
+    """Set a volume's labels, or the node that holds its data.
 
-    Tasks that mount the volume move to that node, and tasks that were waiting for the previous node can start. No data
-    is copied: on a node that never had the volume, it starts empty."""
-    if node is None:
-        raise Invalid("nothing to update: specify the node with --node")
+    With --node, tasks that mount the volume move to that node, and tasks that were waiting for the previous
+    node can start. No data is copied: on a node that never had the volume, it starts empty."""
+    if node is None and not label_add:
+        raise Invalid("nothing to update: specify the node with --node, or a label with --label-add")
+    if node is not None and label_add:
+        raise Invalid("--node and --label-add cannot be combined: run one command for each")
     before = await client.get(Volume, ref)
+    if node is None:
+        await client.update(
+            before, replace(before.spec, labels={**before.spec.labels, **values.pairs(label_add)})
+        )
+        click.echo(before.spec.name)
+        return
     # Asked first, because a waiting task creates the volume as soon as it is bound.
     existing = await copies_of(client, [before.spec.name]) if node else ()
     nodes = await client.nodes()

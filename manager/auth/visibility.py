@@ -11,11 +11,12 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, TypeVar
 
+from manager.auth import images
 from manager.auth.rbac import Access
 from manager.names import HIDDEN_NAME, Names
 from manager.state import View
 from pyswarm.api import EventMessage, InfoResponse, ListResponse, NodeReply, ObjectBox
-from pyswarm.api.node_commands import DiskUse, ListVolumes, Sizes, Struct, VolumeCopies
+from pyswarm.api.node_commands import DiskUse, ListImages, ListVolumes, Sizes, Struct, VolumeCopies
 from pyswarm.diagnosis import disks
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Cluster, Finding, Node, NodeDescription, Service, Task, Volume
@@ -117,6 +118,9 @@ class _Filter:
     def task_sizes(self, sizes: Mapping[str, int]) -> Struct:
         return {id: size for id, size in sizes.items() if self._sees(Task, id)}
 
+    def images(self, rows: Sequence[Struct]) -> list[Struct]:
+        return [row for row in rows if images.sees(self.access, row)]
+
     def volumes(self, rows: Sequence[Struct]) -> list[Struct]:
         """A volume without a record is visible to users who can view a container that uses it."""
         shown: list[Struct] = []
@@ -166,6 +170,7 @@ def _only(keys: Sequence[str], row: Struct) -> dict[str, Any]:
 RESULT_FILTERS: Mapping[str, Callable[[_Filter, Any], object]] = {  # `Any`: the command's JSON result
     DiskUse.verb: _Filter.disk_use,
     Sizes.verb: _Filter.task_sizes,
+    ListImages.verb: _Filter.images,
     ListVolumes.verb: _Filter.volumes,
     VolumeCopies.verb: _Filter.copies,
 }

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
-from manager import one_offs, query
+from manager import mounted_volumes, one_offs, query
 from manager.allocator import check_ports
 from manager.changes import handover
 from manager.changes.domains import check_domains
@@ -157,6 +157,7 @@ def new_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
     if preview := tx.view.stack(stack_of(spec)).preview:
         service = replace(service, preview_of=preview.of)
     tx.put(service)
+    mounted_volumes.create_missing(tx, spec)
     return service
 
 
@@ -201,6 +202,8 @@ def changed_service(
         spec = replace(spec, task=replace(spec.task, force_update=service.spec.task.force_update + 1))
     if spec != service.spec:
         changed = _with_new_spec(tx, service, spec)
+        if spec.task.container.mounts != service.spec.task.container.mounts:
+            mounted_volumes.create_missing(tx, spec)
         if keeps_replica_containers(spec) and not spec.stopped:
             if commanded:
                 start_on_command(tx, changed)
@@ -345,6 +348,7 @@ def rollback_service(tx: Transaction, service: Service) -> Service:
     update = with_update_reason(update, reason(Code.ROLLBACK_REQUESTED), None, tx.now)
     update = replace(update, rollback_reason=update.reason)
     changed = _with_new_spec(tx, service, resolved(tx.view, service.previous_spec), update)
+    mounted_volumes.create_missing(tx, changed.spec)
     check_addresses(tx, changed)
     return changed
 

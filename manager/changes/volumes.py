@@ -39,13 +39,14 @@ from pyswarm.backups.series import is_copy
 from pyswarm.backups.volume_rules import OPTED_OUT, exclusion
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL, holds_changed_file
 from pyswarm.compatibility import Feature, supports
-from pyswarm.errors import Conflict
+from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Node, OtherData, Volume, VolumeMove
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.generations import generation_of, has_data
 from pyswarm.rules.tasks import live, lost
 from pyswarm.specs import VolumeSpec
 from pyswarm.status import reasons
+from pyswarm.validation import validate
 from pyswarm.validation.group_settings import with_own_spec
 from pyswarm.volume_owners import display_name
 
@@ -326,6 +327,18 @@ def forget_copies(tx: Transaction, name: str) -> None:
         if name in description.volumes:
             kept = tuple(other for other in description.volumes if other != name)
             tx.put(replace(node, description=replace(description, volumes=kept)))
+
+
+def relabel_volume(tx: Transaction, volume: Volume, spec: VolumeSpec) -> Volume:
+    """Give the volume the labels of `spec`. Raises Invalid if `spec` changes anything else."""
+    if replace(spec, labels=volume.spec.labels) != volume.spec:
+        raise Invalid(
+            f"volume {display_name(volume)}: only its labels can be updated: deploy any other change"
+        )
+    validate.volume(spec)
+    changed = replace(volume, spec=spec)
+    tx.put(changed)
+    return changed
 
 
 def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:

@@ -227,6 +227,8 @@ class ObjectService:
                 if request.move:
                     return volumes.move_volume(tx, obj, request.node)
                 return volumes.bind_volume(tx, obj, request.node)
+            case Volume() if spec.volume is not None:
+                return volumes.relabel_volume(tx, obj, spec.volume)
             case Secret() if spec.secret is not None:
                 wanted = replace(spec.secret, labels=obj.spec.labels, data=obj.spec.data)
                 same = wanted == obj.spec and spec.secret.data in (b"", self.factory.content(obj))

@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
+from manager.auth import images as committed_images
 from manager.auth import previews
 from manager.control.permissions import Permissions
 from manager.control.skipped_builds import keep_running_builds
@@ -52,7 +53,24 @@ class ImagePinning:
             specs, resolve if allowed else "never", keep=keep, to_build=to_build, is_automatic=is_automatic
         )
         await self._check_previews(peer, pinned)
+        await self._check_committed(peer, pinned)
         return pinned, warnings
+
+    async def _check_committed(self, peer: Peer, specs: Sequence[ServiceSpec]) -> None:
+        """Refuse an image that was committed from another stack's container, even if the caller pins nothing."""
+
+        def find_unchecked(view: View) -> list[tuple[ServiceSpec, str]]:
+            access = self.permissions.access(view, peer)
+            return [
+                (spec, image)
+                for spec in specs
+                for image in sorted(committed_images.find_unchecked(access, view, spec))
+            ]
+
+        if unchecked := await self.controller.read(find_unchecked):
+            copies = await self.images.inspect_copies({image for _, image in unchecked})
+            for spec, image in unchecked:
+                committed_images.check_use(spec, image, copies[image])
 
     async def _check_previews(self, peer: Peer, specs: Sequence[ServiceSpec]) -> None:
         """Refuse a preview's image that the nodes resolve to production's build, even if the caller pins nothing."""

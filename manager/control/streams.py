@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager, aclosing, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from manager.auth import visibility
+from manager.auth import images, visibility
 from manager.backups.dumps import record_dump
 from manager.backups.volume_scheduler import REPOSITORY_VERBS, with_repository
 from manager.backups.volume_verifier import record_manual_verification
@@ -22,6 +22,7 @@ from manager.controller import Controller
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.images import ImageRelay
 from manager.git import builds as git_builds
+from manager.image_lookup import RESOLVE_TIMEOUT, Images
 from manager.logs.query import LogQuery
 from manager.names import Names
 from manager.releases import reading
@@ -40,17 +41,20 @@ from pyswarm.api import (
 from pyswarm.api.node_commands import (
     BuildImage,
     DumpDatabase,
+    ImageHistory,
+    InspectImage,
     LoadImages,
     PrefetchLayers,
     PruneImages,
     RemoveImages,
+    ResolveImage,
     Transfer,
     TransferProgress,
     VerifyBackup,
     read,
 )
 from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import Conflict, Invalid, Unavailable
+from pyswarm.errors import Conflict, Invalid, NoSuchObject, PyswarmError, Unavailable
 from pyswarm.objects import Object, Task, TaskState
 from pyswarm.transport.rpc import Peer
 
@@ -139,6 +143,7 @@ class AgentStreams:
             first = await self.controller.read(partial(reading.keeping_images, command=first))
         node_id = (await self.permissions.find("node", first.node, peer)).id if first.node else self.node_id
         first = replace(first, node=node_id)
+        await self._refuse_hidden_image(first, peer)
         if first.verb == BuildImage.verb:
             first = await self.controller.read(
                 partial(git_builds.confined, factory=self.factory, command=first)
@@ -163,6 +168,24 @@ class AgentStreams:
                         if reply.kind in ("result", "error"):
                             return
             raise Unavailable(f"the connection to node {conversation.node_name} was lost")
+
+    async def _refuse_hidden_image(self, command: NodeCommand, peer: Peer) -> None:
+        """Raise NotFound if the command would describe an image that the user may not view."""
+        if command.verb in (InspectImage.verb, ImageHistory.verb):
+            name = read(InspectImage, command.args).name
+        elif command.verb == ResolveImage.verb:
+            name = read(ResolveImage, command.args).reference
+        else:
+            return
+        access = await self.controller.read(partial(self.permissions.access, peer=peer))
+        if access.may("viewer"):
+            return
+        lookup = Images(self.controller, self.command)
+        image = await lookup.ask_node(command.node, InspectImage(name=name), RESOLVE_TIMEOUT)
+        if isinstance(image, Unavailable):
+            raise image
+        if not isinstance(image, PyswarmError) and not images.sees(access, image):
+            raise NoSuchObject("image", name)
 
     def _allowing_fetch(self, command: NodeCommand) -> AbstractContextManager[None]:
         if command.verb != PrefetchLayers.verb:

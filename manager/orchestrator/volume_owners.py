@@ -2,19 +2,21 @@
 
 Labels that claim another owner are corrected in the round that brings them, by whichever route. So they are never
 stored, and cannot mislead a manager of 0.5.0, which trusts them. Only the records that a new leader finds can come
-from such a manager, and only their labels are read."""
+from such a manager, and only their labels are read. A new leader also gives a stack the volumes that its services
+created under a release that recorded no stack for them."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable
+from dataclasses import replace
 
-from manager import replica_volumes
+from manager import mounted_volumes, replica_volumes
 from manager.scheduler.usage import volumes_of
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Service, Volume, VolumeOwner
 from pyswarm.project_volumes import project_volumes
-from pyswarm.stack_names import member_key, stack_of
+from pyswarm.stack_names import member_key, stack_labels, stack_of
 from pyswarm.volume_owners import claimed_owner, with_owner
 from pyswarm.workloads import is_project_service
 
@@ -43,7 +45,11 @@ class VolumeOwners:
         plan, stored = Plan(), {id for kind, id in keys if kind == "stored"}
         for volume in filter(None, (view.get(Volume, id) for id in sorted({id for _, id in keys}))):
             owner = volume.owner or (_credible_claim(view, volume) if volume.id in stored else None)
-            if (corrected := with_owner(volume, owner or _project_owner(view, volume))) != volume:
+            corrected = with_owner(volume, owner or _project_owner(view, volume))
+            if volume.id in stored and (stack := mounted_volumes.find_lost_stack(view, volume)):
+                labels = {**corrected.spec.labels, **stack_labels(stack)}
+                corrected = replace(corrected, spec=replace(corrected.spec, labels=labels))
+            if corrected != volume:
                 plan.put(corrected)
         return plan
 

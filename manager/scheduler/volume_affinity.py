@@ -21,7 +21,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from manager import replica_volumes, shared_volumes
+from manager import mounted_volumes, replica_volumes, shared_volumes
 from manager.removed_volumes import awaits_removal
 from manager.state import View
 from manager.volume_generations import with_home
@@ -44,6 +44,7 @@ from pyswarm.objects.volumes import only_reads
 from pyswarm.risks.left_data import left_on, with_left_on
 from pyswarm.rules.tasks import live
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
+from pyswarm.stack_names import stack_of
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.validation.constraints import meets_placement
@@ -118,7 +119,7 @@ class Homes:
         known = self.record(name)
         if known is not None and known.node_id == task.node_id:
             return None
-        record = known or Volume(id=self._view.new_id(), spec=self._spec(task, name, mount))
+        record = known or self._new_record(task, name, mount)
         moved = replace(with_home(record, task.node_id, task.status.timestamp), anywhere=False)
         if record.node_id and is_inherited(task, mount):  # one of several replicas leaves a lost node
             return with_left_on(moved, [*left_on(record), record.node_id])
@@ -146,15 +147,22 @@ class Homes:
         others = (t for s in view.services_with_volume(name) for t in view.tasks_of_service(s.id))
         return not any(t.slot and t.node_id and t.id != task.id and live(t) for t in others)
 
-    def _spec(self, task: Task, name: str, mount: Mount) -> VolumeSpec:
+    def _new_record(self, task: Task, name: str, mount: Mount) -> Volume:
+        view, stack = self._view, stack_of(task)
+        exists = mounted_volumes.is_on_a_node(view, name)
+        joins = not exists and mounted_volumes.is_only_for(view, mount.source, stack)
+        spec = self._spec(task, name, mount, stack if joins else "")
+        return Volume(id=view.new_id(), spec=spec, predates_record=exists)
+
+    def _spec(self, task: Task, name: str, mount: Mount, stack: str) -> VolumeSpec:
         """Return the spec for a new volume record called `name`.
 
         If each replica of a service gets its own volume, `name` differs from `mount.source`. The spec is then copied
-        from the volume `mount.source`. If no such volume exists, the spec is built from the mount's options."""
+        from the volume `mount.source`. If no such volume exists, the spec is built from the mount's options,
+        in `stack`."""
         model = self.record(mount.source)
         if model is None:
-            driver = mount.volume_driver or Driver(name="local")
-            spec = VolumeSpec(name=name, labels=mount.volume_labels, driver=driver)
+            spec = replace(mounted_volumes.mounted_spec(self._view, mount, stack), name=name)
         else:
             spec = replace(own_spec(model), name=name, driver=model.spec.driver or Driver(name="local"))
         if task.slot_volumes:

@@ -26,6 +26,7 @@ from pyswarm.concurrency import unbroken
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Task
 from pyswarm.remote.node_client import unpacked
+from pyswarm.stack_names import stack_of
 from pyswarm.validation.templating import named_mounts
 
 KERNELS = ("/proc", "/dev", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf")
@@ -43,6 +44,8 @@ class RootPaths:
     upper: Path
     """The overlay's upper directory, which holds the changes to the image."""
     image_id: str
+    stack: str
+    """The container's stack, or "" outside stacks."""
     mounted: Collection[str]
     """The container's mount points."""
     mounts: Sequence[BindMount] = ()
@@ -121,6 +124,7 @@ class ContainerFiles:
             upper=layer / "upper",
             image_id=next(iter(supervisor.container.image_ids), ""),
             mounted={DOCKERENV, MTAB, *mount_points(pid)},
+            stack=stack_of(supervisor.task),
             task=task,
         )
 
@@ -152,6 +156,7 @@ class ContainerFiles:
                 layered=root,
                 upper=self._paths.task_state(container.kept_container) / "upper",
                 image_id=image.id,
+                stack=stack_of(container),
                 mounted={DOCKERENV, MTAB, *KERNELS, *(mount.target for mount in spec.mounts)},
                 mounts=binds,
             )

@@ -17,6 +17,7 @@ from pyswarm.host import durable, json_records
 from pyswarm.images.dockerfiles import bases
 from pyswarm.images.dockerignore import DOCKERFILES
 from pyswarm.images.references import parse
+from pyswarm.images.visibility import is_visible
 
 _MAX_DOCKERFILE_SIZE = 1024 * 1024
 
@@ -54,6 +55,13 @@ def local(store: ImageStore, names: Iterable[str]) -> dict[str, str]:
             if (image := store.find(name)) is not None and full in image.names:
                 found[full] = image.id
     return found
+
+
+def refuse_hidden(store: ImageStore, names: Iterable[str], stack: str) -> None:
+    """Raise Invalid if one of the images was committed from a container that the stack may not see."""
+    for name in sorted(names):
+        if (image := store.find(name)) is not None and not is_visible(store.config(image).labels, [stack]):
+            raise Invalid(f"stack {stack} cannot build on {name}, which was committed outside the stack")
 
 
 def copied(record: Path) -> Mapping[str, str]:

@@ -143,6 +143,7 @@ class SandboxedBuilds:
         needed = bases.local(
             self._library.store, await asyncio.to_thread(bases.referenced_images, request, work / CONTEXT)
         )
+        bases.refuse_hidden(self._library.store, needed, request.stack)
         if not request.local_bases:
             withheld = {
                 name for name, id in needed.items() if self._library.ownership.was_built_by_deploy(id)

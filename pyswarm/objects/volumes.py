@@ -320,6 +320,8 @@ class Volume(Message):
     """Oldest first. They tell which version's files a backup or a kept volume has."""
     awaits_replica: bool = False
     """Whether a `pre_deploy` command has written this inherited volume, and no replica has started on it yet."""
+    predates_record: bool = False
+    """Whether a node already had the volume when a task's mount made this record. It then joins no stack by itself."""
 
     @property
     def refill(self) -> Refill | None:

@@ -115,6 +115,7 @@ LABELS: Mapping[str, Label] = {
         ("container",),
         Setter.OPERATOR,
         {
+            "pyswarm.visible-to": "Lists the stacks that may see and use an image committed from it",
             "pyswarm.anonymous-volume.discard": "Holds `keep_anonymous_volumes: false`",
             "pyswarm.anonymous-volume.hand-over": "Gives what a `pre_deploy` command writes to its service",
             "pyswarm.anonymous-volume.renewed": "Counts the uses of `--renew-anon-volumes`",

@@ -101,7 +101,7 @@ async def test_another_node_builds_the_same_image_from_a_registrys_cache(lab, im
 async def test_a_commit_keeps_an_image_that_was_built_with_the_same_changes(lab, images, tmp_path):
     base = await built(lab, images)
     await build(lab, images, "FROM demo:1\nENV A=1", tags=("mine",))
-    commit = Commit(upper=tmp_path, mounted=(), container="c", instructions=("ENV A=1",))
+    commit = Commit(upper=tmp_path, mounted=(), container="c", stack="", instructions=("ENV A=1",))
     committed = await images.store.listing.inspect(await images.builds.commits.commit(base, commit))
     assert "A=1" in committed["Config"]["Env"]
     assert images.store.library.store.find("mine")

@@ -172,7 +172,7 @@ async def test_an_images_triggers_do_not_run_when_it_is_mounted(lab: Lab, images
     assert (root / "Dockerfile").exists()
     assert [(image.id, image.containers) for image in await images.store.listing.list()] == [(image_id, 1)]
     (upper := lab.directory / "upper").mkdir()
-    commit = Commit(upper=upper, mounted=(), container="c", instructions=("ONBUILD RUN true",))
+    commit = Commit(upper=upper, mounted=(), container="c", stack="", instructions=("ONBUILD RUN true",))
     committed = await images.store.listing.inspect(await images.builds.commits.commit(image_id, commit))
     assert committed["Config"]["OnBuild"] == ["COPY /etc/os-release /copied", "RUN false", "RUN true"]
 

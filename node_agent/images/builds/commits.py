@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import tarfile
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from node_agent.images.builds.builder import Builder
@@ -20,6 +21,7 @@ from pyswarm.clock import RandomIds
 from pyswarm.errors import Invalid
 from pyswarm.images.instructions import instructions
 from pyswarm.images.references import parse
+from pyswarm.images.visibility import VISIBLE_TO
 
 _CHANGES = (
     "CMD",
@@ -58,6 +60,8 @@ class Commit(ImageMetadata):
     """The container's mount points. The files and directories that were created for them are left out of the image."""
     container: str
     """The container's id."""
+    stack: str
+    """The container's stack, or "" outside stacks."""
 
 
 class Commits:
@@ -76,6 +80,9 @@ class Commits:
         async def fill(container: str) -> None:
             await asyncio.to_thread(_copy_layer, request, await in_thread(self._store.written, container))
 
+        # The label comes first, so that the intermediate images have it too, and a user's changes override it.
+        label = f"LABEL {VISIBLE_TO}={json.dumps(request.stack)}"
+        request = replace(request, instructions=(label, *request.instructions))
         return await self._create_from(
             image_id, fill, request, f"{COMMIT_PREFIX}{request.container}; on sha256:{image_id}; "
         )

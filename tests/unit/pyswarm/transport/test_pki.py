@@ -77,9 +77,9 @@ def test_a_client_certificate_is_valid_only_for_client_authentication() -> None:
 
 
 @pytest.mark.parametrize(
-    ("asked", "given"), [(1.0, 3600.0), (7200.0, 7200.0), (100 * 365 * DAY, 20 * 365 * DAY)]
+    ("asked", "given"), [(60.0, 60.0), (7200.0, 7200.0), (100 * 365 * DAY, 20 * 365 * DAY)]
 )
-def test_validity_is_at_least_an_hour_and_at_most_the_cas(asked: float, given: float) -> None:
+def test_validity_is_as_asked_and_at_most_the_cas(asked: float, given: float) -> None:
     who = pki.identity(pki.issue(ROOT, MANAGER, NOW, asked).cert)
     assert who.not_after - NOW == given
 

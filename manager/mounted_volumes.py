@@ -1,0 +1,94 @@
+"""Decides the spec and the stack of a volume that a service mounts, but that no user has created. Does no I/O."""
+
+from __future__ import annotations
+
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume, volume_name
+from pyswarm.rules.previews import restricted_volume
+from pyswarm.specs import Driver, Mount, ServiceSpec, VolumeSpec
+from pyswarm.stack_names import has_stack_label, is_member_name, stack_labels, stack_of
+
+_LOCAL = Driver(name="local")
+
+
+def mounted_spec(view: View, mount: Mount, stack: str) -> VolumeSpec:
+    """Return the spec of the volume that a mount creates, as a member of `stack` unless that is ""."""
+    labels = {**stack_labels(stack), **mount.volume_labels} if stack else mount.volume_labels
+    spec = VolumeSpec(name=mount.source, labels=labels, driver=mount.volume_driver or _LOCAL)
+    return restricted_volume(spec) if view.stack(stack).preview else spec
+
+
+def is_on_a_node(view: View, name: str) -> bool:
+    """Return whether a node has the volume. Without a record, its data may be anyone's."""
+    return any(name in node.description.volumes for node in view.nodes())
+
+
+def create_missing(tx: Transaction, spec: ServiceSpec) -> None:
+    """Create the volumes that a stack's service mounts under the stack's names, so that they are authorized with it."""
+    stack = stack_of(spec)
+    for mount in filter(_needs_record, spec.task.container.mounts):
+        name = mount.source
+        if tx.view.by_name(Volume, name) is not None:
+            continue
+        # The operator of one stack may take any free name in it, as with `volume create`. Her service would
+        # otherwise get a volume that she may not use.
+        is_free = not tx.operates("") or not is_on_a_node(tx.view, name)
+        if is_free and is_only_for(tx.view, name, stack):
+            tx.put(Volume(id=tx.view.new_id(), spec=mounted_spec(tx.view, mount, stack)))
+
+
+def _needs_record(mount: Mount) -> bool:
+    """Return whether the mount names one plain volume, and no stack for it.
+
+    A record's driver options would override later changes to the mount's. The node expands a template."""
+    is_plain = (mount.volume_driver or _LOCAL) in (_LOCAL, Driver()) and "{{" not in mount.source
+    is_labelled = ANONYMOUS in mount.volume_labels or has_stack_label(mount.volume_labels)
+    return mount.type == "volume" and is_plain and not is_labelled
+
+
+def find_lost_stack(view: View, volume: Volume) -> str:
+    """Return the stack for whose task a release before 0.9.0 recorded the volume without a stack, or "" if in doubt."""
+    if has_stack_label(volume.spec.labels) or volume.predates_record:
+        return ""
+    source = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
+    if source != volume.spec.name and view.by_name(Volume, source) is not None:
+        return ""  # a replica's volume has the labels of that one
+    for service in view.services_with_volume(source):
+        stack = stack_of(service)
+        if (
+            is_only_for(view, source, stack)
+            and all(use.stack == stack for use in volume.uses)
+            and any(_was_recorded_for(volume, task) for task in view.tasks_of_service(service.id))
+        ):
+            return stack
+    return ""
+
+
+def _was_recorded_for(volume: Volume, task: Task) -> bool:
+    """Return whether the scheduler made the record when it placed the task. A user's volume is older than the task."""
+    created = volume.meta.created_at
+    if not task.meta.created_at <= created <= (task.status.started_at or created):
+        return False
+    mounts = (mount for mount in task.spec.container.mounts if volume_name(task, mount) == volume.spec.name)
+    labels = {key: value for key, value in volume.spec.labels.items() if key != SLOT_OF_LABEL}
+    # With a part of a volume, or only to read, a team was given less than the volume.
+    return any(
+        not mount.read_only
+        and not mount.volume_subpath
+        and labels == mount.volume_labels
+        and volume.spec.driver == (mount.volume_driver or _LOCAL)
+        for mount in mounts
+    )
+
+
+def is_only_for(view: View, name: str, stack: str) -> bool:
+    """Return whether the volume has one of the stack's names, and no other stack has a claim to it."""
+    if not stack or not is_member_name(stack, name):
+        return False
+    if any(stack_of(service) != stack for service in view.services_with_volume(name)):
+        return False
+    # shop_admin_data belongs to shop_admin, if there is such a stack, and not to shop.
+    longer = (name[:end] for end in range(len(stack) + 1, len(name)) if name[end] == "_")
+    return not any(view.stack(other).members(Service) for other in longer)
