@@ -49,6 +49,20 @@ async def test_the_files_of_a_revision_load_as_they_did_on_the_command_line(tmp_
             await ui("POST", "/api/compose/check", {**body, "origin": origin}, status=400)
 
 
+async def test_a_revision_deploys_again_without_its_build_secrets(tmp_path, project, monkeypatch):
+    (project / "npmrc").write_text("confidential")
+    web = service(build={"context": ".", "secrets": ["token", "npmrc"]})
+    write(project, {"web": web}, secrets={"token": {"environment": "TOKEN"}, "npmrc": {"file": "npmrc"}})
+    monkeypatch.setenv("TOKEN", "confidential")
+    async with web_client_over(tmp_path, *NODES, live=True) as ui:
+        await asyncio.to_thread(ui.manager, "stack", "deploy", "-d", "--no-build", "shop")
+        monkeypatch.delenv("TOKEN")
+        files = await ui("GET", "/api/stacks/shop/files")
+        assert "confidential" not in str(files)
+        body = {**files, "stack": "shop", "resolve": False, "prune": True}
+        assert (await ui("POST", "/api/compose/deploy", body))["actions"] == []
+
+
 async def test_revisions_that_do_not_exist_are_refused(tmp_path):
     async with web_client_over(tmp_path, *NODES, live=True) as ui:
         assert (await ui("GET", "/api/stacks/shop/revisions"))["revisions"] == []
