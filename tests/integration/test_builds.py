@@ -80,6 +80,18 @@ async def test_a_preview_builds_on_a_loaded_image_but_not_on_a_deploys(lab, imag
         await build_as_from_git(lab, images, request, bases="supplied_bases")
 
 
+@pytest.mark.extended
+async def test_a_sandbox_gets_no_image_that_another_stack_committed(lab, images, base_archive):
+    await _provide_base(lab, images, base_archive)
+    (upper := lab.directory / "upper").mkdir()
+    commit = Commit(upper=upper, mounted=(), container="c", stack="blog", name="base")
+    await images.builds.commits.commit(images.store.library.get("base").id, commit)
+    request, *_ = builds(CASES["heredocs"], lab.directory / "case")
+    with pytest.raises(Invalid, match="committed outside the stack"):
+        await build_as_from_git(lab, images, replace(request, network="none", stack="shop"))
+    await build_as_from_git(lab, images, replace(request, network="none", stack="blog"))
+
+
 async def _compare_with_buildkit(title: str, lab: Lab, images: Images, base_archive: Path, build) -> None:
     case, recorded = CASES[title], iter(json.loads(RECORDED.read_text())[title])
     await _provide_base(lab, images, base_archive)
