@@ -12,9 +12,10 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, cached_property
+from itertools import filterfalse
 from typing import TypeVar, cast
 
-from manager.state import View
+from manager.state import View, named_volumes
 from pyswarm import specs
 from pyswarm.api import NodeReply
 from pyswarm.docker.labels import PROJECT_LABEL
@@ -137,6 +138,7 @@ class Names:
         for word in set(_WORD.findall(text)):
             objects = self._look_up(word)
             if any(map(self._sees, objects)):
+                yield from (path for path in self._list_binds_beside(word) if path not in self._known_values)
                 continue
             kinds = {kind_of(obj) for obj in objects} | (
                 {"stack"} if self._is_in_hidden_stack(word) else set()
@@ -170,6 +172,13 @@ class Names:
             if any(self._view.stack(stack).members(kind) for kind in _NAMED):
                 return True
         return False
+
+    def _list_binds_beside(self, volume_name: str) -> Iterator[str]:
+        """Yield the relative binds that hidden services use together with a volume. A message calls such a volume by
+        its path, which many stacks may have."""
+        for service in filterfalse(self._sees, self._view.services_with_volume(volume_name)):
+            volumes = (self._view.by_name(Volume, name) for name in named_volumes(service.spec.task))
+            yield from filter(None, (bound_path(volume) for volume in volumes if volume))
 
     def _list_details(self, obj: Object) -> Iterator[str]:
         """Yield the settings of an object that a message about it may quote."""

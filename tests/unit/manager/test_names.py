@@ -6,6 +6,7 @@ from manager.auth.rbac import Access, operator_of
 from manager.names import Names
 from manager.state import State
 from pyswarm.api import NodeReply
+from pyswarm.bundles import PATH_LABEL
 from pyswarm.clock import RandomIds
 from pyswarm.errors import InUse
 from pyswarm.objects import Argument, Reason, Service, StackRevision, Volume
@@ -23,13 +24,19 @@ def service(name, stack="", id="", constraints=(), **container):
 
 @pytest.fixture
 def names():
-    mounts = (Mount(type="bind", source="/srv/posts", target="/posts"),)
+    mounts = (
+        Mount(type="bind", source="/srv/posts", target="/posts"),
+        Mount(type="volume", source="shop_files", target="/files"),
+        Mount(type="volume", source="blog_drafts", target="/drafts"),
+    )
     objects = [
         service("shop_web", "shop", image="nginx:1"),
         service("shop_test_db", "shop_test"),
         service("blog_db", "blog", BLOG_ID, ("node.labels.zone == north",), image="a", mounts=mounts),
         *map(service, ("audit", "backup", "nginx", "hidden")),
         Volume(id="v", spec=VolumeSpec(name="data")),
+        Volume(id="id-f", spec=VolumeSpec(name="shop_files", labels=stack_labels("shop"))),
+        Volume(id="id-d", spec=VolumeSpec(name="blog_drafts", labels={PATH_LABEL: "./drafts"})),
     ]
     state = State(RandomIds())
     state.load(objects, 1)
@@ -46,6 +53,8 @@ def names():
         "the anonymous volume of <blog_db>:</posts> needs </srv/posts>",
         "<blog_db> needs <node.labels.zone==north>: `node update --label-add <zone=north> NODE`",
         "/posts and blog.example.com, without their service",
+        "<./drafts> has no copies, although it is used together with volume shop_files",
+        "./drafts does not exist",
         "<audit> is working",
         "in use by the following service(s): <audit>, <backup>, shop_web",
         "volume <data> is full",
