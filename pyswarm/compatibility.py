@@ -218,5 +218,8 @@ class Feature:
         lambda dry_run: dry_run.stack_revision is not None and bool(dry_run.stack_revision.steps),
     )
     SECRET_DIGESTS = _by_version("0.9.0", "a secret's file can stay in a node's copy of a build context")
+    OWN_BASES = _by_version(
+        "0.9.0", "an operator's build finds only the bases that its own sandbox has built"
+    )
     KEPT_LOGS = _by_version("0.9.0", "a task's log is deleted with the task's record")
     ROUTE_CHECKS = _by_version("0.9.0", "failed requests count neither against its tasks nor their updates")

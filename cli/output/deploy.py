@@ -174,6 +174,9 @@ class _Display:
                     for line in lines:
                         warn(f"{image}: {line}")
                     return
+                if progress_event.explains_wait:
+                    self._release()
+                    warn(f"{image}: {progress_event.text}")
                 self._steps[image].feed(progress_event)
             case events.BuildFinished(image):
                 if (build := self._builds.get(image)) is not None:

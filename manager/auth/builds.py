@@ -16,9 +16,10 @@ from manager.auth.rbac import Access, is_privileged
 from manager.state import View
 from pyswarm.api import NodeCommand, node_commands
 from pyswarm.api.node_commands import BuildImage, BuildInSandbox
+from pyswarm.compatibility import Feature, supports
 from pyswarm.errors import Invalid, PermissionDenied
-from pyswarm.images.references import parse
-from pyswarm.stack_names import member_name, stack_of
+from pyswarm.images.stack_images import find_owner, local_name
+from pyswarm.stack_names import stack_of
 
 
 def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mapping[str, Any]) -> NodeCommand:
@@ -42,6 +43,10 @@ def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mappi
             f"{access.name} may not build with {', '.join(names)}: this requires the admin role"
         )
     confined = {**json.loads(request.arguments()), "owner": access.user_id}
+    if all(supports(node, Feature.OWN_BASES) for node in view.nodes()):
+        own = access.stacks("operator")
+        others = (stack for stack in _list_stacks(view) if stack not in own and find_owner(f"{stack}-x", own))
+        confined |= {"own_stacks": list(own), "nested_stacks": sorted(others)}
     return replace(command, verb=BuildInSandbox.verb, args=json.dumps(confined))
 
 
@@ -51,23 +56,25 @@ def privileged_options(request: BuildImage) -> list[str]:
         "privileged": request.privileged,
         "ssh": request.ssh,
         "limits": request.limits,
-        "network": request.network not in ("", "default", "none"),
+        f"network: {request.network}": request.network not in ("", "default", "none"),
     }
     return [name for name, requested in options.items() if requested]
 
 
+def _list_stacks(view: View) -> set[str]:
+    return {stack_of(service) for service in view.services()} - {""}
+
+
 def _authorize_tag(access: Access, view: View, tag: str) -> None:
-    stacks, name = access.stacks("operator"), _local_name(tag)
-    stack_names = {*stacks, *(stack_of(service) for service in view.services())} - {""}
-    owners = [stack for stack in stack_names if name.startswith((f"{stack}-", member_name(stack, "")))]
-    if max(owners, key=len, default="") not in stacks:  # shop-admin-web belongs to shop-admin, not to shop
+    stacks, name = access.stacks("operator"), local_name(tag)
+    if find_owner(tag, {*stacks, *_list_stacks(view)}) not in stacks:
         raise PermissionDenied(
             f"{access.name} may not build {tag}: name it {stacks[0]}-NAME (with no registry, and not beginning "
             "with another stack's name), or remove `image` from the service to get the default name"
         )
     for service in view.services():
         task = service.spec.task
-        if name in map(_local_name, task.container.images) and (
+        if name in map(local_name, task.container.images) and (
             stack_of(service) not in stacks
             or is_privileged(view, task)
             or reserved_hosts.served_by(view, service)
@@ -76,13 +83,3 @@ def _authorize_tag(access: Access, view: View, tag: str) -> None:
                 f"{access.name} may not build {tag}: a privileged service or a service of another stack uses "
                 "that image; choose another image name"
             )
-
-
-def _local_name(image: str) -> str:
-    """Return the bare name of a local image: "web" for "web:1.0". Returns "" if the reference is invalid, or has a
-    namespace or a registry other than `localhost`."""
-    try:
-        domain, _, path = parse(image).made_name.partition("/")
-    except Invalid:
-        return ""
-    return path.rpartition(":")[0] if domain == "localhost" and "/" not in path else ""

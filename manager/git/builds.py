@@ -71,7 +71,7 @@ def _in_sandbox(command: NodeCommand, owner: str, **bases: bool) -> NodeCommand:
 
 def _check_preview_build(view: View, preview: Preview, request: BuildImage) -> None:
     refuse_if_removed(preview)
-    if names := [f"`{n}: {request.network}`" if n == "network" else n for n in privileged_options(request)]:
+    if names := [f"`{name}`" if ":" in name else name for name in privileged_options(request)]:
         raise PermissionDenied(
             f"a preview cannot build with {', '.join(names)}: remove that in compose.preview.yml"
         )

@@ -6,7 +6,7 @@ from __future__ import annotations
 import json
 import posixpath
 import tarfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -57,11 +57,13 @@ def local(store: ImageStore, names: Iterable[str]) -> dict[str, str]:
     return found
 
 
-def refuse_hidden(store: ImageStore, names: Iterable[str], stack: str) -> None:
-    """Raise Invalid if one of the images was committed from a container that the stack may not see."""
+def refuse_hidden(store: ImageStore, names: Iterable[str], stacks: Sequence[str]) -> None:
+    """Raise Invalid if one of the images was committed from a container that none of the stacks may see."""
     for name in sorted(names):
-        if (image := store.find(name)) is not None and not is_visible(store.config(image).labels, [stack]):
-            raise Invalid(f"stack {stack} cannot build on {name}, which was committed outside the stack")
+        if (image := store.find(name)) is not None and not is_visible(store.config(image).labels, stacks):
+            raise Invalid(
+                f"stack {', '.join(stacks)} cannot build on {name}, which was committed outside the stack"
+            )
 
 
 def copied(record: Path) -> Mapping[str, str]:

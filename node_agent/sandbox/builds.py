@@ -29,6 +29,7 @@ from node_agent.sandbox.build_process import BASES, CONTEXT, RESULT
 from node_agent.sandbox.limits import BuildCgroups, Limits
 from node_agent.threads import in_thread
 from node_agent.volumes.store import remove_tree
+from pyswarm.api import BuildEvent
 from pyswarm.api.node_commands import BuildInSandbox, Built
 from pyswarm.clock import Clock
 from pyswarm.concurrency import both, run_concurrently, unbroken, until_first
@@ -38,6 +39,7 @@ from pyswarm.host import durable
 from pyswarm.host.boot import boot_id
 from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 from pyswarm.images.access import read_authorities
+from pyswarm.images.stack_images import find_owner
 
 _T = TypeVar("_T")
 
@@ -101,7 +103,8 @@ class SandboxedBuilds:
             return await self._budget.run(BUILD, build, exchange.note, partial(_delete_cache, directory))
 
         if self._caches.lock(directory).locked():
-            exchange.note("Waiting for another build that uses the same build cache")
+            text = "Waiting for another build that uses the same build cache"
+            exchange.report(BuildEvent(kind="output", text=text, explains_wait=True))
         async with self._caches.lock(directory):
             try:
                 await asyncio.to_thread(_open_sandbox, directory)
@@ -143,8 +146,13 @@ class SandboxedBuilds:
         needed = bases.local(
             self._library.store, await asyncio.to_thread(bases.referenced_images, request, work / CONTEXT)
         )
-        bases.refuse_hidden(self._library.store, needed, request.stack)
-        if not request.local_bases:
+        if request.own_stacks:
+            stacks = (*request.own_stacks, *request.nested_stacks)
+            needed = {
+                name: id for name, id in needed.items() if find_owner(name, stacks) in request.own_stacks
+            }
+        bases.refuse_hidden(self._library.store, needed, request.own_stacks or (request.stack,))
+        if request.supplied_bases:
             withheld = {
                 name for name, id in needed.items() if self._library.ownership.was_built_by_deploy(id)
             }
@@ -189,7 +197,7 @@ class SandboxedBuilds:
         if request.context == "-":
             await asyncio.to_thread(os.link, directory / CONTEXT, directory / "work" / CONTEXT)
             await in_thread(os.chown, directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
-        has_bases = request.local_bases or request.supplied_bases
+        has_bases = request.local_bases or request.supplied_bases or request.own_stacks
         copied = await self._copy_bases(request, directory) if has_bases else {}
         request = with_host_gateway(request, self._network.host_address())
         inner_ids = await in_thread(bases.copied, directory / _BUILT)

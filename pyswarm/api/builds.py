@@ -40,6 +40,8 @@ class BuildEvent(Message):
     """For `failed`: the exit code of the step's command, if it ran."""
     missing_source: str = ""
     """For `failed`: the path that the build context lacks, if that is the reason."""
+    explains_wait: bool = False
+    """For `output`: the line says why the build cannot go on yet, so a summary shows it too."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -953,20 +953,22 @@ class BuildStep(_message.Message):
     def __init__(self, id: _Optional[int] = ..., stage: _Optional[str] = ..., position: _Optional[str] = ..., instruction: _Optional[str] = ...) -> None: ...
 
 class BuildEvent(_message.Message):
-    __slots__ = ("kind", "step", "text", "is_error", "exit_code", "missing_source")
+    __slots__ = ("kind", "step", "text", "is_error", "exit_code", "missing_source", "explains_wait")
     KIND_FIELD_NUMBER: _ClassVar[int]
     STEP_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     IS_ERROR_FIELD_NUMBER: _ClassVar[int]
     EXIT_CODE_FIELD_NUMBER: _ClassVar[int]
     MISSING_SOURCE_FIELD_NUMBER: _ClassVar[int]
+    EXPLAINS_WAIT_FIELD_NUMBER: _ClassVar[int]
     kind: str
     step: BuildStep
     text: str
     is_error: bool
     exit_code: int
     missing_source: str
-    def __init__(self, kind: _Optional[str] = ..., step: _Optional[_Union[BuildStep, _Mapping]] = ..., text: _Optional[str] = ..., is_error: _Optional[bool] = ..., exit_code: _Optional[int] = ..., missing_source: _Optional[str] = ...) -> None: ...
+    explains_wait: bool
+    def __init__(self, kind: _Optional[str] = ..., step: _Optional[_Union[BuildStep, _Mapping]] = ..., text: _Optional[str] = ..., is_error: _Optional[bool] = ..., exit_code: _Optional[int] = ..., missing_source: _Optional[str] = ..., explains_wait: _Optional[bool] = ...) -> None: ...
 
 class RunningBuild(_message.Message):
     __slots__ = ("id", "image", "stack", "node_id", "started_at", "step", "last_line", "current")

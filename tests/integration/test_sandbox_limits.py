@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
+import shutil
 
 import pytest
 
 from node_agent.images.assembly import Images
+from node_agent.images.collection.disk_budget import BUILD
+from node_agent.images.collection.space import NoSpace
 from node_agent.sandbox.limits import Limits
 from pyswarm.api.node_commands import BuildInSandbox
-from pyswarm.errors import Invalid
+from pyswarm.concurrency import unbroken
+from pyswarm.errors import Invalid, PyswarmError
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab
 from tests.integration.sandbox_builds import MEMORY, build_in_sandbox
@@ -92,6 +97,57 @@ async def test_a_build_cannot_fill_the_disk(lab: Lab, small_disk: None, images: 
     script = "while true; do /busybox head -c 1000000 /dev/zero >>/big; done"
     assert "not enough space" in await failure_of(lab, images, script, Limits(memory=MEMORY))
     assert (await images.collection.cleaner.cache_size())[1] < 100_000
+
+
+async def test_a_build_that_fills_the_disk_fails_no_other(lab: Lab, small_disk: None, images: Images) -> None:
+    budget, attempts, is_running = images.collection.budget, [], asyncio.Event()
+    big = lab.paths.state / "big"
+
+    async def bystander() -> str:
+        attempts.append(1)
+        is_running.set()
+        if len(attempts) == 1:
+            await asyncio.Event().wait()
+        return "built"
+
+    async def culprit() -> None:
+        await is_running.wait()
+        try:
+            with big.open("wb") as file:
+                os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(big.parent).free - 4096)
+            await asyncio.sleep(2)  # every build looks at the disk at least once a second
+        finally:
+            await unbroken(asyncio.sleep(1.2))
+            big.unlink()
+
+    lab.paths.state.mkdir(exist_ok=True)
+    built, failed = await asyncio.gather(
+        budget.run(BUILD, bystander), budget.run(BUILD, culprit), return_exceptions=True
+    )
+    assert built == "built" and isinstance(failed, NoSpace)
+
+
+async def test_an_operator_builds_on_the_nodes_images_of_her_own_stacks(lab: Lab, images: Images) -> None:
+    async def build(owner: str, tag: str, text: str) -> str:
+        request = BuildInSandbox(
+            context="-",
+            owner=owner,
+            tags=(tag,),
+            dockerfile_inline=text,
+            own_stacks=("shop",),
+            nested_stacks=("shop-admin",),
+        )
+        return (await build_in_sandbox(lab, images, request, Limits(memory=MEMORY)))[1].result()["id"]
+
+    await build("ann", "shop-base", "FROM scratch\nCOPY Dockerfile /old")
+    await build("bob", "shop-base", "FROM scratch\nCOPY Dockerfile /patched")
+    await build("ann", "shop-web", "FROM shop-base\nCOPY Dockerfile /app")
+    root = await images.for_tasks.mount(await images.for_tasks.ensure("shop-web", "never", ""))
+    assert {path.name for path in root.iterdir()} == {"patched", "app"}
+
+    await images.store.library.tag("shop-base", "shop-admin-base")
+    with pytest.raises(PyswarmError, match="shop-admin-base"):  # the sandbox has no network to pull it
+        await build("ann", "shop-web", "FROM shop-admin-base")
 
 
 async def test_a_sandbox_keeps_only_its_recent_builds(lab: Lab, images: Images) -> None:

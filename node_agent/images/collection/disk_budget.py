@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -42,12 +42,21 @@ FreeLogs = Callable[[int], None]
 """Deletes kept logs of this many bytes. It blocks."""
 
 
+@dataclass(eq=False, slots=True)
+class _Attempt:
+    had_company: bool = False
+    """Whether another build has run at the same time."""
+
+
 class DiskBudget:
     def __init__(self, library: Library, collector: Collector, free_logs: FreeLogs) -> None:
         self._free_logs = free_logs
         self._directory = library.buildah.root
         self._ownership = library.ownership
         self._collector = collector
+        self._builds: set[_Attempt] = set()
+        """The running attempts of builds."""
+        self._retrying = asyncio.Lock()
 
     async def make(self, activity: Activity) -> Space:
         """Free space for an activity, and return its floor. Recent caches go only if it could not start otherwise."""
@@ -81,26 +90,47 @@ class DiskBudget:
         """Make room and run `work`, during which nothing is collected. Raises NoSpace.
 
         Its need is unknown in advance. So if it runs out of space, it is repeated as long as more can be freed.
-        `clean_up` deletes what such an attempt has left outside the image store."""
-        floor = await self.make(activity)
-        while True:
-            before = (await measure(self._directory)).free
-            try:
-                return await self._attempt(activity, floor, work)
-            except NoSpace as error:
-                if clean_up:
-                    await clean_up()
-                if not await self._enlarge(before, floor, lacks_inodes=error.lacks_inodes):
-                    raise
-            progress("The disk was nearly full: removed unused images and build cache, trying again")
+        `clean_up` deletes what such an attempt has left outside the image store.
 
-    async def _attempt(self, activity: Activity, floor: Space, work: Callable[[], Awaitable[_T]]) -> _T:
-        async with self._ownership.adding(), keeping_free(self._directory, floor, activity.name):
-            try:
-                return await work()
-            except BaseException:
-                self._collector.expect_leftovers()
-                raise
+        A full disk stops all builds, whichever has filled it. They are then repeated one at a time."""
+        floor = await self.make(activity)
+        async with AsyncExitStack() as turn:
+            has_turn = False
+            while True:
+                before, attempt = (await measure(self._directory)).free, _Attempt()
+                try:
+                    return await self._attempt(attempt, activity, floor, work)
+                except NoSpace as error:
+                    if attempt.had_company and not has_turn:
+                        progress(
+                            "The disk became nearly full during several builds: trying again, one at a time"
+                        )
+                        await turn.enter_async_context(self._retrying)
+                        await within(_IDLE_TIMEOUT, self._ownership.additions.idle.wait())
+                        floor, has_turn = await self.make(activity), True
+                        continue
+                    if clean_up:
+                        await clean_up()
+                    if not await self._enlarge(before, floor, lacks_inodes=error.lacks_inodes):
+                        raise
+                progress("The disk was nearly full: removed unused images and build cache, trying again")
+
+    async def _attempt(
+        self, attempt: _Attempt, activity: Activity, floor: Space, work: Callable[[], Awaitable[_T]]
+    ) -> _T:
+        if activity is BUILD:
+            self._builds.add(attempt)
+            for each in self._builds:
+                each.had_company |= len(self._builds) > 1
+        try:
+            async with self._ownership.adding(), keeping_free(self._directory, floor, activity.name):
+                try:
+                    return await work()
+                except BaseException:
+                    self._collector.expect_leftovers()
+                    raise
+        finally:
+            self._builds.discard(attempt)
 
     async def _enlarge(self, before: Space, floor: Space, *, lacks_inodes: bool) -> bool:
         """Try to double the free bytes or inodes. Returns whether another attempt is worthwhile."""

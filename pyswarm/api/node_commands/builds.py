@@ -120,3 +120,7 @@ class BuildInSandbox(BuildImage):
     """Ignored. A 0.6.0 leader names production's sandbox here, for a preview to copy."""
     supplied_bases: bool = False
     """Like `local_bases`, but only for the images that no deploy has built."""
+    own_stacks: tuple[str, ...] = ()
+    """Like `local_bases`, but only for the images that are named after these stacks."""
+    nested_stacks: tuple[str, ...] = ()
+    """The other stacks whose names begin like those images, as `shop-admin` does beside `shop`."""

@@ -44,7 +44,12 @@ def test_an_operators_build_goes_to_their_sandbox_and_an_administrators_does_not
     command = judged(CI, tags=tags, network="none")
     assert command.verb == BuildInSandbox.verb
     assert read(BuildInSandbox, command.args) == BuildInSandbox(
-        context="-", tags=tags, network="none", owner="u1"
+        context="-",
+        tags=tags,
+        network="none",
+        owner="u1",
+        own_stacks=("shop",),
+        nested_stacks=("shop-admin",),
     )
     assert judged(Access(name="root"), tags=("nginx",)).verb == BuildImage.verb
 
