@@ -21,6 +21,7 @@ from tests.compose.differ import Case
 pytestmark = pytest.mark.differential
 CASES = differ.group_names(["attributes", "merge", "stacks", "stack"])
 KNOWN = {
+    "attributes/build_secrets": "docker drops build.secrets, and stores a secret that only a build uses",
     "attributes/command_list": "docker forgets that a command is empty on purpose",
     "attributes/command_operators": "docker keeps shell operators as arguments; we follow docker compose and warn",
     "attributes/entrypoint": "docker forgets that an entrypoint is empty on purpose",
