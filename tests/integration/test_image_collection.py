@@ -13,7 +13,7 @@ import pytest
 from deployer.builds.submit import build_on
 from node_agent.images.collection.collector import Loss
 from node_agent.images.collection.space import GIB, MIB, Space
-from node_agent.images.store import cache_use
+from node_agent.images.store import cache_use, held_layers
 from pyswarm.api.node_commands import BuildImage, CollectImages, IdentifyImages, ResolveImage, TagImage
 from pyswarm.errors import Invalid
 from pyswarm.remote.node_client import ask
@@ -139,6 +139,15 @@ async def test_a_build_that_would_fill_the_disk_fails_and_cleans_up(
     with pytest.raises(Invalid, match=f"not enough space .*{unit} were free"):
         await node.build(f"{SHELL}RUN while true; do {script}; done 2>/dev/null")
     assert node.free > free - MIB
+
+
+async def test_a_layer_image_that_never_got_its_name_is_a_leftover(node: Node) -> None:
+    library, collector = node.images.store.library, node.images.collection.collector
+    built = library.get(await node.build(DATA))
+    await held_layers.image_of(library, library.store.layers_of(built))
+    collector.expect_leftovers()
+    await collector.remove_leftovers()
+    assert [image.id for image in library.store.images()] == [built.id]
 
 
 async def test_stages_cache_mounts_and_a_removed_stacks_build_expire(node: Node) -> None:

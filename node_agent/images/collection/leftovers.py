@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+from contextlib import suppress
 from pathlib import Path
 
 from node_agent.images.store import held_layers
@@ -12,6 +13,7 @@ from node_agent.images.store.library import Library
 from node_agent.storage import mounts
 from node_agent.volumes.store import remove_tree
 from pyswarm.concurrency import within
+from pyswarm.errors import Invalid
 
 _COMMAND_TIMEOUT = 5.0
 _OLD_STEP_INDEX = "steps.*"
@@ -26,6 +28,9 @@ async def remove_leftovers(library: Library) -> bool:
         complete = await _remove_files(library)  # first, because buildah needs space to delete
         if await asyncio.to_thread((library.buildah.root / "overlay-layers").exists):
             await _remove_containers(library)
+            for image_id in held_layers.unfinished_images(library):
+                with suppress(Invalid):  # a container still uses it
+                    await library.buildah.run("rmi", image_id)
             await _remove_layers(library)
         return complete
 

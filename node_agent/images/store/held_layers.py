@@ -62,6 +62,21 @@ def layer_images(library: Library) -> list[StoredImage]:
     return found
 
 
+def unfinished_images(library: Library) -> list[str]:
+    """Return the ids of the images that an interrupted `hold` has left without their name, or even their files."""
+    found: list[str] = []
+    for image in library.store.images():
+        if image.names or image.cache or library.ownership.has_owner(image.id):
+            continue
+        try:
+            is_unfinished = library.store.raw_config(image).get("comment") == _COMMENT
+        except Fatal:
+            is_unfinished = True
+        if is_unfinished:
+            found.append(image.id)
+    return found
+
+
 async def release(library: Library, image: StoredImage) -> None:
     """Remove the layer images whose layers this image has."""
     layers = library.store.layers([image])

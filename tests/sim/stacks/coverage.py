@@ -99,6 +99,7 @@ FLAGS_LEFT_OUT = {
         "network create": "attachable aux-address gateway internal ip-range ipam-* ipv? label opt scope subnet",
         "notification add": "on stack heartbeat",
         "secret create": "label *driver",
+        "volume update": "label-add",
     },
     "it is another way to supply the same files or values": {
         "stack deploy": "env-file profile project-directory strict ref path git-secret watch",

@@ -227,7 +227,7 @@ def test_an_image_that_failed_with_another_is_deployed_with_its_fix(swarm, versi
 def test_a_commit_skips_a_rejected_digest_unless_a_user_asks_for_it(swarm):
     push(swarm, BAD)
     check(swarm)
-    pinning = ImagePinning(swarm.parts.controller, None, swarm.parts.images)
+    pinning = ImagePinning(swarm.parts.controller, swarm.parts.permissions, swarm.parts.images)
 
     def pin(image: str, *, requested: bool = False, **changes) -> tuple[str, int]:
         def start(tx):
