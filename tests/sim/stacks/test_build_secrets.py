@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.sim.stacks.test_round_trips import terminal as terminal
+from tests.sim.stacks.deployed_shop import terminal as terminal
 
 PROJECT = """
 name: app
