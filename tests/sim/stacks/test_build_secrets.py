@@ -6,8 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.sim.stacks.deployed_shop import terminal as terminal
-
 PROJECT = """
 name: app
 services:

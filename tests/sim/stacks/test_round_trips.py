@@ -13,8 +13,6 @@ from deployer.loading import load
 from pyswarm.errors import Disconnected
 from pyswarm.specs import VolumeSpec
 from tests.sim.stacks import cluster as simulated
-from tests.sim.stacks.deployed_shop import PROJECT
-from tests.sim.stacks.deployed_shop import terminal as terminal
 from tests.sim.stacks.terminal import Terminal
 
 
@@ -48,7 +46,7 @@ def test_round_trips_of_a_command(terminal: Terminal, trips: dict, command: str,
 
 
 def test_round_trips_until_a_change_is_accepted(terminal: Terminal, trips: dict) -> None:
-    Path("compose.yml").write_text(PROJECT.replace("=red", "=blue"))
+    Path("compose.yml").write_text(Path("compose.yml").read_text().replace("=red", "=blue"))
     assert terminal.run("stack deploy --detach").code == 0
     assert len(trips) == 5, trips
 
@@ -56,7 +54,7 @@ def test_round_trips_until_a_change_is_accepted(terminal: Terminal, trips: dict)
 @pytest.mark.parametrize("event", ["nothing", "write", "stream", "question", "outage", "end of a block"])
 def test_a_read_is_shared_only_until_the_cluster_may_have_changed(terminal: Terminal, event: str) -> None:
     colleague = terminal.cluster.client()
-    Path("compose.yml").write_text(PROJECT.replace("data:", "renamed:"))
+    Path("compose.yml").write_text(Path("compose.yml").read_text().replace("data:", "renamed:"))
 
     async def sees_new_volume() -> bool:
         async with colleague.sharing_reads() as reader:
