@@ -143,6 +143,7 @@ $(call targets,guest): test-%: deps-machines .venv/installed-dev
 # With a program from several Debian releases: the program, the releases and pytest's arguments.
 versions.haproxy = $(call with_releases,haproxy,bookworm trixie sid,tests/integration/test_proxy*.py \
 	tests/integration/test_route_traffic.py tests/e2e/test_delivery.py)
+versions.posts = $(call with_releases,haproxy,bookworm trixie sid,-s tests/integration/test_proxy_posts.py)
 versions.recovery = $(call with_releases,restic,bookworm trixie,-s tests/e2e/test_cluster_recovery.py)
 
 define with_releases
@@ -152,6 +153,8 @@ endef
 
 $(call targets,versions): test-%: deps-dev .venv/installed-dev
 	$(versions.$*)
+
+test-posts: export PYSWARM_POSTS = $(or $(POSTS),100000)
 
 SUBJECTS := $(sort $(foreach table,host guest versions,$(call subjects,$(table))))
 .PHONY: $(SUBJECTS:%=test-%)

@@ -54,6 +54,7 @@ def route(domain: model.Domain, service: model.Service, secret_name: Callable[[s
             compress=domain.compress,
             rate_limit=domain.rate_limit,
             check=domain.check,
+            reuse_connections=domain.reuse_connections,
             open_paths=tuple(map(open_path, domain.open_paths)),
         )
         .with_secrets(secret_name)

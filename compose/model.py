@@ -457,6 +457,9 @@ class Domain(Part, extensions=False):
     check = CHECK
     """The container's path that [shows whether a task serves](../concepts/health.md#failed-requests). With `false`,
     failed requests count against neither the service nor its updates. Default: the domain's own path."""
+    reuse_connections = BOOL
+    """Makes `POST` [faster](domains.md#the-cost-of-a-post), but one gets 502 if the app closes its connection just
+    then. Default: `false`."""
     take_from = TEXT
     """Moves the host and path here from this service of another stack, such as `shop_web`."""
 

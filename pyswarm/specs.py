@@ -682,6 +682,9 @@ class Route(Message):
     check: str = ""
     """The path that a route check requests, as the container sees it; "" is the route's own. With `NO_CHECK`, neither
     checks nor visitors' errors count against the service."""
+    reuse_connections: bool = False
+    """Whether a request that cannot be repeated, such as a POST, may use a connection that has just carried another.
+    Releases before 0.9.0 ignore it, and so open a new connection."""
 
     def with_sign_in(self, admitted: Sequence[str]) -> Route:
         """Return the route as a private one, unless `admitted` is empty."""

@@ -12,7 +12,7 @@ from pyswarm.specs import EVERYONE, Route
 from pyswarm.validation.domains import open_path, redirect_url, split_address
 
 _TEXTS = ("protocol", "tls", "certificate", "key", "basic-auth", "take-from", "rate-limit")
-_SWITCHES = ("strip-prefix", "https-redirect", "sticky", "compress")
+_SWITCHES = ("strip-prefix", "https-redirect", "sticky", "compress", "reuse-connections")
 _HEADERS = ("request-header", "response-header")
 _KEYS = (
     "host",

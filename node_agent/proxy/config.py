@@ -139,13 +139,14 @@ def _frontends(process: Process, layout: Layout) -> Iterator[str]:
 
 def _routing(layout: Layout) -> tuple[str, ...]:
     timeout = max(backend.options.timeout for backend in layout.backends)
+    reuses_connections = any(backend.options.reuses_connections for backend in layout.backends)
     challenge = f"path,bytes({len(rules.CHALLENGE_PATH)}),map(challenges.map)"
     return (
         *clients.timeouts(layout.settings, timeout),
         "log global",
         "option dontlognull",
         attempts.DESCRIBE_ATTEMPT,
-        *relay.frontend_rules(),
+        *relay.frontend_rules(relay_first_requests=reuses_connections),
         *clients.health_check(),
         *clients.visitor(layout.settings),
         "http-request set-var(txn.host) req.fhdr(host),field(1,:/),lower,rtrim(.)",

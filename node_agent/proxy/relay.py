@@ -8,6 +8,9 @@ send the request again. So a request with side effects passes the frontend a sec
                    ├─ other requests ─► handover_*_1 ──────► web ─────────────────┤   (see `attempts`)
                    └─ uploads ────────► handover_*_upload ─► guard_* ─► uploads ──┘
 
+On a route with `reuse_connections`, the last pass may take an idle connection to the task. If the task drops the
+request then, the 502 may come from the first pass, whose own connection was new.
+
 Only the last pass routes, counts and logs the request. The relay's sockets always lead to the newest process, so a
 process that has been replaced relays all of its requests. `tests/golden/haproxy.cfg` shows a whole configuration.
 """
@@ -46,8 +49,12 @@ def upload_listeners() -> Iterator[str]:
     yield "filter lua.linger"
 
 
-def frontend_rules() -> Iterator[str]:
-    """Yield a frontend's first rules. They either relay the request and skip all other rules, or end the relay."""
+def frontend_rules(*, relay_first_requests: bool) -> Iterator[str]:
+    """Yield a frontend's first rules. They either relay the request and skip all other rules, or end the relay.
+
+    If any route reuses connections, set `relay_first_requests`: since 3.0, HAProxy sends no response when a task closes
+    a reused connection, even to a client's first request. The route is not yet known when these rules run.
+    """
     yield "acl direct method GET HEAD OPTIONS"
     # HAProxy can retry only a request that had arrived completely when it was sent.
     yield "acl streamed req.hdr_val(content-length) gt 0"
@@ -62,6 +69,8 @@ def frontend_rules() -> Iterator[str]:
     yield "acl http2 fc_http_major 2"
     yield f"acl marked req.hdr({_HTTP2_HEADER}) -m found"
     yield "acl reused http_first_req -m int 0"  # true for every HTTP/2 request
+    if relay_first_requests:
+        yield f"acl reused so_id lt {_FIRST_ID}"
     yield "acl handover var(txn.backend) -m found"
     yield from _first_pass()
     yield from _last_pass()

@@ -59,6 +59,8 @@ class Options:
     """The lines that choose a task and connect to it. Unlike `lines`, they apply again to a retry."""
     h2c: bool = False
     """Whether the tasks speak HTTP/2 without TLS."""
+    reuses_connections: bool = False
+    """Whether any request, even a POST, may get an idle connection to its task."""
 
 
 def options(route: Route, users: Mapping[str, str], *, private: bool = False) -> Options:
@@ -69,6 +71,7 @@ def options(route: Route, users: Mapping[str, str], *, private: bool = False) ->
         *(gate.forget_claims(route) if private else ()),
         *_access(route, allowed),
         *_body_limit(route),
+        *_connection_reuse(route),
         *_request(route),
         *_response(route),
         # The guards write their headers last, so that no option replaces them.
@@ -81,6 +84,7 @@ def options(route: Route, users: Mapping[str, str], *, private: bool = False) ->
         route.timeout or DEFAULT_TIMEOUT,
         server_lines=(*_tls(route), *_sticky(route)),
         h2c=route.protocol == "h2c",
+        reuses_connections=route.reuse_connections,
     )
 
 
@@ -178,6 +182,18 @@ def _strip_prefix(route: Route) -> Iterator[str]:
         segments = f"{slash}++[^/]+?(?={slash}|$)" * prefix.count("/")
         yield f"http-request replace-path '^{segments}{slash}?(.*)' '/\\1'"
         yield f"http-request set-header X-Forwarded-Prefix {_literal(prefix)}"
+
+
+def _connection_reuse(route: Route) -> Iterator[str]:
+    """Yield the rules for `reuse_connections`. Such requests still pass the relay, so none is delivered twice."""
+    if not route.reuse_connections:
+        return
+    yield "http-reuse always"
+    # HAProxy has no limit on idle time: after each delay, it closes half of the connections that it did not need.
+    # At this pace they are all gone well before two seconds, gunicorn's keep-alive time.
+    yield "default-server pool-purge-delay 50ms"
+    # The frontend has asked the task to close the connection.
+    yield "http-request del-header Connection if { req.fhdr(connection) -m str close }"
 
 
 def _request(route: Route) -> Iterator[str]:

@@ -678,7 +678,7 @@ class Canary(_message.Message):
     def __init__(self, weight: _Optional[float] = ..., duration: _Optional[float] = ..., max_error_rate: _Optional[float] = ...) -> None: ...
 
 class Route(_message.Message):
-    __slots__ = ("host", "path", "port", "protocol", "strip_prefix", "redirect", "tls", "certificate", "key", "https_redirect", "max_body_size", "timeout", "request_headers", "response_headers", "sticky", "basic_auth", "allow", "compress", "rate_limit", "take_from", "sign_in", "open_paths", "allows_nobody", "wider_prefix", "check")
+    __slots__ = ("host", "path", "port", "protocol", "strip_prefix", "redirect", "tls", "certificate", "key", "https_redirect", "max_body_size", "timeout", "request_headers", "response_headers", "sticky", "basic_auth", "allow", "compress", "rate_limit", "take_from", "sign_in", "open_paths", "allows_nobody", "wider_prefix", "check", "reuse_connections")
     class RequestHeadersEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -718,6 +718,7 @@ class Route(_message.Message):
     ALLOWS_NOBODY_FIELD_NUMBER: _ClassVar[int]
     WIDER_PREFIX_FIELD_NUMBER: _ClassVar[int]
     CHECK_FIELD_NUMBER: _ClassVar[int]
+    REUSE_CONNECTIONS_FIELD_NUMBER: _ClassVar[int]
     host: str
     path: str
     port: int
@@ -743,7 +744,8 @@ class Route(_message.Message):
     allows_nobody: bool
     wider_prefix: str
     check: str
-    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., strip_prefix: _Optional[bool] = ..., redirect: _Optional[str] = ..., tls: _Optional[str] = ..., certificate: _Optional[str] = ..., key: _Optional[str] = ..., https_redirect: _Optional[bool] = ..., max_body_size: _Optional[int] = ..., timeout: _Optional[float] = ..., request_headers: _Optional[_Mapping[str, str]] = ..., response_headers: _Optional[_Mapping[str, str]] = ..., sticky: _Optional[bool] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ..., compress: _Optional[bool] = ..., rate_limit: _Optional[str] = ..., take_from: _Optional[str] = ..., sign_in: _Optional[_Iterable[str]] = ..., open_paths: _Optional[_Iterable[str]] = ..., allows_nobody: _Optional[bool] = ..., wider_prefix: _Optional[str] = ..., check: _Optional[str] = ...) -> None: ...
+    reuse_connections: bool
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., strip_prefix: _Optional[bool] = ..., redirect: _Optional[str] = ..., tls: _Optional[str] = ..., certificate: _Optional[str] = ..., key: _Optional[str] = ..., https_redirect: _Optional[bool] = ..., max_body_size: _Optional[int] = ..., timeout: _Optional[float] = ..., request_headers: _Optional[_Mapping[str, str]] = ..., response_headers: _Optional[_Mapping[str, str]] = ..., sticky: _Optional[bool] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ..., compress: _Optional[bool] = ..., rate_limit: _Optional[str] = ..., take_from: _Optional[str] = ..., sign_in: _Optional[_Iterable[str]] = ..., open_paths: _Optional[_Iterable[str]] = ..., allows_nobody: _Optional[bool] = ..., wider_prefix: _Optional[str] = ..., check: _Optional[str] = ..., reuse_connections: _Optional[bool] = ...) -> None: ...
 
 class ServiceSpec(_message.Message):
     __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "cron", "autoscale", "volumes_per_slot", "volumes_move_after", "rebalance", "stopped", "pre_deploy", "auto_update", "asked", "standalone", "domains", "canary", "dump")

@@ -200,6 +200,11 @@ def _options(route: Route) -> _Found:
         yield ("max_body_size",), "must be at most 1024g; leave it out for no limit"
     if route.max_body_size and route.protocol == "h2c":
         yield ("max_body_size",), "cannot be used with `protocol: h2c`, whose requests state no length"
+    if route.reuse_connections and route.protocol == "h2c":
+        yield (
+            ("reuse_connections",),
+            "cannot be used with `protocol: h2c`, which always opens a new connection",
+        )
     if route.timeout is not None and not 1 <= route.timeout <= MAX_TIMEOUT:
         yield ("timeout",), "must be from 1s to 168h"
     yield from _headers("request_headers", route.request_headers)

@@ -298,6 +298,7 @@ async def test_haproxy_has_no_warning_about_the_configuration(rig):
     routes = [
         Route(host="api.test", protocol="h2c", sticky=True),
         Route(host="shop.test", protocol="https", compress=True, max_body_size=1000, rate_limit="10/s"),
+        Route(host="fast.test", protocol="https", reuse_connections=True),
     ]
     await rig.serve(service("web", routes, REFUSING), certificates=(API_CERTIFICATE,))
     program = shutil.which("haproxy") or "/usr/sbin/haproxy"

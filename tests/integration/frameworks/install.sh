@@ -3,6 +3,6 @@
 # usage: install.sh PYTHON
 set -euo pipefail
 npm install --prefix . --ignore-scripts --no-audit --no-fund express@5.3.0
-"$1" -m pip install --quiet --target python fastapi==0.170.9 uvicorn==0.58.0 httptools==0.9.0
+"$1" -m pip install --quiet --target python -r "$(dirname "$0")/requirements.txt"
 apt-get download libtomcat10-java
 dpkg-deb --extract libtomcat10-java_*.deb tomcat

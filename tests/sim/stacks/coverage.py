@@ -30,7 +30,7 @@ KEYS_LEFT_OUT = {
                     "sticky",
                     "compress",
                 ),
-                *("rate_limit", "take_from", "check"),
+                *("rate_limit", "take_from", "check", "reuse_connections"),
             )
         ),
         _PROXY,

@@ -80,6 +80,11 @@ def stack(tmp_path):
             Route(host="a.test", protocol="https", compress=True, rate_limit="100/5m"),
         ),
         (
+            "{host: a.test, reuse_connections: true}",
+            "a.test,reuse-connections",
+            Route(host="a.test", reuse_connections=True),
+        ),
+        (
             "{host: a.test, certificate: users}",
             "a.test,certificate=shop_users",
             Route(host="a.test", tls="secret", certificate="shop_users"),
@@ -131,6 +136,7 @@ def test_the_file_the_flag_and_an_export_give_the_same_route(stack, tmp_path, en
         ("{host: a.test, redirect: 'b.test/?a=b'}", "redirect", "without a query"),
         ('{host: a.test, request_headers: {A: "b\\r\\nC: d"}}', "request_headers.A", "one line"),
         ("{host: a.test, response_headers: {Content-Length: 1}}", "response_headers.Content-Length", "proxy"),
+        ("{host: a.test, protocol: h2c, reuse_connections: true}", "reuse_connections", "h2c"),
         ("{host: a.test, allow: [office]}", "allow[0]", "not an IP address"),
         ("{host: a.test, tls: secret}", "tls", "needs `certificate`"),
         ("{host: a.test, basic_auth: nobody}", "basic_auth", "not defined"),
