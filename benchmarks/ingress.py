@@ -9,7 +9,8 @@ reach that task through a published port. The proxies are measured in turns, so 
 all. Both HAProxy instances keep a copy of each request, so that they can retry it.
 
 For POST, another manually configured HAProxy opens a new connection to the task for each request. That is the least
-that a proxy must do so that an idle connection's end never fails a request that cannot be repeated.
+that a proxy must do so that an idle connection's end never fails a request that cannot be repeated. The row
+"pyswarm, reusing" is a second domain of the same task, which has `reuse_connections`.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ from pyswarm.specs import Route
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import LabCluster
 
-HOST = "bench.internal"
+HOST, REUSING_HOST = "bench.internal", "reusing.internal"
 PUBLISHED, MANUAL, TRAEFIK, UNPOOLED = 9000, 8443, 8444, 8445
 LOADS: Mapping[str, Sequence[str]] = {
     "HTTP/1.1": ("--h1", "--clients=16"),
@@ -115,7 +116,12 @@ def deploy(lab: LabCluster) -> None:
         # The other proxies get their own port. Behind one source address, their connections would collide with the
         # TIME_WAIT sockets that pyswarm's have left in the task, and wait a second.
         "ports": [f"{PUBLISHED}:81"],
-        "x-pyswarm": {"domains": [{"host": HOST, "port": 80, "https_redirect": False}]},
+        "x-pyswarm": {
+            "domains": [
+                {"host": HOST, "port": 80, "https_redirect": False},
+                {"host": REUSING_HOST, "port": 80, "https_redirect": False, "reuse_connections": True},
+            ]
+        },
     }
     lab.cli("stack", "deploy", "-c", "-", "bench", input=json.dumps({"services": {"web": web}}))
     until(lambda: _get(lab, HOST)[0] == 200 and list(_proxy_directory(lab).glob("*.pid")), "the proxy serves")
@@ -224,8 +230,11 @@ def throughput(lab: LabCluster, traefik: str, rounds: int, requests: int) -> Non
             proxies["Traefik"] = stack.enter_context(_traefik(lab, pem, traefik))
         body = lab.directory / "post"
         body.write_bytes(bytes(POST_BYTES))
-        unpooled = {"without a pool": stack.enter_context(_manual_haproxy(lab, pem, UNPOOLED, NO_POOL))}
-        for method, data, more in (("GET", (), {}), ("POST", (f"--data={body}",), unpooled)):
+        for_post = {
+            "pyswarm, reusing": Proxy(443, proxy_pid(lab), REUSING_HOST),
+            "without a pool": stack.enter_context(_manual_haproxy(lab, pem, UNPOOLED, NO_POOL)),
+        }
+        for method, data, more in (("GET", (), {}), ("POST", (f"--data={body}",), for_post)):
             for protocol, options in LOADS.items():
                 results = take_turns(lab, proxies | more, (*options, *data), rounds, requests)
                 print_throughput(f"{method} {protocol}", results)
@@ -246,14 +255,16 @@ def take_turns(
 def print_throughput(
     title: str, results: Mapping[str, Sequence[tuple[float, float]]], baseline: str = "manual HAProxy"
 ) -> None:
+    """Print each proxy's medians. Its ratios to the baseline and to Traefik are taken within each round."""
+    peers = [peer for peer in (baseline, "Traefik") if peer in results]
     for name, own in results.items():
-        ratios = [result[0] / base[0] for result, base in zip(own, results[baseline], strict=True)]
-        low, middle, high = statistics.quantiles(ratios)
         rate, cpu = (statistics.median(column) for column in zip(*own, strict=True))
-        print(
-            f"{title:14}{name:16}{rate:8.0f} requests/s, {middle:.2f} of {baseline} "
-            f"(quartiles {low:.2f} to {high:.2f}), {cpu:.0f} µs of CPU per request"
-        )
+        parts = [f"{title:14}{name:17}{rate:7.0f} requests/s"]
+        for peer in peers:
+            ratios = [result[0] / base[0] for result, base in zip(own, results[peer], strict=True)]
+            low, middle, high = statistics.quantiles(ratios)
+            parts.append(f"{middle:.2f} of {peer} (quartiles {low:.2f} to {high:.2f})")
+        print(*parts, f"{cpu:.0f} µs of CPU per request", sep=", ")
 
 
 def distant_upload(lab: LabCluster) -> None:
