@@ -12,7 +12,7 @@ from deployer import credentials
 from deployer.builds.kept_listings import KeptListings
 from deployer.builds.output_tail import OutputTail
 from deployer.builds.parallel import run_builds
-from deployer.builds.prefetch import prefetch
+from deployer.builds.prefetch import Prefetch
 from deployer.builds.submit import build_on, request_for
 from deployer.events import (
     BuildFinished,
@@ -26,7 +26,6 @@ from deployer.events import (
 )
 from deployer.notes import lasting_notice
 from pyswarm.api import BuildEvent
-from pyswarm.api.node_commands import PrefetchLayers
 from pyswarm.clock import RandomIds
 from pyswarm.compatibility import Feature, Reported, supports
 from pyswarm.concurrency import Background
@@ -74,6 +73,7 @@ async def build_images(
 
     async def run(build: Build) -> None:
         tail, text = OutputTail(), BuildText()
+        prefetch = Prefetch(client, services, build.image, node)
 
         def on_progress(event: BuildEvent) -> None:
             tail.add(event)
@@ -84,9 +84,7 @@ async def build_images(
 
         def on_layers(image_id: str) -> None:
             if services:
-                prefetches.start(
-                    prefetch(client, services, build.image, PrefetchLayers(image=image_id, source=node))
-                )
+                prefetches.start(prefetch.send(image_id))
 
         if len(build.platforms) > 1:
             on_event(

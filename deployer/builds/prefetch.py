@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pyswarm.api.node_commands import PrefetchLayers
 from pyswarm.compatibility import Feature, supports
+from pyswarm.concurrency import both
 from pyswarm.images.references import tagged
 from pyswarm.objects import Node, TaskState
 from pyswarm.remote import node_client
@@ -21,22 +22,38 @@ MAX_NODES = 8
 """The build node alone sends these layers. A finished image spreads faster, because each node passes it on."""
 
 
-async def prefetch(client: Client, specs: Sequence[ServiceSpec], image: str, request: PrefetchLayers) -> None:
-    """Send the request to the nodes that will run `image`. A node that fails gets the layers with the image."""
-    users = [spec for spec in specs if tagged(spec.task.container.image) == tagged(image)]
-    nodes = await client.nodes()
-    existing = {
-        service.spec.name: service.id
-        for service in await client.services([("name", spec.name) for spec in users])
-    }
-    chosen: set[str] = set()
-    for spec in users:
-        tasks = await client.tasks([("service", existing[spec.name])]) if spec.name in existing else ()
-        current = {task.node_id for task in tasks if task.desired_state == TaskState.RUNNING}
-        chosen.update(likely_nodes(spec, nodes, current))
-    chosen &= {node.id for node in nodes if supports(node, Feature.LAYER_PREFETCH)} - {request.source}
-    asked = (node_client.ask(client, request, node=id) for id in sorted(chosen)[:MAX_NODES])
-    await asyncio.gather(*asked, return_exceptions=True)
+class Prefetch:
+    """Belongs to one build. A node that fails gets the layers with the image."""
+
+    def __init__(self, client: Client, specs: Sequence[ServiceSpec], image: str, build_node: str) -> None:
+        self._client = client
+        self._users = [spec for spec in specs if tagged(spec.task.container.image) == tagged(image)]
+        self._build_node = build_node
+        self._choosing = asyncio.Lock()
+        self._nodes: Sequence[str] | None = None
+
+    async def send(self, image_id: str) -> None:
+        """Have the nodes that will run the build's result fetch the layers of another image."""
+        async with self._choosing:
+            if self._nodes is None:
+                self._nodes = await self._choose_nodes()
+        request = PrefetchLayers(image=image_id, source=self._build_node)
+        asked = (node_client.ask(self._client, request, node=id) for id in self._nodes)
+        await asyncio.gather(*asked, return_exceptions=True)
+
+    async def _choose_nodes(self) -> Sequence[str]:
+        names = [("name", spec.name) for spec in self._users]
+        nodes, services = await both(self._client.nodes(), self._client.services(names))
+        existing = {service.spec.name: service.id for service in services}
+        chosen: set[str] = set()
+        for spec in self._users:
+            tasks = (
+                await self._client.tasks([("service", existing[spec.name])]) if spec.name in existing else ()
+            )
+            current = {task.node_id for task in tasks if task.desired_state == TaskState.RUNNING}
+            chosen.update(likely_nodes(spec, nodes, current))
+        chosen &= {node.id for node in nodes if supports(node, Feature.LAYER_PREFETCH)} - {self._build_node}
+        return sorted(chosen)[:MAX_NODES]
 
 
 def likely_nodes(spec: ServiceSpec, nodes: Sequence[Node], current: Collection[str]) -> list[str]:

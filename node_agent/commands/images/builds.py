@@ -25,11 +25,14 @@ from node_agent.images.store.library import Library
 from node_agent.interfaces import NetworkPort, Paths
 from node_agent.threads import in_thread
 from pyswarm.api import node_commands as ask
-from pyswarm.concurrency import unbroken
+from pyswarm.concurrency import run_concurrently, unbroken, within
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.access import RegistryAccess, without_login
 from pyswarm.images.context_listing import MAIN
 from pyswarm.images.dockerfiles import PACKED
+
+SLOW_UPLOAD = 0.3
+"""Seconds after which the base images no longer wait for the context."""
 
 
 @dataclass(eq=False, repr=False)
@@ -76,19 +79,35 @@ class BuildCommands:
             request = with_host_gateway(request, self._network.host_address())
         if request.context != "-":
             return partial(self._run, request, exchange)
-        async with self._budget.receiving(BUILD):
-            if request.mirror:
+        if request.mirror:
+            uploaded = asyncio.Event()
+            await resources.enter_async_context(
+                run_concurrently(self._pull_early(request, exchange, uploaded))
+            )
+            async with self._budget.receiving(BUILD):
                 mirror = self._mirrors.updated(
                     request.mirror, exchange.send, exchange.messages(), _secret_digests(request)
                 )
                 files = await resources.enter_async_context(mirror)
-                return partial(self._run, _with_context_root(request, files.root), exchange, files=files)
+            uploaded.set()
+            return partial(self._run, _with_context_root(request, files.root), exchange, files=files)
+        async with self._budget.receiving(BUILD):
             archive = (
                 await resources.enter_async_context(temporary_directory(self._scratch, "upload-"))
                 / "context.tar"
             )
             await exchange.save(archive)
             return partial(self._build_archive, request, archive, exchange)
+
+    async def _pull_early(self, request: ask.BuildImage, exchange: Exchange, uploaded: asyncio.Event) -> None:
+        """During a slow upload, pull the base images and let other nodes fetch the result's. If this fails, the build
+        tries again and reports the error."""
+        # With `pull`, the build asks the registry anyway, and the stored base may be outdated.
+        if request.pull or not request.dockerfile_inline or await within(SLOW_UPLOAD, uploaded.wait()):
+            return
+        base = await self._budget.run(BUILD, partial(self._builder.pull_bases, request, exchange.note))
+        if base and request.for_deploy:
+            exchange.layers(f"sha256:{base.id}")
 
     async def _build_archive(self, request: ask.BuildImage, archive: Path, exchange: Exchange) -> str:
         async with temporary_directory(self._scratch, "context-") as work:

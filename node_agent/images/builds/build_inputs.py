@@ -66,7 +66,7 @@ class BuildInputs:
         async def add(origin: Origin, user: Step | Stage) -> None:
             with naming_step(user):
                 if isinstance(origin, FromImage):
-                    sources[origin] = self._snapshot_of(await self._get_image(origin))
+                    sources[origin] = self._snapshot_of(await self.get_image(origin))
                 elif isinstance(origin, FromContext):
                     sources[origin] = await self._contexts.prepare(origin)
 
@@ -75,9 +75,9 @@ class BuildInputs:
 
     async def _get_base(self, wanted: FromImage, line: int) -> StoredImage:
         with naming_line(line):
-            return await self._get_image(wanted)
+            return await self.get_image(wanted)
 
-    async def _get_image(self, wanted: FromImage) -> StoredImage:
+    async def get_image(self, wanted: FromImage) -> StoredImage:
         if wanted not in self._images:
             self._images[wanted] = await self._bases.get(wanted, self._request, self._progress)
             self._protect(self._images[wanted].id)

@@ -19,11 +19,12 @@ from node_agent.images.builds.export.registry_cache import RegistryCache
 from node_agent.images.builds.layers.cache import LayerCache
 from node_agent.images.builds.layers.tagged_builds import TaggedBuilds
 from node_agent.images.builds.operations import Downloads, Operations, SourceReader
-from node_agent.images.builds.plan.steps import CacheMount, Plan, Run
+from node_agent.images.builds.plan.steps import CacheMount, FromImage, Plan, Run
 from node_agent.images.builds.run.networks import StepNetworks
 from node_agent.images.builds.run.options import read_options
 from node_agent.images.builds.run.runner import StepRunner
 from node_agent.images.builds.step_layers import StepLayers
+from node_agent.images.store.image_store import StoredImage
 from node_agent.images.store.library import Library
 from node_agent.images.store.platforms import normal_platform
 from node_agent.images.store.program import Progress
@@ -92,16 +93,29 @@ class Builder:
                 for cache_id in _cache_mount_ids(plan):
                     await self._cache.cache_mounts.discard(cache_id, request.batch)
 
-            early = EarlyLayers(self._exporter)
+            early = EarlyLayers(self._exporter, on_layers)
             downloads = Downloads(scratch, library.access)
             operations = Operations(self._cache, self._reader, downloads, self._runner, options, networks)
             layers = StepLayers(self._cache, registries, operations, log, request)
-            async with early.reporting(on_layers):
-                result = await Executor(plan, inputs, layers, log, early).run()
-            await self._cache.record_use(request, layers.used.values())
-            image_id = await self._export(request, plan, inputs, result)
+            with early.reporting_offers():
+                async with early.storing():
+                    result = await Executor(plan, inputs, layers, log, early).run()
+                await self._cache.record_use(request, layers.used.values())
+                image_id = await self._export(request, plan, inputs, result)
             await self._tagged.record(request.tags, layers.used.values())
             return image_id
+
+    async def pull_bases(self, request: BuildImage, progress: Progress) -> StoredImage | None:
+        """Pull the missing images of a build that has `dockerfile_inline`, which needs no context yet. Return the one
+        that the result will be based on, if any."""
+        library = self._library
+        async with library.ownership.building() as protect, library.buildah.scratch("build") as scratch:
+            contexts = BuildContexts(
+                request=_normalize(request), own=False, mirror=None, scratch=scratch, access=library.access
+            )
+            inputs = BuildInputs(library.store, self._bases, contexts, protect, progress)
+            base = (await inputs.plan()).shipped_stages[-1].base
+            return await inputs.get_image(base) if isinstance(base, FromImage) else None
 
     async def _export(self, request: BuildImage, plan: Plan, inputs: Inputs, result: StageResult) -> str:
         platform = request.platforms[0] if request.platforms else None

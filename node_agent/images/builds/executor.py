@@ -51,7 +51,7 @@ class Executor:
         self._layers = layers
         self._log = log
         self._early = early
-        self._shipped = _shipped_stages(plan)
+        self._shipped = {stage.number for stage in plan.shipped_stages}
         self._step_ids = itertools.count(1)
         self._results: dict[int, StageResult] = {}
         self._finished = {number: asyncio.Event() for number in plan.stages}
@@ -71,18 +71,22 @@ class Executor:
         reported = self._identify(label, f"1/{total}", stage.text)
         self._log.finish(reported)
         snapshot, history = start.snapshot, list(start.history)
+        self._note_finished(stage, start.base, snapshot)
         for position, step in enumerate(stage.steps, 2):
-            if stage.number in self._shipped:
-                self._early.note(start.base, snapshot.layers)
             reported = self._identify(label, f"{position}/{total}", step.text)
             layer = await self._run_step(step, snapshot, reported)
             history.append(HistoryEntry(step.history, layer))
             if layer is not None:
                 snapshot = snapshot.with_layer(layer)
+                self._note_finished(stage, start.base, snapshot)
         if label:
             self._log.finish_stage(reported)
         self._results[stage.number] = StageResult(start.base, snapshot, tuple(history))
         self._finished[stage.number].set()
+
+    def _note_finished(self, stage: Stage, base: StoredImage | None, snapshot: Snapshot) -> None:
+        if stage.number in self._shipped:
+            self._early.note(base, snapshot.layers)
 
     def _identify(self, stage: str, position: str, text: str) -> BuildStep:
         instruction = (
@@ -134,13 +138,3 @@ def naming_step(step: Step | Stage) -> Generator[None]:
         raise reworded(
             error, f'Dockerfile line {step.line}: building at STEP "{step.text}": {error}'
         ) from error
-
-
-def _shipped_stages(plan: Plan) -> set[int]:
-    """Return the numbers of the target and of the stages that it is based on."""
-    stage = plan.target
-    numbers = {stage.number}
-    while isinstance(stage.base, FromStage):
-        stage = plan.stages[stage.base.number]
-        numbers.add(stage.number)
-    return numbers

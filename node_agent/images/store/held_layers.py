@@ -21,9 +21,8 @@ from pyswarm.errors import Fatal, Invalid
 _COMMENT = "holds layers for pyswarm"
 
 
-async def image_of(library: Library, layers: Sequence[Layer | Blob], files: Path | None = None) -> str:
-    """Create an image that has only these layers, and return its id. `files` is a directory with the archives of those
-    that the store lacks."""
+def config_for(library: Library, layers: Sequence[Layer | Blob]) -> bytes:
+    """Return the configuration of a new image that has only these layers."""
     config = {
         "os": "linux",
         "architecture": node_architecture(),
@@ -31,9 +30,15 @@ async def image_of(library: Library, layers: Sequence[Layer | Blob], files: Path
         "comment": _COMMENT,
         "rootfs": {"type": "layers", "diff_ids": [layer.digest for layer in layers]},
     }
+    return json.dumps(config).encode()
+
+
+async def image_of(library: Library, layers: Sequence[Layer | Blob], files: Path | None = None) -> str:
+    """Create an image that has only these layers, and return its id. `files` is a directory with the archives of those
+    that the store lacks."""
 
     def fill(work: Path) -> None:
-        own = directory_files(json.dumps(config).encode(), layers)
+        own = directory_files(config_for(library, layers), layers)
         for name, content in own.items():
             (work / name).write_bytes(content)
         for file in files.iterdir() if files else ():

@@ -320,6 +320,13 @@ class ImageStore:
             Layer.from_record(self._root, records[id]) for id in reversed(list(_lower(layer_id, records)))
         ]
 
+    def find_layer(self, digest: str) -> Layer | None:
+        """Return a complete layer whose uncompressed archive has this digest."""
+        for record in filter(_is_complete, self._layer_records().values()):
+            if record["diff-digest"] == digest:
+                return Layer.from_record(self._root, record)
+        return None
+
     def layer_digests(self) -> Sequence[str]:
         """Return the digests of the uncompressed archives of all complete layers, newest first."""
         complete = filter(_is_complete, reversed(list(self._layer_records().values())))

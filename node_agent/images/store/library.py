@@ -10,6 +10,7 @@ from node_agent.images.store.auth import Credentials
 from node_agent.images.store.cache_use import CacheUse
 from node_agent.images.store.image_store import StoredImage
 from node_agent.images.store.naming import Names
+from node_agent.images.store.offers import Offers
 from node_agent.images.store.origins import Origins
 from node_agent.images.store.ownership import Ownership
 from node_agent.images.store.program import Buildah
@@ -35,6 +36,7 @@ class Library:
         self.store = self.buildah.store
         self.names = Names(self.buildah, self.store, clock, self.buildah.conf / "named.json")
         self.origins = Origins(self.buildah.conf / "origins.json", self.store)
+        self.offers = Offers()
         self._writing = asyncio.Lock()
         self._pulled_file = self.buildah.conf / "pulled.json"
         self.pull_times = json_records.read(self._pulled_file, dict[str, float]) or {}

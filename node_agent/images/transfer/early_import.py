@@ -23,6 +23,7 @@ class EarlyImport:
         self._directory = directory
         self._background = Background()
         self._importing: asyncio.Task[str] | None = None
+        self._started: set[str] = set()
         self.layers: Sequence[Blob] = ()
         """The image's layers, which the sender lists before it sends them in order."""
 
@@ -30,14 +31,20 @@ class EarlyImport:
         """Follow the transfer. Call this with each piece, once the previous one has been written."""
         if name == "manifest.json":
             self.layers = layers_in(data)
-        digests = () if data or self._background else [layer.digest for layer in self.layers]
-        if f"sha256:{name}" in digests:  # a layer starts with an empty piece
-            count = digests.index(f"sha256:{name}")
-            arrived, coming = self.layers[:count], self.layers[count:]
-            if min(sum(self.missing(arrived).values()), sum(self.missing(coming).values())) >= MIN_SIZE:
-                self._importing = self._background.start(
-                    held_layers.hold(self._library, arrived, self._directory)
-                )
+        elif not data:  # a layer starts with an empty piece
+            self._import_layers_below(f"sha256:{name}")
+            self._started.add(f"sha256:{name}")
+
+    def _import_layers_below(self, digest: str) -> None:
+        digests = [layer.digest for layer in self.layers]
+        if self._background or digest not in digests:
+            return
+        count = digests.index(digest)
+        below, coming = self.missing(self.layers[:count]), self.missing(self.layers[count:])
+        have_arrived = below.keys() <= self._started  # another transfer may be bringing some
+        if have_arrived and min(sum(below.values()), sum(coming.values())) >= MIN_SIZE:
+            holding = held_layers.hold(self._library, self.layers[:count], self._directory)
+            self._importing = self._background.start(holding)
 
     def missing(self, layers: Sequence[Blob]) -> dict[str, int]:
         """Return the sizes of those layers that are not in the store, by digest."""

@@ -281,7 +281,11 @@ class Pulls:
         async with self._library.buildah.scratch("fetch") as work:
             with track_transfer(self._incoming) as transfer:
                 async with aclosing(EarlyImport(self._library, work)) as early:
-                    manifests = await self._download(reference, digest, Download(work), transfer, early)
+                    download = partial(self._download, reference, digest, Download(work), transfer, early)
+                    manifests = await download()
+                    supplied = await transfer.wait_for_suppliers()
+                    if not supplied.issubset(self._library.store.layer_digests()):  # a supplier has failed
+                        manifests = await download()
                     await early.finish()
                 yield work, manifests, early.layers
 
@@ -341,8 +345,8 @@ class Pulls:
             try:
                 async with aclosing(self._fetch_from_node(reference, have)) as arriving:
                     return await download.receive(_followed(arriving, transfer, early), check)
-            except AlreadyIncoming as other:
-                await other.ended.wait()
+            except AlreadyIncoming:
+                continue
             except Unavailable:
                 failures = 0 if download.size > received else failures + 1
                 received = max(received, download.size)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, Generator, Sequence
+from contextlib import asynccontextmanager, contextmanager, suppress
 
 from node_agent.images.builds.export.exporter import Exporter
 from node_agent.images.builds.layers.snapshot import Layer
@@ -20,8 +20,10 @@ PERIOD = 0.5
 class EarlyLayers:
     """Belongs to one build."""
 
-    def __init__(self, exporter: Exporter) -> None:
+    def __init__(self, exporter: Exporter, on_layers: Progress | None) -> None:
+        """`on_layers` gets the ids of images that have the finished layers."""
         self._exporter = exporter
+        self._on_layers = on_layers
         self._base: StoredImage | None = None
         self._layers: Sequence[Layer] = ()
         self._ended = asyncio.Event()
@@ -30,13 +32,24 @@ class EarlyLayers:
         """Take the base of the build's result, and all of its layers that are finished so far."""
         self._base, self._layers = base, layers
 
+    @contextmanager
+    def reporting_offers(self) -> Generator[None]:
+        """During the block, report each large layer as soon as it is packed."""
+
+        def report(layer: Layer, image_id: str) -> None:
+            if self._on_layers and layer in self._layers:
+                self._on_layers(image_id)
+
+        with self._exporter.listening(report):
+            yield
+
     @asynccontextmanager
-    async def reporting(self, on_layers: Progress | None) -> AsyncGenerator[None]:
-        """While the block runs steps, give `on_layers` the ids of images that have the finished layers."""
-        if on_layers is None:
+    async def storing(self) -> AsyncGenerator[None]:
+        """While the block runs steps, import the finished layers and report them."""
+        if self._on_layers is None:
             yield
             return
-        async with run_concurrently(self._report(on_layers)) as (reporting,):
+        async with run_concurrently(self._report(self._on_layers)) as (reporting,):
             yield
             self._ended.set()
             await reporting  # the export would have to repeat an interrupted import

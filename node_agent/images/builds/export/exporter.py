@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import AsyncGenerator, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from collections.abc import AsyncGenerator, Callable, Generator, Mapping, Sequence
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 from functools import partial
 from pathlib import Path
 from weakref import WeakValueDictionary
@@ -19,9 +19,16 @@ from node_agent.images.store.image_store import StoredImage
 from node_agent.images.store.importing import import_image
 from node_agent.images.store.library import Library
 from node_agent.images.store.manifests import Blob
+from node_agent.images.store.offers import Offer
 from node_agent.threads import in_stoppable_thread
 from pyswarm.concurrency import unbroken
 from pyswarm.images.references import parse
+
+MIN_OFFERED_SIZE = 4 * 1024 * 1024
+"""A smaller layer is imported so quickly that fetching it apart from its image would only cost time."""
+
+OfferListener = Callable[[Layer, str], None]
+"""Takes a layer that has just been packed, and the id of an offered image that ends with it."""
 
 
 class Exporter:
@@ -32,6 +39,17 @@ class Exporter:
         self._store = library.store
         self._cache = cache
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
+        self._holding = asyncio.Lock()
+        self._listeners: list[OfferListener] = []
+
+    @contextmanager
+    def listening(self, listener: OfferListener) -> Generator[None]:
+        """Report the offers of all builds during the block. Of the builds that share a layer, only one packs it."""
+        self._listeners.append(listener)
+        try:
+            yield
+        finally:
+            self._listeners.remove(listener)
 
     async def export(self, image: BuiltImage, tags: Sequence[str]) -> str:
         """Store and name an image, record its provenance, and return its id."""
@@ -41,7 +59,7 @@ class Exporter:
             return image.base.id
         image_id = None
         try:
-            async with self.packed(image.layers) as (directory, archives):
+            async with self.packed(image.layers, self._blobs_of(image.base)) as (directory, archives):
                 blobs = [*self._blobs_of(image.base), *archives.values()]
                 digests = [blob.digest for blob in blobs]
                 config = image_configuration(image, inherited, list(archives), digests)
@@ -58,7 +76,7 @@ class Exporter:
 
     async def hold(self, base: StoredImage | None, layers: Sequence[Layer]) -> str | None:
         """Store the lowest layers of an unfinished image. Return the id of an image with just these, if any."""
-        async with self.packed(layers) as (directory, archives):
+        async with self.packed(layers, self._blobs_of(base)) as (directory, archives), self._holding:
             blobs = [*self._blobs_of(base), *archives.values()]
             if not blobs:
                 return None
@@ -68,10 +86,13 @@ class Exporter:
             return await held_layers.hold(self._library, blobs, directory)
 
     @asynccontextmanager
-    async def packed(self, layers: Sequence[Layer]) -> AsyncGenerator[tuple[Path, Mapping[Layer, Blob]]]:
+    async def packed(
+        self, layers: Sequence[Layer], base: Sequence[Blob] | None = None
+    ) -> AsyncGenerator[tuple[Path, Mapping[Layer, Blob]]]:
         """Yield a directory with the archives that the store lacks, and the archive of each layer that is not empty.
 
-        The block should import them. Builds that need one of the same archives wait for it, instead of packing too."""
+        The block should import them. Builds that need one of the same archives wait for it, instead of packing too.
+        If `base` has all layers below them, large archives are offered to other nodes until the block ends."""
         async with self._library.buildah.scratch("export") as directory, AsyncExitStack() as locks:
             archives = await self._stored_archives(layers)
             missing = [layer for layer in layers if layer not in archives]
@@ -80,10 +101,23 @@ class Exporter:
             archives |= await self._stored_archives(missing)
             if archives.keys() >= set(missing):  # another build has imported them
                 await locks.aclose()
-            for layer in missing:
-                if layer not in archives:
-                    archives[layer] = await self._pack(layer, directory)
-            yield directory, {layer: archives[layer] for layer in layers if archives[layer] != packing.EMPTY}
+            with ExitStack() as offers:
+                blobs: dict[Layer, Blob] = {}
+                for layer in layers:
+                    blob = archives.get(layer) or await self._pack(layer, directory)
+                    if blob != packing.EMPTY:
+                        blobs[layer] = blob
+                    if base is not None and layer not in archives and blob.size >= MIN_OFFERED_SIZE:
+                        offers.enter_context(self._offering(layer, [*base, *blobs.values()], directory))
+                yield directory, blobs
+
+    @contextmanager
+    def _offering(self, top: Layer, blobs: Sequence[Blob], directory: Path) -> Generator[None]:
+        offer = Offer(held_layers.config_for(self._library, blobs), blobs, directory)
+        with self._library.offers.offering(offer) as image_id:
+            for listener in self._listeners:
+                listener(top, image_id)
+            yield
 
     async def _name(self, image_id: str, tags: Sequence[str]) -> None:
         image = self._library.get(f"sha256:{image_id}")

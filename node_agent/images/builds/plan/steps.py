@@ -224,6 +224,14 @@ class Plan:
     def target(self) -> Stage:
         return self.stages[max(self.stages)]
 
+    @property
+    def shipped_stages(self) -> Sequence[Stage]:
+        """The target, and then the stages that it is based on."""
+        stages = [self.target]
+        while isinstance(base := stages[-1].base, FromStage):
+            stages.append(self.stages[base.number])
+        return stages
+
 
 def step_key(parent: str, operation: Operation, inputs: Sequence[str] = ()) -> str:
     """Return the cache key of an operation on the file system whose identity is `parent`.
