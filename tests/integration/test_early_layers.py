@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import os
 import re
-from contextlib import closing
+from collections import defaultdict
+from contextlib import closing, nullcontext
 
 import pytest
 
+from deployer.builds.context_sync import LocalContext
 from deployer.builds.submit import build_on
 from node_agent.images.builds.context_files import ContextFiles
-from node_agent.images.builds.export import early_layers
+from node_agent.images.builds.export import early_layers, exporter
 from node_agent.images.store import held_layers
 from pyswarm.api.node_commands import BuildImage, PrefetchLayers
 from pyswarm.concurrency import run_concurrently, within
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, NotFound
 from pyswarm.remote.node_client import ask
 from tests.integration.image_lab import AdvancedClock, another, built, link_to, serve_registry
 from tests.unit.build_events import as_lines
@@ -156,3 +159,159 @@ async def test_builds_that_share_a_stage_all_report_its_layers(lab, images, monk
 
     async with run_concurrently(*map(build, reported)):
         assert await within(DEADLINE, asyncio.gather(*(event.wait() for event in reported.values())))
+
+
+def during_imports(monkeypatch, check):
+    """Call `check` before a build imports its result."""
+    import_image = exporter.import_image
+
+    async def checked(*arguments):
+        async with asyncio.timeout(DEADLINE):
+            await check()
+        return await import_image(*arguments)
+
+    monkeypatch.setattr(exporter, "import_image", checked)
+
+
+@pytest.mark.parametrize("import_fails", [False, True])
+async def test_a_packed_layer_is_sent_before_the_build_node_imports_it(
+    lab, images, monkeypatch, import_fails
+):
+    monkeypatch.setattr(exporter, "MIN_OFFERED_SIZE", SIZE)
+    monkeypatch.setattr(early_layers, "PERIOD", DEADLINE)
+    await built(lab, images)
+    reported = []
+
+    async def prefetch():
+        (image_id,) = reported
+        await second.transfer.pulls.prefetch(image_id)
+        assert files_on(second) >= {"bin", "large"} and "large" not in files_on(images)
+        if import_fails:
+            raise Invalid("the import failed")
+
+    during_imports(monkeypatch, prefetch)
+    async with another(lab, 2, images.transfer.copies.export) as second:
+        text = f"FROM demo:1\n{copies(lab, 'large')}COPY Dockerfile /small"
+        request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("app",))
+        with pytest.raises(Invalid, match="the import failed") if import_fails else nullcontext():
+            await images.builds.builder.build(request, print, on_layers=reported.append)
+        assert "small" not in files_on(second) and not await second.store.listing.list(all_images=False)
+        with pytest.raises(NotFound):
+            await anext(images.transfer.copies.export(reported[0]))
+
+
+async def test_a_damaged_packed_layer_is_refused(lab, images, monkeypatch):
+    monkeypatch.setattr(exporter, "MIN_OFFERED_SIZE", SIZE)
+    reported = []
+
+    async def fetch(reference, have):
+        async for name, data in images.transfer.copies.export(reference, have):
+            yield name, data[:-2048] + b"x" * 1024 + data[-1024:] if len(data) > SIZE / 10 else data
+
+    async def prefetch():
+        with pytest.raises(Invalid, match=r"(?i)digest"):
+            await second.transfer.pulls.prefetch(reported[-1])
+
+    during_imports(monkeypatch, prefetch)
+    async with another(lab, 2, fetch) as second:
+        request = BuildImage(
+            context=str(lab.context), dockerfile_inline=f"FROM scratch\n{copies(lab, 'large')}"
+        )
+        await images.builds.builder.build(request, print, on_layers=reported.append)
+        assert not files_on(second)
+
+
+async def test_a_transfer_that_outlasts_the_import_continues_from_the_store(lab, images, monkeypatch):
+    monkeypatch.setattr(exporter, "MIN_OFFERED_SIZE", SIZE)
+    reported, transfers, received = [], [], defaultdict(bytes)
+
+    async def start_transfer():
+        transfers.append(images.transfer.copies.export(reported[-1]))
+        await anext(transfers[0])
+
+    during_imports(monkeypatch, start_transfer)
+    text = f"FROM scratch\n{copies(lab, 'large')}"
+    request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("app",))
+    await images.builds.builder.build(request, print, on_layers=reported.append)
+    async for name, data in transfers[0]:
+        received[name] += data
+    (layer,) = images.store.library.store.layers_of(images.store.library.get("app"))
+    assert (
+        layer.digest == f"sha256:{hashlib.sha256(received[layer.digest.removeprefix('sha256:')]).hexdigest()}"
+    )
+
+
+async def test_a_packed_layer_is_reported_only_by_the_builds_that_have_it(lab, images, monkeypatch):
+    monkeypatch.setattr(exporter, "MIN_OFFERED_SIZE", SIZE)
+    await built(lab, images)
+    shared, reported, running = copies(lab, "shared"), defaultdict(list), asyncio.Queue()
+
+    async def build(name, steps):
+        def on_event(event):
+            if event.text == "running":
+                running.put_nowait(name)
+
+        request = BuildImage(context=str(lab.context), dockerfile_inline=f"FROM demo:1\n{steps}")
+        await images.builds.builder.build(
+            request, on_event, files=ContextFiles(lab.context), on_layers=reported[name].append
+        )
+
+    monkeypatch.setattr(early_layers, "PERIOD", DEADLINE)
+    wait = "RUN echo running; sleep 3600"
+    async with run_concurrently(build("sibling", shared + wait), build("stranger", wait)):
+        assert await within(DEADLINE, asyncio.gather(running.get(), running.get()))
+        await build("packer", shared)
+    assert len(reported["packer"]) == 1 and reported["sibling"] == reported["packer"]
+    assert not reported["stranger"]
+
+
+async def test_a_layer_arrives_while_another_transfer_brings_its_base(lab, images):
+    base = copies(lab, "base")
+    first = await build(lab, images, f"FROM scratch\n{base}", "base")
+    app = await build(lab, images, f"FROM scratch\n{base}{copies(lab, 'own')}", "app")
+    app_received, sizes = asyncio.Event(), []
+
+    async def fetch(reference, have):
+        sizes.append(images.transfer.copies.size(reference, have))
+        async for name, data in images.transfer.copies.export(reference, have):
+            yield name, data
+            if (reference, name) == (first, "manifest.json"):
+                assert await within(DEADLINE, app_received.wait())
+        app_received.set()
+
+    async with another(lab, 2, fetch) as second:
+        await asyncio.gather(*(second.for_tasks.ensure(reference, "build", "") for reference in (first, app)))
+        assert files_on(second) == {"base", "own"} and sum(sizes) == images.transfer.copies.size(app, ())
+
+
+@pytest.mark.parametrize("base_exists", [True, False])
+async def test_the_base_image_is_pulled_during_a_slow_upload(lab, images, tmp_path, monkeypatch, base_exists):
+    monkeypatch.setattr("node_agent.commands.images.builds.SLOW_UPLOAD", 0)
+    reported, dialogue = [], LocalContext.dialogue
+
+    async def slow_dialogue(context, receive):
+        async with asyncio.timeout(DEADLINE):
+            while not (reported if base_exists else "missing" in log.read_text()):  # noqa: ASYNC110 - another program
+                await asyncio.sleep(0.05)
+        async for message in dialogue(context, receive):
+            yield message
+
+    monkeypatch.setattr(LocalContext, "dialogue", slow_dialogue)
+    for registry in serve_registry(tmp_path, ""):
+        log, ids = tmp_path / "registry.log", {}
+        for name in ("tools", "base"):
+            await build(lab, images, f"FROM scratch\n{copies(lab, name)}", f"{registry.address}/{name}")
+            await images.transfer.pushes.push(f"{registry.address}/{name}")
+            ids[name] = f"sha256:{images.store.library.get(f'{registry.address}/{name}').id}"
+        text = (
+            f"FROM {registry.address}/tools AS tools\n"
+            f"FROM {registry.address}/{'base' if base_exists else 'missing'} AS app\n"
+            "COPY --from=tools /tools /\nFROM app\nCOPY Dockerfile /"
+        )
+        request = BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("app",), for_deploy=True)
+        async with another(lab, 2, None) as second:
+            with nullcontext() if base_exists else pytest.raises(Invalid, match=r"line 2.*cannot pull image"):
+                await build_on(
+                    link_to(second, lab.paths).client, request, "", print, on_layers=reported.append
+                )
+        assert reported[:1] == ([ids["base"]] if base_exists else []) and ids["tools"] not in reported

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -80,6 +80,8 @@ class Pulls:
         self._configs: dict[str, tuple[tuple[int, int, int] | None, ImageConfig]] = {}
         self._pulls = SingleFlight[str, None]()
         self._incoming: list[Transfer] = []
+        self._prefetching = asyncio.Lock()
+        """Prefetches are received in turns, so that one is imported while the next arrives."""
         self._unreadable: dict[str, str] = {}
         """The error for each image whose format buildah has refused, by reference."""
         self._turns = RegistryTurns(library)
@@ -267,22 +269,28 @@ class Pulls:
         """Fetch only the layers of an image from another node, because an image that builds on them will follow."""
 
         async def fetch() -> None:
-            async with self._transfer(image_id, "") as (work, _, layers):
-                if not {layer.digest for layer in layers}.issubset(self._library.store.layer_digests()):
-                    await held_layers.hold(self._library, layers, work)
+            async with AsyncExitStack() as turn:
+                await turn.enter_async_context(self._prefetching)
+                async with self._transfer(image_id, "", turn.aclose) as (work, _, layers):
+                    if not {layer.digest for layer in layers}.issubset(self._library.store.layer_digests()):
+                        await held_layers.hold(self._library, layers, work)
 
         await self._pulls.do(f"layers {image_id}", partial(self._budget.run, DOWNLOAD, fetch))
 
     @asynccontextmanager
     async def _transfer(
-        self, reference: str, digest: str
+        self, reference: str, digest: str, on_received: Callable[[], Awaitable[None]] | None = None
     ) -> AsyncGenerator[tuple[Path, Mapping[str, bytes], Sequence[Blob]]]:
-        """Receive an image, and yield the directory of its files, its manifests and its layers for the import."""
+        """Receive an image, and yield the directory of its files, its manifests and its layers for the import.
+
+        `on_received` is called before the wait for the layers that other transfers bring."""
         async with self._library.buildah.scratch("fetch") as work:
             with track_transfer(self._incoming) as transfer:
                 async with aclosing(EarlyImport(self._library, work)) as early:
                     download = partial(self._download, reference, digest, Download(work), transfer, early)
                     manifests = await download()
+                    if on_received:
+                        await on_received()
                     supplied = await transfer.wait_for_suppliers()
                     if not supplied.issubset(self._library.store.layer_digests()):  # a supplier has failed
                         manifests = await download()
