@@ -269,18 +269,22 @@ async def test_a_layer_arrives_while_another_transfer_brings_its_base(lab, image
     base = copies(lab, "base")
     first = await build(lab, images, f"FROM scratch\n{base}", "base")
     app = await build(lab, images, f"FROM scratch\n{base}{copies(lab, 'own')}", "app")
-    app_received, sizes = asyncio.Event(), []
+    base_announced, app_received, sizes = asyncio.Event(), asyncio.Event(), []
 
     async def fetch(reference, have):
         sizes.append(images.transfer.copies.size(reference, have))
         async for name, data in images.transfer.copies.export(reference, have):
             yield name, data
             if (reference, name) == (first, "manifest.json"):
+                base_announced.set()
                 assert await within(DEADLINE, app_received.wait())
         app_received.set()
 
     async with another(lab, 2, fetch) as second:
-        await asyncio.gather(*(second.for_tasks.ensure(reference, "build", "") for reference in (first, app)))
+        async with run_concurrently(second.for_tasks.ensure(first, "build", "")) as (fetching_base,):
+            await base_announced.wait()
+            await second.for_tasks.ensure(app, "build", "")
+            await fetching_base
         assert files_on(second) == {"base", "own"} and sum(sizes) == images.transfer.copies.size(app, ())
 
 
