@@ -163,7 +163,8 @@ def _changed_targets(old: Plans, new: Plans) -> dict[tuple[str, int], frozenset[
     for before, after in changed_networks(old, new):
         was, now = before.targets, after.targets
         for vip in sorted({*was, *now}):
-            if was.get(vip) != now.get(vip):
+            # A VIP without backends, such as a new service's, has no flows to move.
+            if was.get(vip, ()) != now.get(vip, ()):
                 found[vip, 0] = frozenset(now.get(vip, ()))
     if old.ports is not new.ports:
         for key in sorted({*old.ports.targets, *new.ports.targets}):
