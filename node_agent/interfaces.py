@@ -549,6 +549,13 @@ class NetworkPort(Protocol):
         """
         ...
 
+    async def persist_resolvers(self) -> None:
+        """Make the DNS resolvers of all attached tasks outlive this agent. Call this before a container runs.
+
+        It starts a process, and is separate from `attach` so that tasks that start together share that cost.
+        """
+        ...
+
     async def reconnect(self, task: Task) -> None:
         """Connect a running task to the networks that it now lists, without touching unchanged interfaces."""
         ...

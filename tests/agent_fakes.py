@@ -61,6 +61,8 @@ class Machine:
 
     containers: dict[str, FakeContainer] = field(default_factory=dict[str, FakeContainer])
     namespaces: set[str] = field(default_factory=set[str])
+    persistent_resolvers: set[str] = field(default_factory=set[str])
+    """The tasks whose DNS resolvers would outlive the agent."""
     layers: set[str] = field(default_factory=set[str])
     host_ports: dict[int, str] = field(default_factory=dict[int, str])
     journal: list[str] = field(default_factory=list[str])
@@ -396,6 +398,9 @@ class FakeNetwork:
         if task.spec.container.network_mode != "host":
             self._machine.namespaces.add(task.id)
         return (BindMount(source=f"/run/{task.id}/hosts", target="/etc/hosts"),)
+
+    async def persist_resolvers(self) -> None:
+        self._machine.persistent_resolvers = set(self._machine.namespaces)
 
     async def reconnect(self, task: Task) -> None:
         self._machine.journal.append(f"reconnect {task.id} {' '.join(n.network_id for n in task.networks)}")

@@ -96,7 +96,15 @@ class StandIn:
 
     async def update(self) -> None:
         """Give the waiting shell the current clients. Concurrent calls share one new shell."""
+        self.mark_outdated()
+        await self.catch_up()
+
+    def mark_outdated(self) -> None:
+        """Note that the clients have changed, for the next `catch_up`."""
         self._outdated = True
+
+    async def catch_up(self) -> None:
+        """Replace the waiting shell if it is outdated."""
         async with self._replacing:
             if not self._outdated or self._listener is None:
                 return

@@ -512,11 +512,15 @@ class NetworkManager:
             if job.done():
                 self._attaching.pop(task.id, None)
         self._serve(task, sockets, forwards=wanted.forwards_dns)
-        await self._stand_in.update()
+        self._stand_in.mark_outdated()
         if self._fabric.node != planned_for:
             async with self._changing:
                 await self._set_task_mtus()
         return mounts
+
+    async def persist_resolvers(self) -> None:
+        """Make the resolvers of all attached tasks outlive this agent."""
+        await self._stand_in.catch_up()
 
     async def _networks_ready(self, task: Task) -> None:
         """Wait until the task's networks exist on this node, if a network update that is in progress is still

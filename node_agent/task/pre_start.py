@@ -84,6 +84,7 @@ class PreStart:
         """Return the exit code. If this is interrupted, the task's own cleanup removes the container and its root."""
         runtime, task_id = self._context.runtime, self._assigned.id
         async with self._context.slots:
+            await self._context.network.persist_resolvers()
             await runtime.create(launch)
             self._announce_run()
             await runtime.start(task_id)

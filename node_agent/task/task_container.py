@@ -258,6 +258,7 @@ class TaskContainer:
 
     async def _create(self) -> int:
         assert self._launch is not None
+        await self._context.network.persist_resolvers()
         spec = self._assigned.task.spec.container
         return await self._runtime.create(self._preparation.with_shared_namespaces(self._launch, spec))
 

@@ -28,6 +28,7 @@ async def _attach_client(lab: Lab) -> tuple[Machine, Net]:
     net.member("client", "client", machine, 10)
     await _apply(machine, net)
     await machine.call("attach", task("client", net))
+    await machine.call("persist_resolvers")
     return machine, net
 
 

@@ -670,6 +670,14 @@ async def test_a_restarted_agent_continues_the_running_pre_start_hook(bench: Ben
         assert bench.machine.started_in_all["t1"] == 3
 
 
+@pytest.mark.parametrize("pre_start", [(), (PreStartHook(command=("migrate",), per_replica=True),)])
+async def test_the_resolver_of_a_started_container_outlives_the_agent(bench: Bench, pre_start) -> None:
+    async with bench.agent() as worker:
+        await worker.apply(full(task("t1", pre_start=pre_start)))
+        await bench.until(lambda: "t1" in bench.machine.started_in_all)
+        assert bench.machine.persistent_resolvers == {"t1"}
+
+
 async def test_hooks_run_and_a_failed_post_start_fails_the_task(bench: Bench) -> None:
     async with bench.agent() as worker:
         good = task("t1", post_start=(Hook(command=("setup",)),), pre_stop=(Hook(command=("bye",)),))
