@@ -207,7 +207,7 @@ class Conmon:
             systemd=self.uses_systemd,
         )
         try:
-            pid = await conmon.start(request, self._runtimes.lifecycle_environment(runtime))
+            pid = await conmon.start(request, self._runtimes.environment)
         except Invalid as error:
             limit = launch.task.spec.resources.limits.memory
             if limit and kernel_log.oom_killed(bundle.cgroup):

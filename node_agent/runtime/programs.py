@@ -43,11 +43,6 @@ class OciRuntimes:
         self._paths: dict[str, str] = {}
         self.path("")
 
-    def lifecycle_environment(self, runtime: str) -> dict[str, str]:
-        """Return the environment for commands such as `create` and `start`. `runtime` is the OCI runtime's path."""
-        # runc does one thing at a time, so more threads only cost CPU time. Other runtimes leave servers behind.
-        return {**self.environment, "GOMAXPROCS": "1"} if Path(runtime).name == "runc" else self.environment
-
     def names(self) -> Sequence[str]:
         """Return the OCI runtimes that a spec may use on this node."""
         installed = (name for name in _WELL_KNOWN if host.installed(name))
@@ -98,7 +93,7 @@ class OciRuntimes:
         argv = [runtime, f"--root={self.root}"]
         if self._systemd:
             argv.append("--systemd-cgroup")
-        process, reader = _spawn([*argv, *arguments], self.lifecycle_environment(runtime), inherit)
+        process, reader = _spawn([*argv, *arguments], self.environment, inherit)
         descriptor = os.pidfd_open(process.pid)
         try:
             await readable(descriptor)
