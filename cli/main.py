@@ -75,12 +75,12 @@ _ENTRIES = {
     "ca": Entry("cli.commands.trust:ca", "Show or rotate the root CA", _CLUSTER),
     "unlock": Entry("cli.commands.trust:unlock", "Unlock this machine's manager", _CLUSTER),
     "unlock-key": Entry("cli.commands.trust:unlock_key", "Show or rotate the unlock key", _CLUSTER),
-    "build": Entry("cli.commands.image:build", "Build an image from a Dockerfile", _OTHER),
+    "build": Entry("cli.commands.image_build:build", "Build an image from a Dockerfile", _OTHER),
     "completion": Entry("cli.commands.completion:completion", "Print a shell completion script", _OTHER),
     "cp": Entry("cli.containers.copy:cp", "Copy files between a container and this machine", _OTHER),
     "events": Entry("cli.commands.events:events", "Get real time events from the cluster", _OTHER),
     "history": Entry("cli.commands.image_files:history", "Show the history of an image", _OTHER),
-    "images": Entry("cli.commands.image:list_images", "List images", _OTHER),
+    "images": Entry("cli.commands.image_store:list_images", "List images", _OTHER),
     "import": Entry("cli.commands.image_files:import_image", "Create an image from a tarball", _OTHER),
     "inspect": Entry(
         "cli.commands.inspect_any:inspect", "Return low-level information on any object", _OTHER
@@ -92,13 +92,13 @@ _ENTRIES = {
     "port-forward": Entry(
         "cli.commands.port_forward:port_forward", "Forward local ports to a service", _OTHER
     ),
-    "pull": Entry("cli.commands.image:pull", "Download an image from a registry", _OTHER),
-    "push": Entry("cli.commands.image:push", "Upload an image to a registry", _OTHER),
-    "rmi": Entry("cli.commands.image:remove", "Remove one or more images", _OTHER),
+    "pull": Entry("cli.commands.image_store:pull", "Download an image from a registry", _OTHER),
+    "push": Entry("cli.commands.image_store:push", "Upload an image to a registry", _OTHER),
+    "rmi": Entry("cli.commands.image_store:remove", "Remove one or more images", _OTHER),
     "run": Entry("cli.containers.commands:run", "Create and run a standalone container", _OTHER),
     "save": Entry("cli.commands.image_files:save", "Save images to a tar archive", _OTHER),
     "stats": Entry("cli.commands.container:stats", "Display the resource usage of containers", _OTHER),
-    "tag": Entry("cli.commands.image:tag", "Add a tag to an image", _OTHER),
+    "tag": Entry("cli.commands.image_store:tag", "Add a tag to an image", _OTHER),
     "top": Entry("cli.commands.top:top", "Show live resource usage of nodes and services", _OTHER),
     "version": Entry("cli.commands.cluster:version", "Show the version information", _OTHER),
 }

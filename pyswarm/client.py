@@ -44,7 +44,6 @@ from pyswarm.objects import (
     User,
     Volume,
 )
-from pyswarm.rules.replica_counts import ServiceCounts, counts_of
 from pyswarm.specs import (
     ClusterSpec,
     ConfigSpec,
@@ -62,6 +61,7 @@ from pyswarm.volume_owners import as_reported
 
 if TYPE_CHECKING:
     from pyswarm.consent import AnswerT, Consent, WriteT
+    from pyswarm.rules.replica_counts import ServiceCounts
     from pyswarm.transport.change_notifier import ChangeNotifier
     from pyswarm.transport.rpc import TLS, Peer, Stub
     from pyswarm.transport.shared_reads import SharedReads
@@ -291,6 +291,8 @@ class Client:
         self, filters: Sequence[tuple[str, str]] = ()
     ) -> tuple[Sequence[Service], Mapping[str, ServiceCounts]]:
         """Return the services, and their task counts by service id."""
+        from pyswarm.rules.replica_counts import ServiceCounts, counts_of  # it imports all status texts
+
         pages = [await self.page("service", filters, counted=True)]
         while pages[-1].next:
             pages.append(await self.page("service", filters, pages[-1].next, counted=True))

@@ -9,7 +9,6 @@ from typing import TypeVar
 from pyswarm.api import DeployResponse, Empty, ObjectBox, RisksResponse, SetUpBackupsResponse, Write
 from pyswarm.errors import Unconfirmed
 from pyswarm.objects import Reason, User
-from pyswarm.status.risks import risk_id
 
 WriteT = TypeVar("WriteT", bound=Write)
 AnswerT = TypeVar(
@@ -73,6 +72,8 @@ class Consent:
 
     def _tell(self, risks: Sequence[Reason], show: OnRisks) -> bool:
         """Show the risks that the user does not know yet, and return whether there were any."""
+        from pyswarm.status.risks import risk_id  # every connection has a Consent, but few commands write
+
         new = [risk for risk in risks if risk_id(risk) not in self._told]
         if new:
             show(new)

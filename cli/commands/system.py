@@ -18,8 +18,8 @@ from cli.app import (
     warn,
     works_locally,
 )
-from cli.commands import image, network, task
-from cli.commands.image import DANGLING, UNUSED
+from cli.commands import image_store, network, task
+from cli.commands.image_store import DANGLING, UNUSED
 from cli.lazy import Entry, LazyGroup
 from cli.output import inspection
 from cli.output.table import Layout, formatted, row
@@ -39,7 +39,9 @@ LAYOUT = Layout(
     headers={"TotalCount": "TOTAL"},
     quiet="Type",
 )
-IMAGES = image.LAYOUT.with_columns("Repository", "Tag", "ID", "CreatedSince", "Size", "Containers", "Node")
+IMAGES = image_store.LAYOUT.with_columns(
+    "Repository", "Tag", "ID", "CreatedSince", "Size", "Containers", "Node"
+)
 CONTAINERS = task.CONTAINERS.with_columns(
     "ID", "Image", "Command", "LocalVolumes", "Size", "RunningFor", "Status", "Names"
 )
@@ -107,7 +109,7 @@ async def _details(
         for summary in await node_client.ask(client, ListImages(), node=node)
     ]
     click.echo("Images space usage:\n")
-    click.echo(formatted(image.image_rows(found, app.now(), False), IMAGES), nl=False)
+    click.echo(formatted(image_store.image_rows(found, app.now(), False), IMAGES), nl=False)
     sizes: dict[str, int] = {}
     for node in chosen:
         sizes |= await node_client.ask(client, Sizes(), node=node)
@@ -176,7 +178,7 @@ async def prune(
         return
     failures = inspection.Failures()
     await network.prune_unused(client, chosen, failures)
-    request = await image.unused(client, everything, chosen)
+    request = await image_store.unused(client, everything, chosen)
     responses = [
         ("Images", await node_client.ask(client, request, node=each.id))
         for each in await node_client.ready(client)

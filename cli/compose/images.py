@@ -104,7 +104,7 @@ async def build(
     specs = _selected(scope, names, with_dependencies)
     if not specs.builds:
         warn("no services to build")
-    from cli.commands.image import build_args as arguments
+    from cli.commands.image_build import build_args as arguments
     from compose.builds import in_order
 
     builds = [

@@ -9,9 +9,8 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from pathlib import Path
 from typing import IO
 
-from pyswarm.errors import Invalid
 from pyswarm.host.listed_files import add_to_archive
-from pyswarm.images.dockerignore import ignore_file_of, included
+from pyswarm.images.dockerignore import ignore_file_of, included, require_directories
 from pyswarm.remote.node_client import CHUNK
 
 
@@ -21,13 +20,6 @@ def members(context: Path, dockerfile: str) -> Iterator[Path]:
     return included(
         context, ignore_file_of(context, dockerfile), (name, f"{name}.dockerignore", ".dockerignore")
     )
-
-
-def require_directories(context: Path, extra_contexts: Sequence[tuple[str, Path]]) -> None:
-    """Raise Invalid unless the context and the additional contexts are directories."""
-    for directory in (context, *(source for _, source in extra_contexts)):
-        if not directory.is_dir():
-            raise Invalid(f"unable to prepare context: path {str(directory)!r} not found")
 
 
 def pack(

@@ -13,20 +13,19 @@ from functools import partial
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
-from deployer.builds import context_archive
 from deployer.builds.context_sync import LocalContext
-from deployer.builds.kept_listings import KeptListings
 from pyswarm.api import BuildEvent
 from pyswarm.api.node_commands import BuildImage, Built, build_secret
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import PACKED
-from pyswarm.images.dockerignore import dockerfile_text
+from pyswarm.images.dockerignore import dockerfile_text, require_directories
 from pyswarm.remote import node_client
 from pyswarm.transport.meter import TransferMeter
 
 if TYPE_CHECKING:
     from compose.builds import Build
+    from deployer.builds.kept_listings import KeptListings
     from pyswarm.client import Client
 
 
@@ -106,6 +105,8 @@ async def build_on(
         )
         if built is not None:
             return built
+    from deployer.builds.context_archive import read_chunks  # most builds need neither tarfile nor tempfile
+
     file, name = _pack_context(request, extra_contexts)
     with file:
         question = replace(request, context="-", dockerfile=name)
@@ -113,7 +114,7 @@ async def build_on(
             client,
             question,
             node=node,
-            data=meter.count(context_archive.read_chunks(file)),
+            data=meter.count(read_chunks(file)),
             on_build=on_build,
             on_layers=on_layers,
         )
@@ -135,7 +136,7 @@ async def _build_from_mirror(
     files, or the node keeps no mirrors.
     """
     context_dir = Path(request.context)
-    context_archive.require_directories(context_dir, extra_contexts)
+    require_directories(context_dir, extra_contexts)
     name, outside = _dockerfile(request)
     path = str(outside) if outside else name
     text = request.dockerfile_inline or dockerfile_text(context_dir, path)
@@ -181,6 +182,8 @@ def _agent(entry: str) -> str:
 
 def _pack_context(request: BuildImage, extra_contexts: Sequence[tuple[str, Path]]) -> tuple[IO[bytes], str]:
     """Return the archive to send, and the Dockerfile's name in it."""
+    from deployer.builds import context_archive
+
     context, dockerfile = request.context, request.dockerfile
     if context == "-":
         data = sys.stdin.buffer.read()

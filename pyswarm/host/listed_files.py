@@ -11,12 +11,14 @@ import errno
 import os
 import stat
 import sys
-import tarfile
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from io import BufferedReader
 from pathlib import Path
-from typing import cast
+from typing import TYPE_CHECKING, cast
+
+if TYPE_CHECKING:
+    import tarfile
 
 
 def open_file(path: Path | str) -> BufferedReader:

@@ -18,6 +18,13 @@ _CLASS_MEMBER = re.compile(r"\\?.", re.DOTALL)
 _SLASH = re.compile("/")
 
 
+def require_directories(context: Path, extra_contexts: Sequence[tuple[str, Path]]) -> None:
+    """Raise Invalid unless the context and the additional contexts are directories."""
+    for directory in (context, *(source for _, source in extra_contexts)):
+        if not directory.is_dir():
+            raise Invalid(f"unable to prepare context: path {str(directory)!r} not found")
+
+
 def ignore_file_of(context: Path, dockerfile: str) -> Path | None:
     """Return the ignore file that applies: `<Dockerfile name>.dockerignore`, or else `.dockerignore`; None if neither
     exists.

@@ -102,6 +102,19 @@ def test_an_unchanged_deploy_imports_only_what_it_needs(swarm: CliManager, tmp_p
     assert unneeded.isdisjoint(loaded)
 
 
+def test_a_build_imports_only_what_it_needs(swarm: CliManager, tmp_path, monkeypatch) -> None:
+    (context := tmp_path / "context").mkdir()
+    (context / "Dockerfile").write_text("FROM scratch")
+    swarm.played.answers["image.build"] = {"id": "built"}
+    monkeypatch.setenv("PYSWARM_RUN_DIR", str(swarm.run_dir))
+    loaded = _python(f"{LOADED}print(*sys.modules)", "image", "build", str(context)).split()
+    assert loaded[0] == "built"
+    unneeded = {"compose", "engine_api", "cryptography", "cli.output.table", "cli.pruning", "pyswarm.status"}
+    assert unneeded & set(loaded) == set()
+    # The scripted node keeps no mirrors, so that build has packed an archive.
+    assert "tarfile" not in _python("import sys, cli.commands.image_build; print(*sys.modules)").split()
+
+
 def test_a_read_only_command_keeps_its_exit_code_and_flushes_its_output(swarm: CliManager) -> None:
     """Such a command exits without Python's usual interpreter shutdown."""
     swarm("service", "create", "-d", "--name", "web", "nginx")
