@@ -154,10 +154,16 @@ class LocalContext:
         message."""
         remote = await receive()
         self.accepted = True
+        differs = False
         for number, part in enumerate(split(self._listing)):
             if part_digest(part) != remote[number * PART_DIGEST_SIZE :][:PART_DIGEST_SIZE]:
+                differs = True
                 yield json.dumps([number, part], separators=(",", ":")).encode()
         yield b""
+        if not differs:
+            # The node will want no files. Waiting to hear that would hold up the other builds of this context too.
+            yield b""
+            return
         wanted: list[str] = []
         while message := await receive():
             wanted += json.loads(message)

@@ -11,6 +11,8 @@ sends a series of messages followed by an empty message:
     client:  each part that differs, as JSON `[number, {path: entry}]`
     node:    the paths of the files whose content it lacks, as JSON lists
     client:  those files, in order, as chunks that each start with their length (`FRAME`); length 0 ends a file
+
+If no part differs, the node lacks nothing, and the client ends the last step without waiting for the third.
 """
 
 from __future__ import annotations

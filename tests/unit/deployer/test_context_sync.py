@@ -92,6 +92,13 @@ async def test_only_changes_are_sent_even_after_a_restart(node: Node, context: P
     assert await Node(tmp_path).sync(context) < 5_000
 
 
+async def test_an_unchanged_context_waits_only_for_the_nodes_first_message(node: Node, context: Path) -> None:
+    await node.sync(context)
+    local, from_node = context_sync.LocalContext(context, ""), asyncio.Queue[bytes]()
+    async with node.mirrors.updated(local.name, from_node.put, local.dialogue(from_node.get)):
+        assert from_node.get_nowait() == b""  # the list of wanted files is still unread
+
+
 async def test_a_secrets_file_stays_only_while_a_build_runs(node: Node, context: Path) -> None:
     (context / "token").write_text("confidential")
     (context / "twin").hardlink_to(context / "token")
