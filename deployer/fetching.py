@@ -29,8 +29,9 @@ async def reading_ahead(client: Client, stack: str) -> AsyncGenerator[Client]:
     """Like `Client.sharing_reads`, and start a deploy's usual reads. One that fails raises only where it is needed."""
     async with client.sharing_reads() as reader:
         of_stack = reader.revisions(stack), reader.stack_notes(stack), reader.services([stack_filter(stack)])
+        previous = variables.deployed_sources(reader, stack)  # its second call overlaps loading the project
         async with run_concurrently(
-            *of_stack, reader.info(), reader.nodes(), reader.managers(), reader.volumes()
+            *of_stack, previous, reader.info(), reader.nodes(), reader.managers(), reader.volumes()
         ):
             yield reader
 
