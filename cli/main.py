@@ -234,14 +234,15 @@ def main(args: Sequence[str] | None = None) -> NoReturn:
     gc.set_threshold(120_000)  # a deploy's imports create nearly this many objects, and no garbage
     BULK_SOCKETS.enable()
     code = run(sys.argv[1:] if args is None else list(args))
-    _exit_immediately(code)
+    if "asyncio" not in sys.modules:
+        _exit_immediately(code)
+    gc.freeze()  # or the interpreter would scan all objects several times while it shuts down
     sys.exit(code)
 
 
 def _exit_immediately(code: int) -> None:
-    """Exit without Python's normal shutdown, which would make a command take up to 10% longer.
-
-    Commands therefore close their files and end their threads themselves, and do not rely on `atexit`."""
+    """Exit without Python's normal shutdown, which would make a command take about 10% longer. Used after read-only
+    commands."""
     # If the output is closed, exit normally so that Python reports it
     with contextlib.suppress(OSError, ValueError):
         sys.stdout.flush()
