@@ -100,18 +100,12 @@ class Mirrors:
             mirror.secret_digests.update(secret_digests)
             async with mirror.changing:
                 try:
-                    parts, changed = await self._compare(mirror, send, messages)
-                    listing = await self._update(mirror, parts, changed, send, messages)
+                    listing = await self._update(mirror, send, messages)
                 except OSError as error:
                     raise Unavailable(f"cannot store the build context on the node: {error}") from error
                 await in_thread(os.utime, mirror.root, (self._clock.now(), self._clock.now()))
                 mirror.builds += 1
             try:
-                if (
-                    not changed
-                ):  # outside the lock, so that a project's builds do not wait for each other's round trips
-                    await send(b"")
-                    await anext(messages)
                 yield ContextFiles(mirror.root, listing)
             finally:
                 mirror.builds -= 1
@@ -150,12 +144,10 @@ class Mirrors:
             if not mirror.users and (entries > MAX_ENTRIES or mirror.listing is None):
                 del self._mirrors[name]
 
-    async def _compare(
-        self, mirror: _Mirror, send: Send, messages: AsyncIterator[bytes]
-    ) -> tuple[list[dict[str, Entry]], set[int]]:
-        """Return the parts of the client's listing, and the numbers of those that differ from the mirror's."""
+    async def _update(self, mirror: _Mirror, send: Send, messages: AsyncIterator[bytes]) -> dict[str, Entry]:
         if mirror.listing is None:
             await unbroken(asyncio.to_thread(mirror.load))
+        assert mirror.listing is not None
         await send(b"".join(mirror.digests))
         parts, changed, size = list(mirror.parts), set[int](), 0
         while message := await anext(messages):
@@ -166,19 +158,9 @@ class Mirrors:
                 raise Invalid(
                     f"the build context has more than {MAX_ENTRIES} files: exclude some in .dockerignore"
                 )
-        return parts, changed
-
-    async def _update(
-        self,
-        mirror: _Mirror,
-        parts: list[dict[str, Entry]],
-        changed: set[int],
-        send: Send,
-        messages: AsyncIterator[bytes],
-    ) -> dict[str, Entry]:
-        """Receive the files of the changed parts, and return the new listing."""
-        assert mirror.listing is not None
         if not changed:
+            await send(b"")
+            await anext(messages)
             return mirror.listing
         update = await asyncio.to_thread(MirrorUpdate, mirror.root, mirror.listing, parts)
         while mirror.builds:
