@@ -1,10 +1,12 @@
 """When a transfer waits for another one that brings some of its layers."""
 
-from contextlib import nullcontext
+import asyncio
+from contextlib import ExitStack, nullcontext
 
 import pytest
 
 from node_agent.images.transfer.incoming import AlreadyIncoming, track_transfer
+from pyswarm.concurrency import run_concurrently
 
 MB = 1_000_000
 
@@ -21,17 +23,22 @@ def test_a_transfer_waits_if_it_needs_most_of_a_large_one(base, first_own, secon
             second.announce({"base": base * MB, "second": second_own * MB})
 
 
-def test_two_transfers_never_wait_for_each_other():
-    incoming, layers = [], {"base": 200 * MB}
-    with track_transfer(incoming) as second:
-        with track_transfer(incoming) as first:
-            first.announce(layers)
-            with pytest.raises(AlreadyIncoming) as raised:
-                second.announce(layers)
-            first.announce(layers)
-            assert not raised.value.ended.is_set()
-        assert raised.value.ended.is_set()
+async def test_two_transfers_never_wait_for_each_other():
+    incoming, layers = [], {"base": 200 * MB, "app": 200 * MB}
+    with track_transfer(incoming) as second, ExitStack() as running:
+        first = running.enter_context(track_transfer(incoming))
+        first.announce({"base": layers["base"]})
+        with pytest.raises(AlreadyIncoming):
+            second.announce(layers)
+        assert await second.list_layers_to_skip() == ["base"]
         second.announce(layers)
+        first.announce(layers)
+        assert await first.wait_for_suppliers() == set()
+        async with run_concurrently(second.wait_for_suppliers()) as (waiting,):
+            await asyncio.sleep(0)
+            assert not waiting.done()
+            running.close()
+            assert await waiting == {"base"}
 
 
 async def test_a_skipped_layer_is_requested_again_if_its_transfer_fails():
@@ -41,8 +48,6 @@ async def test_a_skipped_layer_is_requested_again_if_its_transfer_fails():
             first.announce(layers)
             assert await second.list_layers_to_skip() == ["source"]
             assert await first.list_layers_to_skip() == [], "a resumed transfer skips nothing"
-        with pytest.raises(AlreadyIncoming) as raised:
-            second.announce(layers)
-        assert raised.value.ended.is_set()
-        assert await second.list_layers_to_skip() == []
         second.announce(layers)
+        assert await second.wait_for_suppliers() == {"source", "page"}
+        assert await second.list_layers_to_skip() == []
