@@ -66,7 +66,9 @@ def back_up(team: Team) -> None:
     team.may_warn("on the manager's own disk")  # the lab's share is a bind mount
     team.lab.laptop.write(team.directory / "restic.env", "RESTIC_PASSWORD=a long random password\n")
     team.follow("Make a backup", {"/mnt/backups": str(team.lab.site.share)})
-    assert "not protected" not in team.run("pyswarm backup --status")
+    rows = team.run("pyswarm backup --status").splitlines()
+    # The volume that keeps a database's data from before its upgrade is not backed up.
+    assert [row for row in rows if "not protected" in row and ".kept-" not in row] == []
 
 
 def restore(project: Project) -> None:
