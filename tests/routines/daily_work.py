@@ -67,8 +67,10 @@ def find_error_after_ten_deploys(project: Project) -> None:
     error, greeting = "ERROR: order 4711 was charged twice", project.about()["greeting"]
     project.run(f"pyswarm exec web sh -c 'echo {error} > /proc/1/fd/2'")
     project.may_restart("web", times=10)
-    project.may_warn("local values override stored variables: GREETING")  # the routine `setting` stores it
     for number in range(9):
+        project.may_warn(
+            "local values override stored variables: GREETING"
+        )  # the routine `setting` stores it
         project.run(f"GREETING=Release-{number} {project.deploy_command}")
     project.run(f"GREETING={greeting} {project.deploy_command}")
     (found,) = project.follow("Find yesterday's error")

@@ -37,5 +37,7 @@ room.on("connection", (socket) => {
 process.on("SIGTERM", () => {
   for (const socket of room.clients) socket.close(GOING_AWAY);
   server.close(() => process.exit());
+  // A socket that came through a dead server never confirms its close.
+  setTimeout(() => process.exit(), 5000);
 });
 server.listen(8000, () => console.log("Listening at port 8000"));
