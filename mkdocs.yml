@@ -118,6 +118,7 @@ nav:
           - reference/limits.md
           - reference/retention.md
           - reference/migration.md
+          - reference/older-releases.md
           - reference/errors.md
       - reference/benchmarks.md
       - reference/glossary.md
