@@ -1,4 +1,4 @@
-"""Describe a service's database, and serve its dump as a download."""
+"""Serve the dump of a service's database as a download."""
 
 from __future__ import annotations
 
@@ -7,25 +7,10 @@ from datetime import UTC, datetime
 
 from aiohttp import HttpVersion11, web
 
-from pyswarm.data import engines
-from pyswarm.data.contents import contents_of_service
-from pyswarm.dumps.tools import TOOLS
 from pyswarm.errors import Invalid
-from pyswarm.objects import Service
 from pyswarm.operations.databases.dump import stream_dump
 from pyswarm.operations.databases.tools import find_database
 from web.request import Call, Route
-
-
-def describe(service: Service) -> dict[str, object] | None:
-    """Serialize the database in the service's mounts; None if there is none. One that can be dumped comes first."""
-    found = [content.database for content in contents_of_service(service)]
-    known = [files for files in found if files and files.engine in engines.BY_NAME]
-    if not known:
-        return None
-    files = next((files for files in known if files.engine in TOOLS), known[0])
-    title = engines.BY_NAME[files.engine].title
-    return {"engine": title, "version": files.version, "dumpable": files.engine in TOOLS}
 
 
 async def download_dump(call: Call) -> web.StreamResponse:

@@ -39,7 +39,8 @@ from pyswarm.objects import (
 from pyswarm.remote.peer_paths import fetch_paths
 from pyswarm.rules.up_to_date import Known
 from pyswarm.status.wording import MOVE_STEPS
-from web import databases, dismissal, fixes, summaries
+from web import dismissal, fixes, summaries
+from web.database_view import describe_database
 from web.fixes import Fix
 from web.serialize import brief
 from web.stack_summaries import Releases, StackSummaries
@@ -485,7 +486,7 @@ class Watch:
             fingerprint=None
             if is_cut_off
             else dismissal.for_service(service, tasks, progress, answer.health, cluster.known),
-            database=databases.describe(service),
+            database=describe_database(service),
         )
 
 

@@ -120,11 +120,6 @@ def count_allowed_stops(context: ServiceContext, slots: Sequence[Slot]) -> int:
     return replacement.count_turns(update_settings(context.service), len(slots), unavailable)
 
 
-def patience(service: Service) -> float:
-    """Return the seconds without progress after which a drain stops waiting. Unlike an update, it always does."""
-    return update_settings(service).progress_deadline or replacement.PROGRESS_DEADLINE
-
-
 def _begin_next(context: ServiceContext, slots: Sequence[Slot], waiting: Sequence[Slot]) -> None:
     """Create the replacements whose turn has come."""
     in_flight = sum(_is_in_flight(context, slot) for slot in slots)
@@ -206,7 +201,7 @@ def _is_overdue(context: ServiceContext, slot: Slot, progressed_at: float) -> bo
 
 def deadline(service: Service, began_at: float, progressed_at: float) -> float:
     """Return when the moves of a service's replicas have stood still for too long."""
-    return max(began_at, progressed_at + update_settings(service).delay) + patience(service)
+    return max(began_at, progressed_at + update_settings(service).delay) + replacement.patience(service)
 
 
 def _is_before(context: ServiceContext, moment: float) -> bool:

@@ -11,7 +11,8 @@ from dataclasses import replace
 
 from manager.orchestrator.capacity import CapacityCheck
 from manager.orchestrator.slots import ServiceContext, Slot, blocked_by, create, create_successor, release
-from pyswarm.objects import Task, TaskState
+from pyswarm.objects import Service, Task, TaskState
+from pyswarm.rules.rollouts import update_settings
 from pyswarm.rules.tasks import running
 from pyswarm.specs import UpdateConfig
 
@@ -23,6 +24,11 @@ MAX_REPLACED = 125
 def count_turns(config: UpdateConfig, replicas: int, in_flight: int) -> int:
     """Return how many more of these replicas may be replaced now. A `parallelism` of 0 allows all."""
     return replicas if config.parallelism == 0 else max(0, config.parallelism - in_flight)
+
+
+def patience(service: Service) -> float:
+    """Return the seconds without progress after which a drain stops waiting. Unlike an update, it always does."""
+    return update_settings(service).progress_deadline or PROGRESS_DEADLINE
 
 
 def begin(context: ServiceContext, slot: Slot, start_first: bool) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from manager.orchestrator.drain import patience
+from manager.orchestrator.replacement import patience
 from manager.orchestrator.volume_users import users
 from manager.scheduler.usage import volumes_of
 from manager.scheduler.volume_affinity import in_final_sync

@@ -11,6 +11,7 @@ from pyswarm.objects import DatabaseFiles, MountContent, Task, TaskState, TaskSt
 from tests.unit import rounds
 from tests.unit.web_client import web_client_over
 from web import databases
+from web.database_view import describe_database
 
 POSTGRES = DatabaseFiles(engine="postgresql", version="16")
 REDIS = DatabaseFiles(engine="redis", version="7")
@@ -50,7 +51,7 @@ def serving(tmp_path, monkeypatch, *chunks):
     ],
 )
 def test_a_service_is_described_by_its_database(found, expected):
-    assert databases.describe(service_with(*found)) == expected
+    assert describe_database(service_with(*found)) == expected
 
 
 async def test_a_whole_dump_is_a_file(tmp_path, monkeypatch):
