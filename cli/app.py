@@ -238,7 +238,7 @@ class App:
         """Connect to the manager and run the coroutine function `work` with the client, in a new event loop."""
         import asyncio
 
-        from cli.late_calls import ignore_late_calls
+        from cli.grpc_shutdown import ignore_late_calls
 
         async def main() -> T:
             asyncio.get_running_loop().set_exception_handler(ignore_late_calls)

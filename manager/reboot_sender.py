@@ -1,4 +1,4 @@
-"""Tells a node to reboot its machine when `manager.orchestrator.reboots` has decided so. Runs on the leader."""
+"""Tells a node to reboot its machine when `manager.orchestrator.nodes.reboots` has decided so. Runs on the leader."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.controller import Controller
-from manager.orchestrator.reboots import enter
+from manager.orchestrator.nodes.reboots import enter
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api.node_commands import Reboot

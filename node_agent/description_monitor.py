@@ -6,18 +6,18 @@ import asyncio
 import contextlib
 from dataclasses import dataclass, replace
 
+from node_agent.certificate_renewal import with_trust
 from node_agent.description import describe, subnets_differ
 from node_agent.description_reports import DescriptionReports
+from node_agent.disk_reserve import Reserve
 from node_agent.health.data_disks import DataDisks
 from node_agent.health.report import HealthMonitor
 from node_agent.health.stalls import StallDetector
-from node_agent.identity import with_trust
 from node_agent.interfaces import Paths
 from node_agent.manager_connection import ManagerConnection
 from node_agent.network.manager import NetworkManager
 from node_agent.node_settings import NodeSettings
 from node_agent.power import Power
-from node_agent.reserve import Reserve
 from node_agent.runtime import cdi
 from node_agent.runtime.oci import Conmon
 from node_agent.task_storage.storage import Storage

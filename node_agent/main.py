@@ -20,10 +20,12 @@ from typing import Any
 
 from node_agent import address_change, shutdown
 from node_agent.bundles.cache import BundleCache
+from node_agent.certificate_renewal import Identity, reconnect_on_trust_change
 from node_agent.cluster_settings import ClusterSettings
 from node_agent.commands.assembly import node_commands
 from node_agent.description import describe
 from node_agent.description_monitor import DescriptionMonitor
+from node_agent.disk_reserve import Reserve
 from node_agent.docker_socket.docker_relay import DockerRelay
 from node_agent.fence import Fence
 from node_agent.health.data_disks import DataDisks
@@ -31,7 +33,6 @@ from node_agent.health.report import HealthMonitor
 from node_agent.health.stalls import StallDetector
 from node_agent.health.usage import MachineUsage
 from node_agent.housekeeping import Housekeeping
-from node_agent.identity import Identity, reconnect_on_trust_change
 from node_agent.images.assembly import Images
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.collection.collector import ImageUsers
@@ -47,7 +48,6 @@ from node_agent.network.manager import NetworkManager
 from node_agent.node_settings import NodeSettings
 from node_agent.power import power_of
 from node_agent.proxy.service import Proxy
-from node_agent.reserve import Reserve
 from node_agent.runtime import cdi, memory
 from node_agent.runtime.oci import Conmon
 from node_agent.runtime.oom_ranking import OomRanking

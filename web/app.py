@@ -15,10 +15,14 @@ from pyswarm.clock import Clock
 from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.errors import PermissionDenied, PyswarmError
 from pyswarm.host import memory_cap
-from web import (
-    assets,
+from web import assets
+from web.auth import csrf
+from web.auth.authenticator import Authenticator
+from web.consent import Question, with_consent
+from web.forms import Form
+from web.request import Call, Route, error_response, json_response, read_body, read_object
+from web.routes import (
     backups,
-    csrf,
     databases,
     deploying,
     domains,
@@ -43,10 +47,6 @@ from web import (
     variables,
     volumes,
 )
-from web.auth import Authenticator
-from web.consent import Question, with_consent
-from web.forms import Form
-from web.request import Call, Route, error_response, json_response, read_body, read_object
 
 log = logging.getLogger(__name__)
 

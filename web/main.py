@@ -26,9 +26,10 @@ from pyswarm.errors import Fatal
 from pyswarm.host import memory_cap, nodeconfig, telemetry
 from pyswarm.host.limits import raise_file_limit
 from pyswarm.host.nodeconfig import NodeConfig
-from web import git_webhook, sign_in
+from web import sign_in
 from web.app import Next, application, serving
-from web.password_auth import PasswordAuth
+from web.auth.password_auth import PasswordAuth
+from web.routes import git_webhook
 
 log = logging.getLogger(__name__)
 

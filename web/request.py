@@ -17,7 +17,7 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import Background
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Object, PersonRole
-from web.auth import Authenticator, SignedInUser
+from web.auth.authenticator import Authenticator, SignedInUser
 from web.consent import Question
 
 log = logging.getLogger(__name__)

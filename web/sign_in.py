@@ -13,8 +13,8 @@ from pyswarm.client import Client
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.transport.rpc import Peer
 from web.app import MAX_SIGN_IN, cookie, replace_session
+from web.auth.password_auth import is_session
 from web.forms import Form
-from web.password_auth import is_session
 from web.request import error_response, json_response, read_body, read_object
 
 SSO_COOKIE, SSO_SECONDS = "__Host-pyswarm-sso", 900

@@ -33,7 +33,7 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
 
     Only volumes whose data is stored on one particular node are included.
     """
-    from manager.orchestrator import volume_groups
+    from manager.orchestrator.volumes import groups as volume_groups
 
     view = await cluster_view(client)
     # A leader before 0.8.0 records no groups.

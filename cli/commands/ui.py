@@ -40,9 +40,9 @@ async def ui(client: Client, port: int, opens: bool) -> None:
     from aiohttp import web
 
     from cli.summaries import entrance
-    from web import state
     from web.app import application, serving
-    from web.auth import TokenAuth
+    from web.auth.authenticator import TokenAuth
+    from web.routes import state
 
     listening = _listen(port)
     auth = TokenAuth(client, user.name, user.grants) if user else TokenAuth(client, getpass.getuser())

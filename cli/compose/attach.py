@@ -12,7 +12,7 @@ import click
 
 from cli.compose.display import coloured
 from cli.compose.logs import LogFollower, Printer
-from cli.compose.session import note
+from cli.compose.scope import note
 from cli.signals import INTERRUPTS, handling
 from deployer.projects.apply import apply
 from deployer.projects.containers import (

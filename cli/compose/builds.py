@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.compose.files import Settings
+from cli.compose_files import Settings
 from cli.output.activity import is_interactive
 from compose.builds import Build
 from deployer import events

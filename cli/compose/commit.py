@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from cli.commands.image_files import save_archive
-from cli.compose.session import ComposeCommand, in_project
+from cli.compose.scope import ComposeCommand, in_project
 from deployer.projects.scope import Scope
 from engine_api.containers.commit import config_instructions
 from engine_api.containers.view import Container

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.compose.files import Sources, rendered, show_warnings
 from cli.compose.group import source_options
-from cli.compose.session import ComposeCommand, note
+from cli.compose.scope import ComposeCommand, note
+from cli.compose_files import Sources, rendered, show_warnings
 from deployer.projects.errors import UnknownService
 from pyswarm.errors import Invalid
 

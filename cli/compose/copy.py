@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from cli.compose.session import ComposeCommand, in_project, note
+from cli.compose.scope import ComposeCommand, in_project, note
 from cli.containers.copy import Copier, parse
 from deployer.projects.containers import Container as Replica
 from deployer.projects.containers import containers, stage

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import show_warning, warn
-from cli.compose.files import Settings, settings
+from cli.compose_files import Settings, settings
 from deployer.projects.events import Status
 
 if TYPE_CHECKING:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import click
 
 from cli.app import frees_space, warn
-from cli.compose.files import settings
-from cli.compose.session import ComposeCommand, in_project, remove_orphans_option, removes_orphans
+from cli.compose.scope import ComposeCommand, in_project, remove_orphans_option, removes_orphans
+from cli.compose_files import settings
 from cli.consent import skips_question, yes_option
 from cli.lazy import ignored_option
 from deployer.projects.apply import apply

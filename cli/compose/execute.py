@@ -6,7 +6,7 @@ import os
 
 import click
 
-from cli.compose.session import ComposeCommand, in_project
+from cli.compose.scope import ComposeCommand, in_project
 from cli.exec_streams import attach, terminals
 from cli.parsing import values
 from deployer.projects.scope import Scope

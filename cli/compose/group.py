@@ -10,7 +10,8 @@ from typing import Any
 import click
 
 from cli.app import warn
-from cli.compose.files import (
+from cli.compose.scope import ComposeCommand, refuse
+from cli.compose_files import (
     PROGRESS_FORMS,
     Settings,
     Sources,
@@ -20,7 +21,6 @@ from cli.compose.files import (
     store_settings,
     warnings_of,
 )
-from cli.compose.session import ComposeCommand, refuse
 from cli.lazy import Entry, LazyGroup, option_set
 from pyswarm import __version__
 

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import warn
-from cli.compose.files import PROGRESS_FORMS, settings
-from cli.compose.session import ComposeCommand, in_project, note, refuse, specs_of
+from cli.compose.scope import ComposeCommand, in_project, note, refuse, specs_of
+from cli.compose_files import PROGRESS_FORMS, settings
 from cli.lazy import ignored_option
 from cli.output.table import Layout, formatted, row
 from deployer.projects.apply import apply

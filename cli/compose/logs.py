@@ -16,7 +16,7 @@ import click
 from cli.app import warn
 from cli.commands import logs as plain
 from cli.compose.display import colour, coloured
-from cli.compose.session import ComposeCommand, in_project
+from cli.compose.scope import ComposeCommand, in_project
 from deployer.projects.containers import containers, desired_count, is_one_off, short_name, slots
 from deployer.projects.observed import Observed
 from deployer.projects.scope import Scope

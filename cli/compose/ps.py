@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, format_option, no_trunc_option, quiet_option
-from cli.compose.session import ComposeCommand, in_project, note
+from cli.compose.scope import ComposeCommand, in_project, note
 from cli.compose.stack_guard import allow_stack_option, refuse_stack
 from cli.output.container_command import COMMAND_WIDTH, command_line
 from cli.output.table import Layout, formatted, row

@@ -19,9 +19,9 @@ from typing import TYPE_CHECKING, Any, Protocol
 import click
 
 from cli.app import warn
-from cli.compose.files import settings
-from cli.compose.session import ComposeCommand, in_project, note, specs_of
+from cli.compose.scope import ComposeCommand, in_project, note, specs_of
 from cli.compose.stack_guard import allow_stack_option, refuse_stack
+from cli.compose_files import settings
 from cli.exec_streams import ConnectionLost, attach, terminals
 from cli.parsing import values
 from cli.signals import INTERRUPTS, handling

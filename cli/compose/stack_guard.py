@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import warn
-from cli.compose.files import settings
+from cli.compose_files import settings
 from pyswarm.errors import Conflict
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from cli.app import format_option
-from cli.compose.session import ComposeCommand, in_project
+from cli.compose.scope import ComposeCommand, in_project
 from cli.output.live import frames
 from cli.output.stats import LAYOUT, PAUSE, CpuShares, stats_row
 from cli.output.table import formatted

@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.compose.attach import Foreground
-from cli.compose.files import settings
-from cli.compose.session import (
+from cli.compose.scope import (
     ComposeCommand,
     in_project,
     refuse,
@@ -18,6 +17,7 @@ from cli.compose.session import (
     removes_orphans,
     specs_of,
 )
+from cli.compose_files import settings
 from cli.consent import yes_option
 from cli.interrupts import omit_interrupt_note
 from cli.lazy import option_set

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.app import warn
-from cli.compose.session import ComposeCommand, in_project, note, specs_of
+from cli.compose.scope import ComposeCommand, in_project, note, specs_of
 from cli.compose.stack_guard import refuse_stack
 from deployer.projects import specs as local
 from deployer.projects.options import UpOptions

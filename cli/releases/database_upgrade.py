@@ -13,7 +13,7 @@ import click
 
 from cli.app import current_app, warn
 from cli.completers import complete
-from cli.compose.files import Sources, environment_options
+from cli.compose_files import Sources, environment_options
 from cli.consent import will_ask, yes_option
 from cli.interrupts import omit_interrupt_note
 from cli.output.deploy import deploy_display

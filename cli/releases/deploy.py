@@ -16,7 +16,7 @@ from click.shell_completion import CompletionItem
 
 from cli.app import current_app, warn
 from cli.completers import complete_stacks
-from cli.compose.files import Sources, environment_options, rendered, show_warnings
+from cli.compose_files import Sources, environment_options, rendered, show_warnings
 from cli.consent import yes_option
 from cli.lazy import GoCommand, option_set
 from cli.output.deploy import changes_anything, deploy_display

@@ -11,7 +11,7 @@ import click
 
 from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
 from cli.completers import complete_stacks
-from cli.compose.files import explained
+from cli.compose_files import explained
 from cli.consent import yes_option
 from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row

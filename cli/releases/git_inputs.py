@@ -11,7 +11,7 @@ from pathlib import Path, PurePosixPath
 import click
 
 from cli.app import warn
-from cli.compose.files import explained
+from cli.compose_files import explained
 from compose import dotenv
 from compose.start import read_env_file
 from pyswarm.api import GitInputs, SourceFile

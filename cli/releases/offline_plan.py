@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from cli import empty_cluster
 from cli.app import current_app
-from cli.compose.files import Sources
+from cli.compose_files import Sources
 from cli.output.deploy import deploy_display
 from cli.output.stack_outline import outline
 from cli.releases import project

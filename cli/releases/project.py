@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, TypeVar
 import click
 
 from cli.app import current_app, warn
-from cli.compose.files import Sources, explained, show_warnings
+from cli.compose_files import Sources, explained, show_warnings
 from cli.releases.earlier_choice import EarlierChoice
 from pyswarm.errors import Invalid, PyswarmError, Unreachable
 from pyswarm.stack_names import shared_name, stack_filter

@@ -20,7 +20,7 @@ from manager.auth import counts, previews, privileges, quotas, reserved_hosts, r
 from manager.auth.claims import ClaimCheck
 from manager.changes.desired import DEFAULT_NETWORK
 from manager.changes.domains import new_host_proxy_ports
-from manager.orchestrator.volume_replication import meant_for_backups
+from manager.orchestrator.volumes.replication import meant_for_backups
 from manager.state import Changed, View, named_volumes
 from pyswarm.api import DeployRequest
 from pyswarm.docker.labels import LENT_TO, is_lent_to

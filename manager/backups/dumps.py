@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from manager.controller import Controller
-from manager.orchestrator.volume_copies import writing_services, writing_tasks
+from manager.orchestrator.volumes.copies import writing_services, writing_tasks
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api.node_commands import DumpDatabase

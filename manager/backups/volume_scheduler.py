@@ -17,7 +17,7 @@ from manager.backups.dumps import DumpPlan, await_dumps, record_dump
 from manager.changes.restore_members import group_to_record
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
-from manager.orchestrator.volume_replication import backups_due, is_untried, next_backup
+from manager.orchestrator.volumes.replication import backups_due, is_untried, next_backup
 from manager.state import View
 from manager.volumes.copy import ask_node, backup_of, list_request
 from manager.volumes.locks import Holder

@@ -2,7 +2,7 @@
 
 A certificate comes from an ACME CA such as Let's Encrypt, from the cluster's own CA, or from a user's secret. An
 *order* is one attempt to obtain it. `manager.routing.certificate_sources` decides which hosts need a certificate, and
-`manager.orchestrator.certificates` opens an order when one is due.
+`manager.orchestrator.domains.certificates` opens an order when one is due.
 
 These modules do no I/O:
 - `schedule` computes renewal times and the back-off after failures.

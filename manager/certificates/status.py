@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from manager.certificates import schedule
 from manager.dns_records import status as dns_status
-from manager.orchestrator.certificates import due_at, is_paused
+from manager.orchestrator.domains.certificates import due_at, is_paused
 from manager.routing import certificate_sources, dns_names, ui_domain
 from manager.routing.members import healthy
 from manager.routing.previews import served_route

@@ -21,7 +21,7 @@ from manager.certificates.acme_order import AcmeOrder
 from manager.certificates.schedule import AttemptFailed, Issued
 from manager.controller import Controller
 from manager.dns_records.challenges import ChallengeRecords
-from manager.orchestrator.certificates import is_paused
+from manager.orchestrator.domains.certificates import is_paused
 from manager.planner import Transaction
 from manager.routing.certificate_sources import LETS_ENCRYPT
 from manager.state import Changed

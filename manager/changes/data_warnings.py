@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from manager import shared_volumes
-from manager.orchestrator.left_data import review
+from manager.orchestrator.volumes.left_data import review
 from manager.planner import Transaction
 from manager.scheduler import path_affinity
 from manager.scheduler.volume_group import tmpfs_obstacles

@@ -16,8 +16,8 @@ from manager.changes.domains import check_domains
 from manager.changes.holds import start_on_command, start_project_service
 from manager.changes.retry import retry_failed
 from manager.orchestrator.autoscale import carried_status
-from manager.orchestrator.canary import promoted
 from manager.orchestrator.jobs_state import only_retrying
+from manager.orchestrator.rollouts.canary import promoted
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.errors import AlreadyExists, Conflict, Invalid, NotFound

@@ -1,7 +1,7 @@
 """Starts moving domains between services. Does no I/O.
 
 A host and path is in the spec of one service. When a request moves it, the service that has been serving it keeps it in
-`outgoing_routes`, until `manager.orchestrator.handover` ends the move."""
+`outgoing_routes`, until `manager.orchestrator.domains.handover` ends the move."""
 
 from __future__ import annotations
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from manager.orchestrator.replicated import new_slots
+from manager.orchestrator.modes.replicated import new_slots
 from manager.orchestrator.slots import ServiceContext, Slot, create, fill, group
 from manager.planner import Transaction
 from pyswarm.errors import Conflict, Invalid, NotFound

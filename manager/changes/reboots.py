@@ -1,11 +1,11 @@
-"""Stages the request to reboot nodes, which `manager.orchestrator.reboots` then carries out."""
+"""Stages the request to reboot nodes, which `manager.orchestrator.nodes.reboots` then carries out."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
 
-from manager.orchestrator.reboots import enter
+from manager.orchestrator.nodes.reboots import enter
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import RebootNodesRequest

@@ -1,4 +1,4 @@
-"""Handles the requests that begin, renew, commit and abandon a refill. See `manager.orchestrator.refills`."""
+"""Handles the requests that begin, renew, commit and abandon a refill. See `manager.orchestrator.volumes.refills`."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from dataclasses import replace
 
 from manager import query, replica_volumes
 from manager.changes.desired import update_service
-from manager.orchestrator import volume_copies
-from manager.orchestrator.refills import stopped_tasks, volumes_of_refill, with_refill
-from manager.orchestrator.volume_groups import staged_group
+from manager.orchestrator.volumes import copies as volume_copies
+from manager.orchestrator.volumes.groups import staged_group
+from manager.orchestrator.volumes.refills import stopped_tasks, volumes_of_refill, with_refill
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import LEASE, RefillRequest

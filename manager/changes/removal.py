@@ -10,7 +10,7 @@ from manager.allocator import needs_ingress
 from manager.changes.desired import DEFAULT_NETWORK
 from manager.changes.nodes import remove_node
 from manager.changes.volumes import forget_copies
-from manager.orchestrator.volume_replication import backup_secret
+from manager.orchestrator.volumes.replication import backup_secret
 from manager.planner import Transaction
 from manager.removed_volumes import record_removal
 from manager.scheduler.volume_affinity import writers

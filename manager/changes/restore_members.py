@@ -9,7 +9,7 @@ from collections.abc import Collection, Sequence
 
 from manager import query
 from manager.changes.restore_sources import sources
-from manager.orchestrator.volume_groups import restore_group
+from manager.orchestrator.volumes.groups import restore_group
 from manager.state import View
 from pyswarm.objects import Volume
 from pyswarm.rules.tasks import lost

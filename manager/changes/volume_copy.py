@@ -9,8 +9,8 @@ from manager import query, replica_volumes
 from manager.changes.desired import update_service
 from manager.changes.volume_operations import Operation, admit_operation
 from manager.changes.volumes import move_volume
-from manager.orchestrator import volume_copies
-from manager.orchestrator.volume_groups import restore_group, staged_group
+from manager.orchestrator.volumes import copies as volume_copies
+from manager.orchestrator.volumes.groups import restore_group, staged_group
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.docker.labels import KEPT_OF

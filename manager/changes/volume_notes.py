@@ -7,8 +7,8 @@ from functools import cache
 
 from manager.backup_series import destination_of
 from manager.changes.volumes import eligible_nodes
-from manager.orchestrator.volume_groups import staged_group
-from manager.orchestrator.volume_replication import replica_shortfall
+from manager.orchestrator.volumes.groups import staged_group
+from manager.orchestrator.volumes.replication import replica_shortfall
 from manager.scheduler.filters import node_reason
 from manager.scheduler.volume_affinity import is_unbound, spread_out, waiting_for_volume, writers
 from manager.state import View

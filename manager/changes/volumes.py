@@ -11,9 +11,9 @@ from manager.changes.restore_members import first_home, members_to_restore
 from manager.changes.restore_sources import source_named, sources
 from manager.changes.retry import retry_failed
 from manager.changes.volume_operations import Operation, admit_operation, cancel_operations
-from manager.orchestrator.volume_groups import staged_group
-from manager.orchestrator.volume_migration import with_new_move
-from manager.orchestrator.volume_users import (
+from manager.orchestrator.volumes.groups import staged_group
+from manager.orchestrator.volumes.migration import with_new_move
+from manager.orchestrator.volumes.users import (
     is_data_missing,
     is_disk_awaited,
     move_group,

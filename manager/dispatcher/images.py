@@ -20,7 +20,7 @@ from manager.controller import Controller
 from manager.data_path.addressing import transfer_address
 from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.task_dependencies import preflight_successors
-from manager.orchestrator.volume_users import users
+from manager.orchestrator.volumes.users import users
 from manager.state import View
 from pyswarm.api import Demand, ImagePiece
 from pyswarm.api.node_commands import CopyImage, SendImage

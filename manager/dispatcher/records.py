@@ -10,8 +10,8 @@ from manager.data_path import addressing, admission, claims
 from manager.dispatcher import registration
 from manager.dispatcher.clones import with_clone_finding
 from manager.mount_contents import record_contents
-from manager.orchestrator.survivors import keep_survivors
-from manager.orchestrator.volume_users import local_volumes
+from manager.orchestrator.nodes.survivors import keep_survivors
+from manager.orchestrator.volumes.users import local_volumes
 from manager.planner import Transaction
 from pyswarm.api import SessionRequest
 from pyswarm.data.contents import contents_of_task

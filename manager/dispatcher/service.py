@@ -25,8 +25,8 @@ from manager.dispatcher import registration
 from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.clones import CloneGuard
+from manager.dispatcher.connection_draining import ConnectionDraining
 from manager.dispatcher.docker_socket import DockerSocket
-from manager.dispatcher.draining import ConnectionDraining
 from manager.dispatcher.images import ImageRelay
 from manager.dispatcher.older_proxies import encode_refusals
 from manager.dispatcher.peer_feed import PeerFeed

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from manager.orchestrator.dns_names import chosen
+from manager.orchestrator.domains.dns_names import chosen
 from manager.routing import dns_names
 from manager.state import View
 from pyswarm.api import DomainState, PlannedRecords

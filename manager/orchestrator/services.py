@@ -10,7 +10,8 @@ import math
 from collections.abc import Collection, Iterable
 
 from manager import replica_volumes
-from manager.orchestrator import global_, jobs, pre_start, replicated
+from manager.orchestrator import pre_start
+from manager.orchestrator.modes import global_, jobs, replicated
 from manager.orchestrator.slots import ServiceContext, Slot, group, settle
 from manager.orchestrator.tasks import node_lost
 from manager.scheduler.filters import same_for_placement

@@ -9,7 +9,7 @@ from manager.auth import privileges
 from manager.auth.rbac import Access
 from manager.changes import previews
 from manager.changes.risks.openings import as_specs
-from manager.orchestrator.volume_replication import backup_secret
+from manager.orchestrator.volumes.replication import backup_secret
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api import RevisionContent

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from manager.dispatcher.broker import LogBroker
-from manager.orchestrator.volume_replication import DueReplication
+from manager.orchestrator.volumes.replication import DueReplication
 from manager.state import View
 from manager.volume_generations import copy_on
 from manager.volumes.copy import (

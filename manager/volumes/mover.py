@@ -1,7 +1,7 @@
 """Moves volumes between nodes: the leader tells the source and target agents to copy the data, and records their
 progress.
 
-`manager.orchestrator.volume_migration` decides when a move enters its next phase. Progress is stored in the volume's
+`manager.orchestrator.volumes.migration` decides when a move enters its next phase. Progress is stored in the volume's
 record, so a newly elected leader resumes unfinished moves and repeats any interrupted transfer."""
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from dataclasses import dataclass, field, replace
 
 from manager.backup_series import destination_of, series_of
 from manager.changes.restore_sources import source_of
-from manager.orchestrator import volume_copies
-from manager.orchestrator.volume_users import users
+from manager.orchestrator.volumes import copies as volume_copies
+from manager.orchestrator.volumes.users import users
 from manager.planner import Transaction
 from manager.scheduler.volume_affinity import awaits_disk_check
 from manager.state import Changed, View

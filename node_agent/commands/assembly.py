@@ -18,6 +18,7 @@ from node_agent.commands.reboot import RebootCommands
 from node_agent.commands.run import Commands
 from node_agent.commands.volumes import VolumeCommands
 from node_agent.container_operations import Containers
+from node_agent.disk_reserve import Reserve
 from node_agent.health import as_struct
 from node_agent.health.report import HealthMonitor
 from node_agent.health.stalls import StallDetector
@@ -26,7 +27,6 @@ from node_agent.images.transfer.direct import DirectImages
 from node_agent.interfaces import Paths
 from node_agent.network.manager import NetworkManager
 from node_agent.node_settings import NodeSettings
-from node_agent.reserve import Reserve
 from node_agent.runtime.oci import Conmon
 from node_agent.sandbox.builds import SandboxedBuilds
 from node_agent.sandbox.limits import BuildCgroups, Limits

@@ -12,9 +12,9 @@ import grpc.aio
 
 from node_agent.command_exchange import Exchange, on
 from node_agent.commands.run import Commands
+from node_agent.disk_reserve import KEPT_FROM_MANAGER, Reserve
 from node_agent.local import objects
 from node_agent.local.peer_paths import PathReports, describe_paths
-from node_agent.reserve import KEPT_FROM_MANAGER, Reserve
 from node_agent.stream_handlers import StreamHandlers
 from node_agent.task.lifecycle import StopOverrides
 from node_agent.task_storage.storage import Storage

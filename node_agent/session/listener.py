@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from node_agent import address_change
+from node_agent.certificate_renewal import Identity
 from node_agent.cluster_settings import ClusterSettings
 from node_agent.description_monitor import DescriptionMonitor
 from node_agent.docker_socket.docker_relay import DockerRelay
 from node_agent.fence import Fence
-from node_agent.identity import Identity
 from node_agent.node_settings import NodeSettings
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.worker import Worker

@@ -279,7 +279,7 @@ class Task(Message):
     only_replica: bool = False
     """Whether its service has one replica now. Set only where `workloads.OUTLIVES_SLOW_CHECKS` holds."""
     leaving_since: float = 0.0
-    """Since when the task has to leave its node. It serves until its turn comes: see `manager.orchestrator.drain`."""
+    """Since when the task has to leave its node. It serves until its turn: see `manager.orchestrator.nodes.drain`."""
     dependencies: tuple[str, ...] = ()
     """The ids of the services that its service depends on (`depends_on`), directly or through others."""
     runs_pre_start: bool = False

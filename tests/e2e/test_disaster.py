@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.reserve import SIZES, ReserveFiles
+from node_agent.disk_reserve import SIZES, ReserveFiles
 from pyswarm.host import full_disk, nodeconfig
 from pyswarm.objects import NodeState
 from pyswarm.transport import pki

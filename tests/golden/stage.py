@@ -19,7 +19,7 @@ from manager.changes.volumes import bind_volume, restore_volume
 from manager.dispatcher.records import register
 from manager.dispatcher.task_dependencies import preflight_successors
 from manager.orchestrator import TaskUse, reconcilers
-from manager.orchestrator.volume_replication import with_copy
+from manager.orchestrator.volumes.replication import with_copy
 from manager.planner import Planner, Transaction
 from manager.scheduler.scheduler import Scheduler
 from manager.state import State, View

@@ -12,7 +12,7 @@ import pytest
 
 from manager.backup_series import after_restore, as_copy, request_state_backup, series_of, take_over_volume
 from manager.backups import destination
-from manager.orchestrator.volume_replication import next_backup
+from manager.orchestrator.volumes.replication import next_backup
 from node_agent.volumes.backup import BackupJob, VolumeBackups
 from pyswarm.backups.restic import Repository, run_restic
 from pyswarm.backups.series import is_copy, own_ids

@@ -15,22 +15,12 @@ from unittest.mock import patch
 from manager import controller as controller_module
 from manager.allocator import allocator
 from manager.dispatcher import records
-from manager.orchestrator import (
-    capacity,
-    constraints,
-    cron,
-    drain,
-    global_,
-    jobs_state,
-    preflight,
-    reaper,
-    replacement,
-    replicated,
-    services,
-    slots,
-    update,
-    volume_migration,
-)
+from manager.orchestrator import jobs_state, reaper, services, slots
+from manager.orchestrator.modes import cron, global_, replicated
+from manager.orchestrator.nodes import drain
+from manager.orchestrator.nodes import eviction as constraints
+from manager.orchestrator.rollouts import capacity, preflight, replacement, update
+from manager.orchestrator.volumes import migration as volume_migration
 from manager.scheduler import filters, scheduler, volume_affinity
 from manager.state import Reconciler, State, View
 from manager.store import Fence, Store

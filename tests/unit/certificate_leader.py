@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from manager.certificates.served import proxy_certificates, proxy_challenges
 from manager.certificates.worker import CertificateWorker
 from manager.controller import Controller
-from manager.orchestrator.certificates import CertificateReconciler
+from manager.orchestrator.domains.certificates import CertificateReconciler
 from manager.planner import Transaction
 from manager.routing.certificate_sources import routes
 from manager.state import State

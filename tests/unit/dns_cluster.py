@@ -78,7 +78,7 @@ def running(run_dir: Path, cluster: Cluster | None = None) -> Iterator[CliManage
         patch.setattr(api, "DnsService", partial(api.DnsService, connect=provider.connect))
         patch.setattr(cli_manager, "all_reconcilers", lambda *_: reconcilers({}, reports, ()))
         patch.setattr(worker, "GATHER", 0.0)
-        patch.setattr("manager.orchestrator.dns_names.PERIOD", 0.02)
+        patch.setattr("manager.orchestrator.domains.dns_names.PERIOD", 0.02)
         patch.setattr("cli.commands.domain_dns._POLL", 0.02)
         patch.setattr("cli.commands.domain_dns.WAIT", 120.0)
         with stack_releases.running(run_dir, cluster or Cluster(id="c" * 25), INGRESS, *NODES) as manager:

@@ -16,7 +16,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.objects import Object
 from tests.unit.cli_manager import CliManager
 from web.app import application
-from web.auth import TokenAuth
+from web.auth.authenticator import TokenAuth
 
 
 @dataclass

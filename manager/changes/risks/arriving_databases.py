@@ -9,7 +9,7 @@ from dataclasses import replace
 from manager.changes.risks.staged import Staged
 from manager.changes.risks.volumes import ArrivingData, find_arriving_data
 from manager.mount_contents import find_contents
-from manager.orchestrator.volume_copies import writing_services
+from manager.orchestrator.volumes.copies import writing_services
 from manager.state import View
 from pyswarm.data.contents import database_as_of
 from pyswarm.docker.labels import KEPT_OF

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from manager.changes.risks.staged import Staged
 from manager.orchestrator.depends import unmet
-from manager.orchestrator.volume_users import eligible_targets, move_group, volumes_moving_with
+from manager.orchestrator.volumes.users import eligible_targets, move_group, volumes_moving_with
 from manager.raft.addresses import voters
 from manager.scheduler.filters import claim_generic, reason_against, request_of
 from manager.scheduler.usage import Usage

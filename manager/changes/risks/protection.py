@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from manager.changes.risks.staged import Staged
-from manager.orchestrator.volume_groups import staged_group, with_memberships
+from manager.orchestrator.volumes.groups import staged_group, with_memberships
 from pyswarm.backups.retention import STATE_KEEP, Keep, describe_keep, is_shortened
 from pyswarm.backups.volume_rules import backup_settings, data_settings
 from pyswarm.objects import Cluster, Reason, Service, Volume

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from manager.changes.risks.staged import Staged
-from manager.orchestrator.reboot_waits import can_move
+from manager.orchestrator.nodes.reboot_waits import can_move
 from manager.state import View
 from pyswarm.docker import human
 from pyswarm.objects import Node, NodeReboot, Reason, Service

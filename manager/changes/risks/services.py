@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from manager.changes.risks.staged import Staged
-from manager.orchestrator.left_data import review
+from manager.orchestrator.volumes.left_data import review
 from pyswarm.data.mounts import database_sources
 from pyswarm.objects import Reason, Service
 from pyswarm.risks.left_data import outside_volumes

@@ -8,8 +8,8 @@ from typing import NamedTuple
 from manager.backup_series import destination_of
 from manager.changes.restore_sources import source_of
 from manager.changes.risks.staged import Staged
-from manager.orchestrator.volume_groups import restore_group, staged_group
-from manager.orchestrator.volume_users import is_data_missing
+from manager.orchestrator.volumes.groups import restore_group, staged_group
+from manager.orchestrator.volumes.users import is_data_missing
 from manager.scheduler.volume_affinity import writers
 from manager.volume_generations import copy_on
 from pyswarm.backups.reference import LATEST, BackupReference

@@ -15,7 +15,7 @@ from manager.controller import Controller
 from manager.dns_records.probes import AddressProber
 from manager.dns_records.provider import Account
 from manager.dns_records.worker import DnsWorker
-from manager.orchestrator.dns_names import DnsReconciler
+from manager.orchestrator.domains.dns_names import DnsReconciler
 from manager.planner import Transaction
 from manager.state import State
 from manager.store import Deposed, Fence, Put

@@ -24,8 +24,8 @@ CHECK_PERIOD, MAX_STABLE = 100.0, 120.0
 TIMINGS = {
     "manager.dns_records.pacing.CHECK_PERIOD": CHECK_PERIOD,
     "manager.dns_records.pacing.MAX_RETRY": 40.0,
-    "manager.orchestrator.dns_addresses.MAX_STABLE": MAX_STABLE,
-    "manager.orchestrator.dns_names.PERIOD": 3.0,
+    "manager.orchestrator.domains.dns_addresses.MAX_STABLE": MAX_STABLE,
+    "manager.orchestrator.domains.dns_names.PERIOD": 3.0,
 }
 """Shorter waits and rarer polls than in production, where waiting would take most of a history's CPU time."""
 SETTLE = 260.0

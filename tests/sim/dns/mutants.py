@@ -43,7 +43,7 @@ MUTANTS = {
         "ownership", "manager.dns_records.steps.descends_from", lambda one, other: one != other, seed=0
     ),
     "a flapping node returns at once": Mutant(
-        "calls", "manager.orchestrator.dns_addresses.STABLE", 0.0, seed=3
+        "calls", "manager.orchestrator.domains.dns_addresses.STABLE", 0.0, seed=3
     ),
     "a failing provider is called again at once": Mutant(
         "calls", "manager.dns_records.pacing.FIRST_RETRY", 0.0, seed=3
@@ -52,7 +52,7 @@ MUTANTS = {
         "credentials", "manager.dns_records.provider.ProviderError.__str__", lambda _: TOKEN.decode(), seed=0
     ),
     "a dead node stays in the records": Mutant(
-        "convergence", "manager.orchestrator.dns_addresses._failure", lambda *_: None, seed=0
+        "convergence", "manager.orchestrator.domains.dns_addresses._failure", lambda *_: None, seed=0
     ),
 }
 

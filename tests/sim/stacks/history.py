@@ -45,9 +45,9 @@ TIMINGS = {
     "manager.notifications.watcher.PERIOD": 10.0,
     "manager.releases.preview_cleanup.PERIOD": 2.0,
     "cli.releases.preview._POLL": 2.0,
-    "web.watch.TEXT_REFRESH": 40.0,
-    "web.watch.PATHS_REFRESH": 600.0,
-    "web.watch.RELEASES_REFRESH": 30.0,
+    "web.views.watch.TEXT_REFRESH": 40.0,
+    "web.views.watch.PATHS_REFRESH": 600.0,
+    "web.views.watch.RELEASES_REFRESH": 30.0,
 }
 """Rarer polls than in production, where waiting would take most of a history's CPU time."""
 

@@ -22,16 +22,11 @@ from manager.changes.restore_members import members_to_restore
 from manager.changes.risks import passwords
 from manager.changes.risks import volumes as volume_risks
 from manager.dispatcher.proxy_table import ProxyTracker
-from manager.orchestrator import (
-    canary,
-    left_data,
-    preview_volumes,
-    slots,
-    stop_order,
-    tasks,
-    update,
-    volume_failover,
-)
+from manager.orchestrator import slots, stop_order, tasks
+from manager.orchestrator.rollouts import canary, update
+from manager.orchestrator.volumes import failover as volume_failover
+from manager.orchestrator.volumes import left_data
+from manager.orchestrator.volumes import previews as preview_volumes
 from manager.releases import deploys, preview_cleanup, rollbacks
 from manager.routing import targets
 from manager.scheduler.scheduler import Scheduler
@@ -194,7 +189,7 @@ DATA_MUTANTS = {
             ("cluster backups", "named volume", "failover", "rare copies"),
             (Step(restore, 3), Step(cut_power)),
         ),
-        {"manager.orchestrator.volume_replication._has_current_generation": volume_generations.copy_on},
+        {"manager.orchestrator.volumes.replication._has_current_generation": volume_generations.copy_on},
     ),
     "a copied volume is protected by an empty backup": Mutant(
         protection,
@@ -202,7 +197,7 @@ DATA_MUTANTS = {
         _always(True),
         "protected:",
         History(("cluster backups",), (Step(rename), Step(copy_left_data))),
-        {"manager.orchestrator.volume_replication.is_untried": _always(False)},
+        {"manager.orchestrator.volumes.replication.is_untried": _always(False)},
     ),
     "older state starts a moved volume empty": Mutant(
         bootstrap,

@@ -17,7 +17,7 @@ from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.host.nodeconfig import NodeConfig
 from tests.sim.stacks.project import STACK
 from tests.sim.stacks.terminal import Terminal
-from web.watch import Watch
+from web.views.watch import Watch
 
 
 @dataclass

@@ -16,7 +16,7 @@ from cli.machine import rejoining
 from manager.backup_series import withholds_state
 from manager.bootstrap import disconnected
 from manager.keys.sealer import Sealer
-from manager.orchestrator.volume_replication import backups_due
+from manager.orchestrator.volumes.replication import backups_due
 from manager.store.backup import Backup
 from manager.volumes.copy import list_request
 from pyswarm.backups.restic import Repository

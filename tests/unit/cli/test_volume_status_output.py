@@ -11,7 +11,7 @@ from pyswarm.objects import Node, NodeState, NodeStatus, Volume, VolumeBackups, 
 from pyswarm.remote.volumes import Copy
 from pyswarm.specs import BackupSpec, VolumeSpec
 from tests.unit.engine_api.metric_samples import samples, value
-from web.event_text import EventFormatter
+from web.views.event_text import EventFormatter
 
 SPEC = VolumeSpec(name="data", copies=2, backup=BackupSpec(to="/b", secret="s"))
 DATA = Volume(id="v", spec=SPEC, node_id="n1", copies=(VolumeCopy(node_id="n2", at=5.0),))

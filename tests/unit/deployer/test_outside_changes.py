@@ -13,7 +13,7 @@ from tests.unit.previews import running_with_domains
 from tests.unit.stack_releases import pinned, specs
 from tests.unit.web_client import WebClient
 from web.app import application
-from web.auth import TokenAuth
+from web.auth.authenticator import TokenAuth
 
 NEW_IMAGE = pinned(2).replace("latest", "2")
 FILE = f"""# The shop.

@@ -9,7 +9,7 @@ import pytest
 
 from manager import controller as module
 from manager.orchestrator.clock_skew import STABLE_AFTER
-from manager.orchestrator.volume_replication import backups_due
+from manager.orchestrator.volumes.replication import backups_due
 from manager.state import View
 from pyswarm.objects import (
     Meta,

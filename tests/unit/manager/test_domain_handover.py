@@ -10,7 +10,7 @@ from cli.output import domains as output
 from manager.certificates import status
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.notifications import problems
-from manager.orchestrator.handover import HandoverReconciler
+from manager.orchestrator.domains.handover import HandoverReconciler
 from manager.orchestrator.slots import ServiceContext
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import (
@@ -39,7 +39,7 @@ SITE = {"x-pyswarm": {"domains": [{"host": "a.test", "tls": "off"}]}}
 @pytest.fixture
 def swarm(tmp_path, project, monkeypatch):
     monkeypatch.setattr(output, "WAIT", 0.0)
-    monkeypatch.setattr("manager.orchestrator.handover.PERIOD", 0.02)
+    monkeypatch.setattr("manager.orchestrator.domains.handover.PERIOD", 0.02)
     objects = (Cluster(id="c" * 25), *stack_releases.NODES, rounds.network("ingress", ingress=True))
     with stack_releases.running(tmp_path / "run", *objects) as manager:
         yield manager

@@ -9,7 +9,7 @@ import pytest
 
 from manager import controller
 from manager.auth import counts
-from manager.orchestrator import replicated
+from manager.orchestrator.modes import replicated
 from pyswarm import api
 from pyswarm.api import methods
 from pyswarm.errors import Invalid

@@ -41,7 +41,7 @@ from tests.unit.pyswarm.diagnosis.sample_services import task as slot_task
 from tests.unit.timing import DEADLINE
 from tests.unit.web.state_stream import following_state
 from tests.unit.web_client import web_client_over
-from web import state
+from web.routes import state
 
 NODE = Node(
     id="n1",

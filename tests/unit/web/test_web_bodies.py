@@ -10,7 +10,7 @@ import pytest
 
 from compose import dotenv
 from tests.unit.web_client import web_client_over
-from web.variables import parse_variables
+from web.routes.variables import parse_variables
 
 VARIABLES = "/api/stacks/shop/variables"
 

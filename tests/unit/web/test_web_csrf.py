@@ -8,7 +8,7 @@ import pytest
 from aiohttp import WSServerHandshakeError
 
 from tests.unit.web_client import web_client_over
-from web import csrf
+from web.auth import csrf
 
 
 async def test_a_token_signs_in_one_browser(tmp_path):

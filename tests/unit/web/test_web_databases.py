@@ -10,8 +10,8 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import DatabaseFiles, MountContent, Task, TaskState, TaskStatus
 from tests.unit import rounds
 from tests.unit.web_client import web_client_over
-from web import databases
-from web.database_view import describe_database
+from web.routes import databases
+from web.views.databases import describe_database
 
 POSTGRES = DatabaseFiles(engine="postgresql", version="16")
 REDIS = DatabaseFiles(engine="redis", version="7")

@@ -12,7 +12,7 @@ from pyswarm.specs import NodeSpec
 from tests.sops_files import encrypted_to
 from tests.unit.timing import DEADLINE
 from tests.unit.web_client import web_client_over
-from web import deploying
+from web.routes import deploying
 
 NODE = Node(id="n1", spec=NodeSpec(), status=NodeStatus(state=NodeState.READY))
 SHOP = """

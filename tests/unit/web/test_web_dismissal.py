@@ -10,7 +10,7 @@ from pyswarm.diagnosis import health
 from pyswarm.objects import Node, NodeState, NodeStatus, Service, Task, TaskState, TaskStatus
 from pyswarm.rules.up_to_date import Known
 from pyswarm.specs import ContainerSpec, CronSchedule, ServiceMode, ServiceSpec, TaskSpec
-from web import dismissal
+from web.views import dismissal
 
 SPEC = TaskSpec(container=ContainerSpec(image="app:2"))
 WEB = Service(id="s", spec=ServiceSpec(name="web", task=SPEC, mode=ServiceMode(replicas=3)), spec_version=2)

@@ -13,7 +13,7 @@ from pyswarm.objects import Node, NodeDescription, Service, Task, TaskState, Tas
 from pyswarm.specs import NodeSpec, ServiceSpec
 from tests.unit.timing import DEADLINE
 from tests.unit.web_client import WebClient, web_client_over
-from web import logs
+from web.routes import logs
 
 SECOND = 1_790_000_000
 OBJECTS = (

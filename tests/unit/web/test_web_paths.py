@@ -8,7 +8,7 @@ from pyswarm.specs import ClusterSpec
 from tests.unit.rounds import node
 from tests.unit.web.state_stream import following_state
 from tests.unit.web_client import web_client_over
-from web import watch
+from web.views import watch
 
 
 def public_node(name, number, key):

@@ -11,7 +11,7 @@ from pyswarm.objects import Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import NodeSpec, ServiceSpec
 from tests.unit.timing import DEADLINE
 from tests.unit.web_client import web_client_over
-from web import terminal
+from web.routes import terminal
 
 OBJECTS = (
     Node(id="n1", spec=NodeSpec()),

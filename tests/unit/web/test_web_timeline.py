@@ -30,7 +30,7 @@ from pyswarm.specs import (
 )
 from tests.unit.timing import DEADLINE
 from tests.unit.web_client import web_client_over
-from web.event_text import EventFormatter
+from web.views.event_text import EventFormatter
 
 WEB = Service(
     id="s1",

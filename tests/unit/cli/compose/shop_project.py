@@ -5,8 +5,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from cli.compose.display import TerminalDisplay
-from cli.compose.files import Settings
-from cli.compose.session import specs_of
+from cli.compose.scope import specs_of
+from cli.compose_files import Settings
 from deployer.projects.observed import Observed
 from deployer.projects.scope import Scope
 from pyswarm.clock import SystemClock

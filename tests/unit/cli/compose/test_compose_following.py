@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from cli.compose import attach, logs, ps
-from cli.compose.files import Sources
 from cli.compose.watch import TerminalWatchDisplay
+from cli.compose_files import Sources
 from deployer.projects import watch
 from deployer.projects.watch_rules import PendingActions, read_rules
 from pyswarm.api import LogMessage, LogsRequest

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 import pytest
 
-from cli.compose.session import specs_of
+from cli.compose.scope import specs_of
 from compose.convert import convert_stack
 from compose.load import load_project
 from compose.project import Project

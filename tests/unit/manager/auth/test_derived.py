@@ -11,7 +11,7 @@ from manager.auth.rbac import Access
 from manager.auth.visibility import filter_reply
 from manager.image_lookup import Images
 from manager.mounted_volumes import mounted_spec
-from manager.orchestrator.volume_owners import VolumeOwners
+from manager.orchestrator.volumes.owners import VolumeOwners
 from manager.scheduler.volume_affinity import Homes
 from pyswarm.api import NodeReply, SpecBox, UpdateRequest
 from pyswarm.api.node_commands import ImageHistory, InspectImage, ListImages, ResolveImage

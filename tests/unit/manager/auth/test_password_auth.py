@@ -21,9 +21,9 @@ from pyswarm.validation.roles import grants
 from tests.unit.cli_manager import CliManager
 from tests.unit.timing import DEADLINE
 from web.app import application
-from web.auth import highest
+from web.auth.authenticator import highest
+from web.auth.password_auth import PasswordAuth
 from web.main import IdleConnections, any_host
-from web.password_auth import PasswordAuth
 
 PASSWORD = "correct horse battery"
 

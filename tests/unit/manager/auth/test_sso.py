@@ -38,8 +38,8 @@ from tests.unit.previews import PREVIEWS, deploy_preview, running_with_domains, 
 from tests.unit.stack_releases import service, write
 from web import sign_in
 from web.app import application
+from web.auth.password_auth import PasswordAuth
 from web.main import any_host
-from web.password_auth import PasswordAuth
 
 STATE, PASSWORD = "A" * 64, "a password of some length"
 

@@ -15,8 +15,8 @@ from cryptography.x509.verification import PolicyBuilder, Store
 from manager.certificates import dns, pem, schedule, status
 from manager.certificates.schedule import DAY, AttemptFailed, Issued
 from manager.certificates.served import proxy_certificates
-from manager.orchestrator import certificates
-from manager.orchestrator.certificates import CertificateReconciler, due_at
+from manager.orchestrator.domains import certificates
+from manager.orchestrator.domains.certificates import CertificateReconciler, due_at
 from manager.routing import certificate_sources
 from manager.store import backup
 from pyswarm.api import Domain

@@ -28,7 +28,7 @@ from pyswarm.transport.wire import to_bytes
 from tests.unit.cli_manager import CliManager
 from tests.unit.leader import task
 from tests.unit.manager.auth.rbac_cluster import ROOT, SHOP, cluster
-from web.event_text import EventFormatter
+from web.views.event_text import EventFormatter
 
 pytestmark = pytest.mark.usefixtures("cheap_hashing")
 

@@ -42,9 +42,9 @@ from tests import sops_files
 from tests.unit.leader_parts import call, eventually, part
 from tests.unit.manager.git.git_stacks import compose, connect, source
 from tests.unit.stack_releases import fail_pulls, history, pinned, report_database, service, specs
-from web import git_webhook
 from web.app import application
-from web.password_auth import PasswordAuth
+from web.auth.password_auth import PasswordAuth
+from web.routes import git_webhook
 
 pytestmark = pytest.mark.needs("git")
 

@@ -16,7 +16,7 @@ from cli.commands.trust import format_rotation, progress
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import signer_of, trust_of
-from manager.orchestrator.rotation import BATCH, RootRotation
+from manager.orchestrator.ca_rotation import BATCH, RootRotation
 from manager.state import State
 from pyswarm.api import RotateCARequest
 from pyswarm.clock import SeededIds

@@ -11,7 +11,7 @@ import pytest
 from manager.controller import Controller
 from manager.dns_records.probes import AddressProber
 from manager.dns_records.worker import DnsWorker
-from manager.orchestrator.dns_names import DnsReconciler, chosen
+from manager.orchestrator.domains.dns_names import DnsReconciler, chosen
 from manager.routing.dns_names import addresses_of
 from manager.state import State
 from pyswarm.clock import SeededIds

@@ -8,7 +8,7 @@ import pytest
 
 from manager.changes.volume_copy import copy_volume
 from manager.changes.volumes import move_volume
-from manager.orchestrator.volume_groups import consistency_group, restore_group
+from manager.orchestrator.volumes.groups import consistency_group, restore_group
 from manager.volumes.work import record_kept
 from pyswarm.errors import Conflict
 from pyswarm.objects import OtherData, Volume

@@ -17,7 +17,7 @@ from manager.changes.risks.staged import Staged
 from manager.changes.volume_copy import copy_volume
 from manager.dispatcher.records import report
 from manager.notifications import problems
-from manager.orchestrator.volume_copies import node_command
+from manager.orchestrator.volumes.copies import node_command
 from manager.releases.outcome import Outcome, decide
 from pyswarm.api import DeployRequest
 from pyswarm.clock import SystemClock

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from manager.orchestrator.cron import parse
+from manager.orchestrator.modes.cron import parse
 from pyswarm.errors import Invalid
 
 

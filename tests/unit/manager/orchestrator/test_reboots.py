@@ -8,8 +8,9 @@ import pytest
 
 from manager.auth.redaction import redacted
 from manager.notifications import problems
-from manager.orchestrator import dns_addresses, volume_replication
-from manager.orchestrator.reboots import TIME_LIMIT
+from manager.orchestrator.domains import dns_addresses
+from manager.orchestrator.nodes.reboots import TIME_LIMIT
+from manager.orchestrator.volumes import replication as volume_replication
 from manager.routing.members import healthy
 from pyswarm.errors import Conflict
 from pyswarm.objects import DnsAddress, ManagerStatus, NodeState

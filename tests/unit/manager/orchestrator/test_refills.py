@@ -8,7 +8,7 @@ import pytest
 
 from manager.changes.desired import create_service, update_service
 from manager.changes.refills import stage_refill
-from manager.orchestrator.volume_replication import backups_due
+from manager.orchestrator.volumes.replication import backups_due
 from pyswarm.api import LEASE, RefillRequest
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Node, Service, Volume

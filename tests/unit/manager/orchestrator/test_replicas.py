@@ -15,8 +15,8 @@ from manager.changes.nodes import volumes_held_by
 from manager.changes.volume_notes import notes_on_protection
 from manager.changes.volumes import request_backup, with_new_spec
 from manager.dispatcher.records import merged, report
-from manager.orchestrator.volume_groups import consistency_group
-from manager.orchestrator.volume_replication import replica_shortfall
+from manager.orchestrator.volumes.groups import consistency_group
+from manager.orchestrator.volumes.replication import replica_shortfall
 from manager.replica_volumes import new_records, of_replica
 from pyswarm.changed_files import UNTIL_CHANGED_LABEL
 from pyswarm.diagnosis import explanations

@@ -13,8 +13,8 @@ from manager.changes import stacks
 from manager.changes.data_warnings import data_warnings
 from manager.changes.factory import ObjectFactory
 from manager.dispatcher.records import report
-from manager.orchestrator.volume_groups import consistency_group, restore_group
-from manager.orchestrator.volume_users import move_group
+from manager.orchestrator.volumes.groups import consistency_group, restore_group
+from manager.orchestrator.volumes.users import move_group
 from pyswarm.api import DeployRequest
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Grant, TaskState, TaskStatusUpdate, volume_name

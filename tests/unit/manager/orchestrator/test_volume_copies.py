@@ -8,7 +8,7 @@ import pytest
 
 from manager.backup_series import PROVISIONAL_PERIOD
 from manager.changes.volume_notes import notes_on_spread_volumes, volume_warnings
-from manager.orchestrator.volume_replication import (
+from manager.orchestrator.volumes.replication import (
     backups_due,
     due,
     next_backup,

@@ -11,8 +11,8 @@ from manager.changes.volume_copy import copy_volume
 from manager.changes.volume_notes import notes_on_protection
 from manager.changes.volumes import move_volume, with_new_spec
 from manager.dispatcher.assignments import _newer
-from manager.orchestrator.volume_rejoin import _renamed
-from manager.orchestrator.volume_replication import backups_due, due, next_backup, replica_shortfall
+from manager.orchestrator.volumes.rejoin import _renamed
+from manager.orchestrator.volumes.replication import backups_due, due, next_backup, replica_shortfall
 from manager.volume_generations import from_backup
 from manager.volumes.disk_check import with_disks
 from manager.volumes.stored_data import require_data

@@ -9,9 +9,9 @@ import pytest
 from manager.changes.volume_copy import copy_volume
 from manager.changes.volume_notes import notes_on_protection
 from manager.changes.volumes import bind_volume, restore_volume
-from manager.orchestrator.volume_discovery import HomeFinder
-from manager.orchestrator.volume_groups import consistency_group
-from manager.orchestrator.volume_replication import backups_due, due, replica_shortfall
+from manager.orchestrator.volumes.discovery import HomeFinder
+from manager.orchestrator.volumes.groups import consistency_group
+from manager.orchestrator.volumes.replication import backups_due, due, replica_shortfall
 from manager.planner import Transaction
 from manager.volume_generations import kept_volume
 from pyswarm.backups.volume_rules import choose_group

@@ -6,7 +6,7 @@ import pytest
 
 from manager.changes.desired import update_service
 from manager.changes.volumes import bind_volume, with_new_spec
-from manager.orchestrator.volume_replication import due
+from manager.orchestrator.volumes.replication import due
 from node_agent.fence import failover_times
 from pyswarm.objects import Volume
 from pyswarm.specs import VolumeSpec, with_container

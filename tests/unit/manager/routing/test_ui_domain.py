@@ -9,7 +9,7 @@ import pytest
 from cli.releases.webhook import webhook_origin
 from manager.certificates import status
 from manager.dispatcher.proxy_table import ProxyTracker
-from manager.orchestrator.certificates import CertificateReconciler
+from manager.orchestrator.domains.certificates import CertificateReconciler
 from manager.routing import ui_domain
 from pyswarm.api import Domain, Empty, RotateCARequest, SpecBox, UpdateRequest
 from pyswarm.diagnosis.domains import problem

@@ -12,9 +12,9 @@ import pytest
 from cli import local_agent
 from node_agent.command_exchange import on
 from node_agent.commands.run import Commands
+from node_agent.disk_reserve import Reserve
 from node_agent.interfaces import Paths
 from node_agent.local.control import LocalControl
-from node_agent.reserve import Reserve
 from node_agent.task.controls import TaskControls
 from node_agent.task.leftovers import Leftovers
 from node_agent.task_storage.storage import Storage

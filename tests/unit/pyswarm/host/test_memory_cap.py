@@ -12,7 +12,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.objects import GitSource
 from pyswarm.transport.wire import from_bytes, to_bytes
 from web.app import application
-from web.password_auth import PasswordAuth
+from web.auth.password_auth import PasswordAuth
 
 GREEDY_JOB = """
 import runpy, threading

@@ -1,0 +1,1 @@
+"""Keeps the domains' routes, certificates and DNS records in step with the services."""

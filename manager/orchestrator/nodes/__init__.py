@@ -1,0 +1,1 @@
+"""Moves tasks off and onto nodes: evictions, drains, shutdowns, reboots and rebalancing."""

@@ -1,0 +1,1 @@
+"""Replaces a service's tasks by plan: rolling updates, rollbacks and canaries."""

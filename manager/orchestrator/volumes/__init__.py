@@ -1,0 +1,1 @@
+"""Decides where the volumes' data lives: moves, replication, failover and groups. `manager.volumes` copies it."""

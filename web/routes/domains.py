@@ -1,0 +1,127 @@
+"""List domains with their certificates and traffic, add, edit and remove them, and renew a certificate."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+
+from aiohttp import web
+
+from pyswarm import specs
+from pyswarm.api import Domain
+from pyswarm.diagnosis import dns
+from pyswarm.diagnosis import domains as described
+from pyswarm.errors import Conflict, NotFound
+from pyswarm.objects import Service
+from pyswarm.validation.constraints import node_matches
+from pyswarm.validation.domains import UI_SERVICE_ID, split_address
+from web.forms import Form
+from web.request import Call, Route, json_response
+from web.views import dismissal
+
+
+async def domains(call: Call) -> web.StreamResponse:
+    now, selector = call.clock.now(), (await call.client.cluster()).spec.ingress_node_selector
+    nodes = (node for node in await call.client.nodes() if node_matches(selector, node))
+    addresses = sorted(
+        {address for node in nodes for address in node.external_addrs or [node.status.addr] if address}
+    )
+    return json_response([_domain(domain, addresses, now) for domain in await call.client.domains()])
+
+
+def _domain(domain: Domain, node_addresses: Sequence[str], now: float) -> Mapping[str, object]:
+    copied_fields = (
+        "host",
+        "address",
+        "url",
+        "service",
+        "state",
+        "tls",
+        "tasks",
+        "requests",
+        "errors",
+        "latency",
+        "sign_in",
+    )
+    return {name: getattr(domain, name) for name in copied_fields} | {
+        "web_ui": domain.service_id == UI_SERVICE_ID,
+        "certificate": described.certificate(domain),
+        "expires": described.expiry(domain, now),
+        "dns_state": dns.domain_state(domain),
+        "dns_addresses": domain.dns_addresses,
+        "dns_records": dns.by_type(domain.dns_addresses if domain.dns_zone else node_addresses),
+        "needs_attention": described.needs_attention(domain),
+        "problem": described.problem(domain),
+        "remedy": described.remedy(domain, now),
+        "fingerprint": dismissal.serialize(dismissal.for_domain(domain)),
+    }
+
+
+async def _change(
+    call: Call, service: Service, change: Callable[[Sequence[specs.Route]], Sequence[specs.Route]]
+) -> None:
+    from deployer.outside_changes import change_domains
+
+    await change_domains(call.client, service, change)
+
+
+async def _read_route(call: Call, form: Form, service: Service, old: specs.Route) -> specs.Route:
+    """Return `old` with the form's address, port and sign-in. Its other options are kept."""
+    from deployer.outside_changes import fetch_exposed_port
+
+    host, path = split_address(form.text("address").strip().removeprefix("https://"))
+    port = int(form.number("port")) or await fetch_exposed_port(call.client, service.spec)
+    route = replace(old, host=host, path=path, port=port)
+    if any(other.address == route.address for other in service.spec.domains if other != old):
+        raise Conflict(f"service {service.spec.name} already has the domain {route.address}")
+    if form.flag("sign_in"):
+        return route.with_sign_in(old.sign_in or [specs.EVERYONE])
+    return replace(route.without_guard(), sign_in=(), open_paths=()) if "sign_in" in form.fields else route
+
+
+async def add(call: Call) -> web.StreamResponse:
+    form, service = Form(await call.body()), await call.get_object(Service)
+    route = await _read_route(call, form, service, specs.Route(host=""))
+    await _change(call, service, lambda routes: (*routes, route))
+    return json_response({"url": route.url})
+
+
+def _find_route(service: Service, address: str) -> specs.Route:
+    if route := next((route for route in service.spec.domains if route.address == address), None):
+        return route
+    raise NotFound(f"service {service.spec.name} has no domain {address}")
+
+
+async def edit(call: Call) -> web.StreamResponse:
+    form, service = Form(await call.body()), await call.get_object(Service)
+    old = _find_route(service, call.text("address"))
+    new = await _read_route(call, form, service, old)
+
+    def change(routes: Sequence[specs.Route]) -> list[specs.Route]:
+        if old not in routes:  # writing `new` would undo that change, which may have added a guard
+            raise Conflict(f"domain {old.address} was changed in the meantime: edit it again")
+        return [new if route == old else route for route in routes]
+
+    await _change(call, service, change)
+    return json_response({"url": new.url})
+
+
+async def remove(call: Call) -> web.StreamResponse:
+    service = await call.get_object(Service)
+    address = _find_route(service, call.text("address")).address
+    await _change(call, service, lambda routes: [each for each in routes if each.address != address])
+    return json_response({})
+
+
+async def renew(call: Call) -> web.StreamResponse:
+    await call.client.renew_certificate(call.part("host"))
+    return json_response({})
+
+
+ROUTES = (
+    Route("GET", "/api/domains", domains),
+    Route("POST", "/api/services/{id}/domains", add, needs="operator"),
+    Route("PUT", "/api/services/{id}/domains", edit, needs="operator"),
+    Route("DELETE", "/api/services/{id}/domains", remove, needs="operator"),
+    Route("POST", "/api/domains/{host}/renew", renew, needs="operator"),
+)

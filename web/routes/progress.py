@@ -1,0 +1,95 @@
+"""Stream the progress and outcome of a deploy."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Any
+
+from aiohttp import web
+
+from deployer.events import Converged, Converging, Event
+from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.diagnosis.convergence.progress import Progress
+from pyswarm.errors import Invalid, NotFound
+from pyswarm.remote import releases
+from pyswarm.remote.wait import MOST_REASONS, NotConverged, Wait, converged, notes, reason_of
+from web.request import Call, Route
+from web.routes.releases import revision_number
+
+
+class _Latest:
+    """Keeps the latest progress of the services."""
+
+    def __init__(self) -> None:
+        self.message: dict[str, Any] = {}
+        self.changed = asyncio.Event()
+
+    def on_event(self, event: Event) -> None:
+        if isinstance(event, Converging):
+            self.show(event.services, event.monitor)
+        elif isinstance(event, Converged):
+            self.finish(event.services)
+
+    def show(self, found: Sequence[Progress], waiting: float) -> None:
+        """Publish the progress of a deploy that is still running."""
+        self._publish({"services": [_serialize_progress(each) for each in found], "waiting": round(waiting)})
+
+    def finish(self, found: Sequence[Progress]) -> None:
+        """Publish the deploy's final state."""
+        self._publish(
+            {"services": [_serialize_progress(each) for each in found], "waiting": 0, "done": notes(found)}
+        )
+
+    def _publish(self, message: dict[str, Any]) -> None:
+        if message != self.message:
+            self.message = message
+            self.changed.set()
+
+
+def _serialize_progress(progress: Progress) -> dict[str, Any]:
+    return {
+        "name": progress.name,
+        "running": progress.running,
+        "desired": progress.desired,
+        "verb": progress.verb,
+        "verdict": progress.verdict,
+        "reasons": [reason_of(each) for each in progress.lagging[:MOST_REASONS]],
+    }
+
+
+async def _wait(call: Call, latest: _Latest) -> None:
+    from deployer.rollout import Rollout
+
+    if call.text("revision"):
+        number = revision_number(call.text("revision"))
+        revision = await releases.until(call.client, call.text("stack"), number, lambda _: True)
+        await Rollout(call.client, latest.on_event).follow(revision)
+    else:
+        await converged(call.client, Wait(services=call.texts("service")), call.clock, latest)
+
+
+async def progress(call: Call) -> web.StreamResponse:
+    """Stream progress until the `revision` of the `stack` has an outcome, or else until each `service` has converged.
+    On failure, the last message's `failed` field has the reason."""
+    if not call.text("revision") and not call.texts("service"):
+        raise Invalid("specify a service to wait for")
+    latest = _Latest()
+    async with call.socket() as socket:
+        async with run_concurrently(_wait(call, latest)) as (work,):
+            finished = False
+            while not finished:
+                async with run_concurrently(latest.changed.wait()) as (change,):
+                    await until_first(work, change)
+                finished = work.done()
+                if latest.changed.is_set():
+                    latest.changed.clear()
+                    await socket.send_json(latest.message)
+            try:
+                await work
+            except (NotConverged, NotFound) as error:
+                await socket.send_json({**latest.message, "failed": str(error)})
+    return socket.response
+
+
+ROUTES = (Route("GET", "/api/progress", progress),)
