@@ -6,16 +6,20 @@ this process is, and no setting turns reboots on. Only `SystemdPower` can reach 
 from __future__ import annotations
 
 import os
+import platform
 import subprocess
 import sys
 from abc import ABC, abstractmethod
 from pathlib import Path
 
+from node_agent import kernels
 from pyswarm.errors import Conflict
 from pyswarm.host import boot, daemons
 from pyswarm.host.nodeconfig import RUN_DIR, NodeConfig
 
 _AGENT_UNIT = "pyswarm-agent.service"
+REBOOT_MARKER = Path("/run/reboot-required")
+BOOT_DIRECTORY = Path("/boot")
 
 
 class Power(ABC):
@@ -23,7 +27,9 @@ class Power(ABC):
         self._config = config
 
     def is_reboot_required(self) -> bool:
-        return Path("/run/reboot-required").exists()
+        # On Debian, only optional packages such as unattended-upgrades create the marker for a new kernel.
+        booted_at = kernels.read_boot_time()
+        return REBOOT_MARKER.exists() or kernels.has_update(BOOT_DIRECTORY, platform.release(), booted_at)
 
     def is_shutting_down(self) -> bool:
         return daemons.is_shutting_down()

@@ -27,7 +27,11 @@ if TYPE_CHECKING:
 @click.command()
 @click.argument("names", nargs=-1, metavar="[NODE...]", shell_complete=complete("node"))
 @click.option("--all", "all_nodes", is_flag=True, help="Reboot every node.")
-@click.option("--if-required", is_flag=True, help="Skip the nodes that have no file /run/reboot-required.")
+@click.option(
+    "--if-required",
+    is_flag=True,
+    help="Skip the nodes that have neither a new kernel nor /run/reboot-required.",
+)
 @click.option(
     "--cancel", is_flag=True, help="Call off the reboots of nodes that have not begun to shut down."
 )

@@ -115,7 +115,7 @@ class NodeDescription(Message):
     missing_controllers: tuple[str, ...] = ()
     """The cgroup controllers that the node lacks, by their cgroup v2 names. It ignores the limits that need them."""
     reboot_required: bool = False
-    """Whether the machine asks for a reboot, with the file `/run/reboot-required`."""
+    """Whether the machine asks for a reboot, with a new kernel or the file `/run/reboot-required`."""
     firewall: str = ""
     """`ufw` or `firewalld` if one is active on the machine."""
 
