@@ -29,7 +29,7 @@ from node_agent.network.manager import NetworkManager
 from node_agent.node_settings import NodeSettings
 from node_agent.runtime.oci import Conmon
 from node_agent.sandbox.builds import SandboxedBuilds
-from node_agent.sandbox.limits import BuildCgroups, Limits
+from node_agent.sandbox.limits import BUILD_SWAP, BuildCgroups, Limits
 from node_agent.task_storage.storage import Storage
 from node_agent.volumes.docker_volumes import DockerVolumes
 from node_agent.volumes.moves import VolumeMoves
@@ -69,7 +69,7 @@ def node_commands(
             images.collection.directories,
             network,
             BuildCgroups(runtime.layout, paths.cgroup_parent, runtime.uses_systemd),
-            Limits(memory=runtime.oom_scale.memory // 2),
+            Limits(memory=runtime.oom_scale.memory // 2, swap=BUILD_SWAP),
             images.builds.node,
             clock,
         ).handlers(),

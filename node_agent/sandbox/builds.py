@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from node_agent.command_exchange import Exchange, Handlers, on
-from node_agent.images.builds.build_memory import NODE_RAN_OUT, explaining_oom_kills
+from node_agent.images.builds.build_memory import MEMORY_ADVICE, NODE_RAN_OUT, explaining_oom_kills
 from node_agent.images.builds.build_node import BuildNode
 from node_agent.images.builds.run.networks import build_network
 from node_agent.images.builds.run.options import with_host_gateway
@@ -236,7 +236,8 @@ class SandboxedBuilds:
             elif self._cgroups.ran_out_of_memory(build_id):
                 error += (
                     f"\nThe build ran out of memory: in a sandbox, it may use half of the node's "
-                    f"({human.binary_size(self._limits.memory)})"
+                    f"({human.binary_size(self._limits.memory)}) and up to "
+                    f"{human.binary_size(self._limits.swap)} of swap. {MEMORY_ADVICE}"
                 )
             raise Invalid(error)
 

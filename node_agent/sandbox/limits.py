@@ -11,6 +11,8 @@ from pathlib import Path
 from node_agent.runtime import cgroups, kernel_log
 from node_agent.runtime.cgroups import CgroupLayout
 
+BUILD_SWAP = 2 << 30
+"""Half of a small server's memory is too little for many builds, so swap has to be a remedy."""
 _CONTROLLERS = ("memory", "pids", "cpu")
 _JOIN = 'while [ "$1" != -- ]; do echo $$ > "$1/cgroup.procs" || exit; shift; done; shift; exec "$@"'
 """A shell script: joins the cgroup directories before `--`, then runs the command after it."""
@@ -22,7 +24,9 @@ class Limits:
     """The limits of one build."""
 
     memory: int
-    """In bytes. The build gets no swap."""
+    """In bytes."""
+    swap: int = 0
+    """The bytes of the node's swap that the build may use beside its memory."""
     processes: int = 4096
     """Including threads."""
     seconds: float = 3600.0
@@ -68,7 +72,11 @@ class BuildCgroups:
         return cgroups.container_path(self.parent, build_id, systemd=self.systemd)
 
     def _scope_command(self, build_id: str, limits: Limits) -> Sequence[str]:
-        properties = (f"MemoryMax={limits.memory}", "MemorySwapMax=0", f"TasksMax={limits.processes}")
+        properties = (
+            f"MemoryMax={limits.memory}",
+            f"MemorySwapMax={limits.swap}",
+            f"TasksMax={limits.processes}",
+        )
         return (
             *("systemd-run", "--scope", "--quiet", "--collect"),
             f"--slice={cgroups.slice_name(self.parent)}",
@@ -93,9 +101,9 @@ class BuildCgroups:
                 with contextlib.suppress(FileNotFoundError):  # above the hierarchy, or no such controller
                     _write(parent / "cgroup.subtree_control", f"+{controller}")
         memory = (
-            {"max": limits.memory, "swap.max": 0}
+            {"max": limits.memory, "swap.max": limits.swap}
             if unified
-            else {"limit_in_bytes": limits.memory, "memsw.limit_in_bytes": limits.memory}
+            else {"limit_in_bytes": limits.memory, "memsw.limit_in_bytes": limits.memory + limits.swap}
         )
         for controller, settings in (("memory", memory), ("pids", {"max": limits.processes})):
             for name, value in settings.items() if controller in directories else ():

@@ -6,13 +6,15 @@ import asyncio
 import json
 import os
 import shutil
+from pathlib import Path
 
 import pytest
 
 from node_agent.images.assembly import Images
 from node_agent.images.collection.disk_budget import BUILD
 from node_agent.images.collection.space import NoSpace
-from node_agent.sandbox.limits import Limits
+from node_agent.runtime import cgroups
+from node_agent.sandbox.limits import BuildCgroups, Limits
 from pyswarm.api.node_commands import BuildInSandbox
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, PyswarmError
@@ -77,7 +79,24 @@ async def test_a_build_that_is_cancelled_during_its_import_leaves_no_image_for_g
 
 async def test_a_build_that_needs_too_much_memory_is_killed(lab: Lab, images: Images) -> None:
     script = "/busybox dd if=/dev/zero of=/dev/null bs=500M count=1"
-    assert "ran out of memory" in await failure_of(lab, images, script, Limits(memory=MEMORY))
+    output = await failure_of(lab, images, script, Limits(memory=MEMORY))
+    assert "ran out of memory" in output and "Add swap" in output
+
+
+async def test_a_build_gets_its_swap_beside_its_memory() -> None:
+    limits, layout = Limits(memory=MEMORY, swap=2 * MEMORY), cgroups.detect()
+    async with BuildCgroups(layout, "/pyswarm", systemd=True).create("b", limits) as command:
+        assert f"--property=MemorySwapMax={limits.swap}" in command
+    name = f"pyswarm-swap-test-{os.getpid()}"
+    async with BuildCgroups(layout, "/", systemd=False).create(name, limits):
+        directory = Path(layout.directory(cgroups.container_path("/", name, systemd=False), "memory"))
+        if layout.version == "v2":
+            file, expected = directory / "memory.swap.max", limits.swap
+        else:
+            file, expected = directory / "memory.memsw.limit_in_bytes", limits.memory + limits.swap
+        if not file.exists():
+            pytest.skip("the kernel does not account for swap")
+        assert int(file.read_text()) == expected
 
 
 async def test_a_build_cannot_start_too_many_processes(lab: Lab, images: Images) -> None:

@@ -10,10 +10,13 @@ from node_agent.threads import in_thread
 from pyswarm.errors import Fatal, Invalid, reworded
 from pyswarm.host import oom_score
 
-NODE_RAN_OUT = "The node ran out of memory, and builds are killed before services: add memory or swap"
+MEMORY_ADVICE = (
+    "Add swap or memory to the node, or build the image on another machine and push it to a registry"
+)
+NODE_RAN_OUT = f"The node ran out of memory, and builds are killed before services. {MEMORY_ADVICE}"
 _AT_LIMIT = (
-    "The build ran out of memory: a step may use three quarters of the node's, unless `pyswarm image build --memory` "
-    "sets another limit"
+    "The build ran out of memory: a step may use three quarters of the node's and all of its swap, unless "
+    f"`pyswarm image build` sets other limits. {MEMORY_ADVICE}"
 )
 
 
