@@ -118,7 +118,7 @@ apt_get() {
             if grep -q 'remove is disabled' <<< "$output"; then
                 echo "pyswarm never removes a package. Resolve the conflict above with apt, then run this again." >&2
             fi
-            exit 1
+            return 1
         fi
         [ -n "$announced" ] || echo "waiting for another package installation to finish"
         announced=yes
@@ -126,5 +126,6 @@ apt_get() {
     done
     grep '^W: ' <<< "$output" >&2 || true
 }
-apt_get update -qq
+# One retired repository fails the whole update, although the others may have every package.
+apt_get update -qq || echo "warning: apt could not update all package lists; continuing with those that it has" >&2
 apt_get install -y -q --no-remove --no-install-recommends "${missing[@]}"
