@@ -13,7 +13,7 @@ PROJECT = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text
 
 
 def test_every_imported_library_is_declared() -> None:
-    own_packages = PROJECT["tool"]["importlinter"]["root_packages"]
+    own_packages = PROJECT["tool"]["pyright"]["include"]
     graph = grimp.build_graph(
         *own_packages, include_external_packages=True, exclude_type_checking_imports=True, cache_dir=None
     )

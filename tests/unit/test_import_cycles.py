@@ -13,7 +13,7 @@ import networkx
 
 def test_there_are_no_import_cycles():
     project = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())
-    imports = grimp.build_graph(*project["tool"]["importlinter"]["root_packages"], cache_dir=None)
+    imports = grimp.build_graph(*project["tool"]["pyright"]["include"], cache_dir=None)
     graph = networkx.DiGraph(
         (module, imported)
         for module in imports.modules
