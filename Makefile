@@ -9,14 +9,14 @@ SOURCES := cli web deployer engine_api manager node_agent compose pyswarm tests 
 unexport PYTHONDONTWRITEBYTECODE
 
 # Every target outside .venv is a command.
-.PHONY: $(shell grep -oE '^[a-z][a-z0-9 -]*:' Makefile | tr -d :)
+.PHONY: $(shell grep -hoE '^[a-z][a-z0-9_ -]*:' Makefile tests/subjects.mk benchmarks/targets.mk | tr -d :)
 # Packages are installed before .venv, and test runs must not overlap.
 .NOTPARALLEL:
 
 help: ## List the main targets (see also docs/contributing/testing.md)
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
 	@printf '\nmake test-SUBJECT tests one subject (as root):\n'
-	@echo '  $(SUBJECTS)' | fmt -w 100
+	@sed -n 's/^test-\([a-z0-9-]*\):.*/  \1/p' tests/subjects.mk | sort -u | fmt -w 100
 
 deps:
 	@scripts/install-deps.sh --demo
@@ -97,67 +97,8 @@ test-crun: deps-test .venv/installed-test
 	PYSWARM_TEST_RUNTIME=crun scripts/with-crun.sh $(PYTEST) -q tests/integration/test_runtime*.py \
 		tests/integration/test_build_steps.py $(ARGS)
 
-# `make test-SUBJECT` tests one subject, as root. docs/contributing/testing.md describes them.
-# To add a subject, add a line to one of the three tables below.
-subjects = $(sort $(patsubst $(1).%,%,$(filter $(1).%,$(.VARIABLES))))
-targets = $(addprefix test-,$(call subjects,$(1)))
-
-# On this machine: the command.
-host.build-seeds = $(BIN)/python -m tests.builds.seeds $(or $(SEED),1-$(or $(SEEDS),1400))
-host.compose-scenarios = $(PYTEST) tests/e2e/test_compose_scenarios.py
-host.compose-seeds = $(BIN)/python -m tests.scenarios.seeds $(or $(SEED),1-$(or $(SEEDS),300))
-host.dns = $(PYTEST) -s tests/e2e/test_dns.py
-host.encryption = $(PYTEST) -s tests/e2e/test_encryption_switch.py
-host.gitops = $(PYTEST) -q tests/e2e/test_gitops.py tests/e2e/test_followed_sources.py
-host.ingress = PYSWARM_TRAFFIC_FOR=$(or $(FOR),10m) $(PYTEST) -s tests/e2e/test_ingress.py -k no_request_fails
-host.migrate = $(PYTEST) -v -s tests/migrate
-host.previews = tests/tools/with-gitea.sh $(PYTEST) -s tests/e2e/test_previews.py
-host.routed-managers = $(PYTEST) tests/e2e/test_routed_managers.py
-host.s3 = $(PYTEST) -q tests/e2e/test_backup_targets.py
-host.scenarios = $(PYTEST) tests/e2e/test_scenarios.py
-host.ssh = $(PYTEST) tests/e2e/test_ssh_faults.py
-host.sso = tests/tools/with-gitea.sh $(PYTEST) -s tests/e2e/test_sso.py
-host.tools = tests/tools/with-tools.sh $(PYTEST) -v tests/tools
-
-$(call targets,host): test-%: deps-dev .venv/installed-dev
-	$(host.$*) $(ARGS)
-
-test-migrate: deps-migrate
-
-# In a virtual machine or a chroot: the command.
-GUEST_TESTS := $(PYTEST) -v --timeout=0
-guest.arm64 = $(GUEST_TESTS) tests/machines/test_arm64.py
-guest.debian12 = $(BIN)/python -m tests.machines.distribution 12
-guest.debian13 = $(BIN)/python -m tests.machines.distribution 13
-guest.dist-upgrade = $(GUEST_TESTS) tests/machines/test_dist_upgrade.py
-guest.lowest = $(BIN)/python -m tests.machines.distribution --lowest 12
-guest.machines = $(GUEST_TESTS) tests/machines --ignore tests/machines/test_arm64.py
-guest.machines-short = $(GUEST_TESTS) tests/machines/test_one_node.py
-guest.newest = $(BIN)/python -m tests.machines.newest
-guest.ubuntu = $(GUEST_TESTS) tests/machines/test_ubuntu.py
-guest.wireguard = $(GUEST_TESTS) -s tests/machines/test_kernel_wireguard.py
-
-$(call targets,guest): test-%: deps-machines .venv/installed-dev
-	$(guest.$*) $(ARGS)
-
-# With a program from several Debian releases: the program, the releases and pytest's arguments.
-versions.haproxy = $(call with_releases,haproxy,bookworm trixie sid,tests/integration/test_proxy*.py \
-	tests/integration/test_route_traffic.py tests/e2e/test_delivery.py)
-versions.posts = $(call with_releases,haproxy,bookworm trixie sid,-s tests/integration/test_proxy_posts.py)
-versions.recovery = $(call with_releases,restic,bookworm trixie,-s tests/e2e/test_cluster_recovery.py)
-
-define with_releases
-$(foreach release,$(2),scripts/with-debian-program.sh $(1) $(release) $(PYTEST) -q $(3) $(ARGS)
-)
-endef
-
-$(call targets,versions): test-%: deps-dev .venv/installed-dev
-	$(versions.$*)
-
-test-posts: export PYSWARM_POSTS = $(or $(POSTS),100000)
-
-SUBJECTS := $(sort $(foreach table,host guest versions,$(call subjects,$(table))))
-.PHONY: $(SUBJECTS:%=test-%)
+# `make test-SUBJECT`, such as `make test-dns`
+include tests/subjects.mk
 
 test-fast: .venv/installed-test ## Run the quick tests that need no root
 	$(PYTEST) -q -n $(WORKERS) --dist worksteal -m fast $(ARGS)
@@ -239,30 +180,8 @@ chaos-postgres: deps-dev .venv/installed-dev
 soak: deps-dev .venv/installed-dev ## Run releases, crashes and power cuts on a small server, and report growth (SEED=7, FOR=15m; as root)
 	$(BIN)/python -m tests.chaos.soak --seed $(or $(SEED),1) --for $(or $(FOR),15m) $(ARGS)
 
-BENCHMARKS = $(filter-out deploy_links deploy_project docker_swarm network_traffic rounds simulated_agents,$(basename $(notdir $(wildcard benchmarks/*.py))))
-# Only the command line overrides this: some systems export NAME as the host's name.
-NAME := task
-BENCHMARK = $(or $(filter $(NAME),$(BENCHMARKS)),$(ALIAS_$(NAME)))
-ARGS_scale = --nodes $(or $(NODES),1000) --tasks $(or $(TASKS),30000)
-ARGS_load = --for $(or $(LOAD),1h)
-
-bench: ## Run benchmarks/NAME.py: make bench NAME=recovery ARGS=--peer (default: task; as root, with the packages of test-all)
-	$(if $(BENCHMARK),,$(error no such benchmark: $(NAME). Use one of: $(BENCHMARKS)))
-	@$(MAKE) -s $(if $(filter web_ui,$(BENCHMARK)),,deps-dev) .venv/installed-dev
-	$(BIN)/python -m benchmarks.$(BENCHMARK) $(ARGS_$(BENCHMARK)) $(ARGS)
-
-# `make bench-X` is `make bench NAME=X`, with these short names.
-ALIAS_docker := docker_clients
-ALIAS_freeze := volume_freeze
-ALIAS_lab := lab50
-ALIAS_network := network_speed
-ALIAS_page := web_ui
-ALIAS_requests := largest_requests
-ALIAS_update := update_downtime
-ALIAS_web-ui := web_ui
-
-bench-%:
-	@$(MAKE) --no-print-directory bench NAME=$(or $(ALIAS_$*),$*)
+# `make bench`, and `make bench-NAME`, such as `make bench-deploy`
+include benchmarks/targets.mk
 
 # Record the images that BuildKit builds from tests/builds/corpus.yml (needs iptables; as root)
 record-builds: deps-dev .venv/installed-dev
