@@ -17,8 +17,7 @@ from manager.allocator import allocator
 from manager.dispatcher import records
 from manager.orchestrator import jobs_state, reaper, services, slots
 from manager.orchestrator.modes import cron, global_, replicated
-from manager.orchestrator.nodes import drain
-from manager.orchestrator.nodes import eviction as constraints
+from manager.orchestrator.nodes import drain, eviction
 from manager.orchestrator.rollouts import capacity, preflight, replacement, update
 from manager.orchestrator.volumes import migration as volume_migration
 from manager.scheduler import filters, scheduler, volume_affinity
@@ -151,10 +150,10 @@ def _ignore_availability(node: Node, service: Service) -> bool:
 MUTANTS: dict[str, Bug] = {
     "a successor does not wait for its predecessor to stop": _set(slots, "_stop_deadline", _always(0.0)),
     "timers are lost": _set(slots.ServiceContext, "wake_at", _always(None)),
-    "tasks stay on nodes that are down": _set(constraints, "_evict_from_down_node", _always([])),
+    "tasks stay on nodes that are down": _set(eviction, "_evict_from_down_node", _always([])),
     "a drain stops all replicas together": _set(drain, "must_leave", _always(False)),
     "a drain ignores the replicas that are down": _set(drain, "_is_down", _always(False)),
-    "tasks stay on drained nodes": _set(constraints, "_shut_down", _always([])),
+    "tasks stay on drained nodes": _set(eviction, "_shut_down", _always([])),
     "scaling down shuts down, but does not remove": _set(
         slots.ServiceContext, "remove", _keep_slot_as_history
     ),
@@ -194,7 +193,7 @@ MUTANTS: dict[str, Bug] = {
     ),
     "the node of a slot's volumes is not recorded": _set(volume_affinity.Homes, "settle", _always([])),
     "a slot starts where its volumes are not": _set(volume_affinity.Homes, "of", _always(())),
-    "tasks stay though their volume is elsewhere": _set(constraints, "_has_volumes", _always(True)),
+    "tasks stay though their volume is elsewhere": _set(eviction, "_has_volumes", _always(True)),
     "a returning node's healthy tasks are restarted": _set(records, "keep_survivors", _always(None)),
     "reports go back in time": _set(records, "merged", _latest_report),
     "a deposed leader may write": _set(cluster, "Controller", _Unfenced),
