@@ -45,6 +45,7 @@ nav:
       - index.md
       - Overview: overview.md
       - getting-started/quickstart.md
+      - getting-started/one-machine.md
       - how-do-i.md
       - getting-started/examples.md
       - getting-started/mac.md
@@ -119,7 +120,6 @@ nav:
           - reference/retention.md
           - reference/migration.md
           - reference/older-releases.md
-          - reference/errors.md
       - reference/benchmarks.md
       - reference/glossary.md
   - changelog.md

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+import shlex
+from collections.abc import Iterator, Mapping
 
 import yaml
 
 from tests.e2e.example_stacks import ROOT
 
 HOW_DO_I = "docs/how-do-i.md"
+_BLOCK = re.compile(r"(?:Save this as `(\S+)`:\n\n)?```(\w+)\n(.*?)```", re.DOTALL)
 
 
 def headings(page: str) -> list[str]:
@@ -25,6 +27,24 @@ def commands(heading: str, page: str = HOW_DO_I) -> list[str]:
 def setting(heading: str, page: str = HOW_DO_I) -> dict:
     """Return a section's first piece of a Compose file."""
     return yaml.safe_load(_blocks(page, heading, "yaml")[0])
+
+
+def script(markdown: str) -> Iterator[str]:
+    """Yield shell code for each block: save a file, run commands, or run them and look for the output that is shown."""
+    for file, language, text in _BLOCK.findall(markdown):
+        if file:
+            yield f"printf %s {shlex.quote(text)} > {file}"
+        elif language == "python":
+            yield f"python -c {shlex.quote(text)}"
+        elif language == "console":
+            for line in text.splitlines():
+                if line.startswith("$ "):
+                    yield f"output=$({line[2:]})"
+                elif line != "...":
+                    yield f'grep -qxF -- {shlex.quote(line)} <<< "$output"'
+        else:
+            assert language == "sh", f"the test cannot run a block of {language}"
+            yield text
 
 
 def with_names(command: str, names: Mapping[str, str]) -> str:
