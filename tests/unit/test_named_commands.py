@@ -102,6 +102,13 @@ def test_commands_in_documents_exist(page: Path) -> None:
     assert problems == []
 
 
+def test_commands_in_the_example_workflow_exist() -> None:
+    named = re.findall(
+        r"(?:run:|\||^) +pyswarm (.+)", (ROOT / "examples/ci/deploy.yml").read_text(), re.MULTILINE
+    )
+    assert [wrong(_words(line)) for line in named] == [""] * 5
+
+
 def test_the_check_detects_wrong_commands() -> None:
     assert wrong(["service", "frobnicate"]) == "service frobnicate: no such command"
     assert wrong(["node", "update", "--colour", "red"]) == "node update --colour: no such flag"
