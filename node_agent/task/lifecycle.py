@@ -13,6 +13,7 @@ from typing import Literal
 
 from node_agent.interfaces import BindSourceMissing, Exit, ProjectFileConflict, VolumeDataMissing
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.images.references import registry_of
 from pyswarm.objects import HealthState, Reason, Task, TaskState, TaskStatus, terminal
 from pyswarm.printable import one_line
 from pyswarm.specs import Healthcheck
@@ -336,6 +337,7 @@ def pull_error(error: PyswarmError, image: str) -> Reason:
         external.pull_error(str(error)),
         detail=error,
         image=image,
+        registry=registry_of(image),
         final="true" if final else "",
         outage=outage,
         problem=problem or "",

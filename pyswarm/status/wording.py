@@ -659,7 +659,7 @@ def _constraint_advice(fields: Fields) -> str:
 
 
 PULL_ADVICE: Mapping[str, str] = {
-    PullProblem.RATE_LIMIT: "The registry's rate limit is reached. Try later, use a mirror, or run `pyswarm login` "
+    PullProblem.RATE_LIMIT: "The registry's rate limit is reached. Try later, use a mirror, or run `{login}` "
     "and deploy with `--with-registry-auth`.",
     PullProblem.DOCKER_ZSTD: "The node's buildah cannot read zstd layers in a Docker manifest. Use a tag with gzip "
     "layers, push the image with `oci-mediatypes=true`, or install buildah 1.42.1 or later.",
@@ -671,9 +671,25 @@ PULL_ADVICE: Mapping[str, str] = {
 }
 
 
+def _login_command(registry: str) -> str:
+    """Without a registry, the command logs in to Docker Hub."""
+    return "pyswarm login" if registry in ("", "docker.io") else f"pyswarm login {registry}"
+
+
+def pull_advice(problem: str, registry: str) -> str:
+    return PULL_ADVICE[problem].format(login=_login_command(registry))
+
+
+def _denied_advice(fields: Fields) -> str:
+    return (
+        "Check the image name for a typing error. If the image is private, run "
+        f"`{_login_command(fields['registry'])}` and deploy with `--with-registry-auth`."
+    )
+
+
 def _image_advice(fields: Fields) -> str:
     if fields["problem"] in PULL_ADVICE:
-        return PULL_ADVICE[fields["problem"]]
+        return pull_advice(fields["problem"], fields["registry"])
     if fields["outage"]:
         return "The registry is unreachable or busy. If that lasts, check its name and the node's connection to it."
     return (
@@ -777,8 +793,7 @@ ADVICE: Mapping[str, Template] = {
     "`x-pyswarm: {{shared_binds: true}}` on the service.",
     Code.WAITING_FOR_CLUSTER_RESTORE: f"{CONTINUE_RESTORE}. If it had --stack, name this stack too.",
     Code.WAITING_FOR_VOLUME_NODE: _volume_node_advice,
-    Code.REGISTRY_DENIED: "Check the image name for a typing error. If the image is private, run "
-    "`pyswarm login` and deploy with `--with-registry-auth`.",
+    Code.REGISTRY_DENIED: _denied_advice,
     Code.IMAGE_UNAVAILABLE: _image_advice,
     Code.INSUFFICIENT_CPU: _RESERVE_LESS,
     Code.INSUFFICIENT_MEMORY: _RESERVE_LESS,

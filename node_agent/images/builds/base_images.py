@@ -82,5 +82,7 @@ class BaseImages:
                     error_output=progress,
                 )
             except Invalid as error:
-                raise Invalid(with_pull_advice(f"cannot pull image {name}: {error}")) from error
+                raise Invalid(
+                    with_pull_advice(f"cannot pull image {name}: {error}", reference.domain)
+                ) from error
         return self._library.get(output.split()[-1])

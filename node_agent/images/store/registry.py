@@ -32,7 +32,7 @@ from pyswarm.images.references import (
 )
 from pyswarm.images.registry_http import Answer, Credentials, RegistryHost
 from pyswarm.status.external import MANIFEST_UNKNOWN, pull_problem
-from pyswarm.status.wording import PULL_ADVICE
+from pyswarm.status.wording import pull_advice
 
 MANIFEST_TYPES = (
     "application/vnd.oci.image.index.v1+json",
@@ -224,10 +224,10 @@ def access_refused(host: str, message: str) -> PermissionDenied:
     )
 
 
-def with_pull_advice(message: str) -> str:
+def with_pull_advice(message: str, registry: str) -> str:
     """Add the remedy to the message of a command's failed pull. A task's failure gets its advice from its reason."""
     problem = pull_problem(message)
-    return f"{message}. {PULL_ADVICE[problem]}" if problem else message
+    return f"{message}. {pull_advice(problem, registry)}" if problem else message
 
 
 def _missing_or_private(domain: str, repository: str, message: str) -> PermissionDenied:

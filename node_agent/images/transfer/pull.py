@@ -214,7 +214,7 @@ class Pulls:
             try:
                 await self._pull(reference, credentials, progress, platform, bars=bars)
             except Invalid as error:
-                raise Invalid(with_pull_advice(str(error))) from error
+                raise Invalid(with_pull_advice(str(error), wanted.domain)) from error
         image = self._library.store.find(reference)
         if image is None:
             raise Invalid(absent(reference, "always"))

@@ -170,6 +170,14 @@ def test_an_images_name_is_not_a_registrys_refusal(image: str) -> None:
         assert external.pull_error(failed + refusal) == Code.REGISTRY_DENIED
 
 
+@pytest.mark.parametrize("answer", ["authentication required", "toomanyrequests: slow down"])
+@pytest.mark.parametrize(
+    ("image", "command"), [("dhi.io/python:3", "`pyswarm login dhi.io`"), ("acme/app:1", "`pyswarm login`")]
+)
+def test_the_advice_to_log_in_names_the_registry(answer, image, command) -> None:
+    assert command in wording.advice(pull_error(Invalid(answer), image))
+
+
 def test_a_missing_bind_source_is_named_in_the_advice() -> None:
     missing = BindSourceMissing("/srv/app.conf")
     error = start_error(reworded(missing, f"mounts[0]: {missing}"))
