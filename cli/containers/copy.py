@@ -32,6 +32,7 @@ from engine_api.containers.view import Container
 from pyswarm.api.node_commands import ReadFiles, StatFile, WriteFiles
 from pyswarm.errors import Conflict, Invalid, NoSuchFile, NoSuchObject, NotFound
 from pyswarm.host import listed_files
+from pyswarm.host.spooling import spool_directory
 from pyswarm.remote import node_client
 from pyswarm.remote.terminal_session import running_task
 from pyswarm.rules.revisions import recorded_stack
@@ -163,7 +164,7 @@ class Copier:
         if not os.path.lexists(path):
             raise NoSuchObject("file or directory", source)
         directory, name = await self._destination(source, stat.S_ISDIR(os.lstat(path).st_mode), target)
-        with tempfile.TemporaryFile() as file:
+        with tempfile.TemporaryFile(dir=spool_directory()) as file:
             pack(path, name, file)
             file.seek(0)
             await self._write(file, directory)
@@ -185,7 +186,7 @@ class Copier:
         if target == "-":
             await self._read(request, sys.stdout.buffer)
             return
-        with tempfile.TemporaryFile() as file:
+        with tempfile.TemporaryFile(dir=spool_directory()) as file:
             await self._read(request, file)
             file.seek(0)
             with tarfile.open(fileobj=file) as tar:

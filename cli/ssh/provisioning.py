@@ -30,6 +30,7 @@ from pyswarm.contexts.ssh import connection
 from pyswarm.contexts.ssh.address import Address, parse_list
 from pyswarm.docker import human
 from pyswarm.errors import Conflict, Invalid, Unavailable
+from pyswarm.host.spooling import spool_directory
 from pyswarm.objects import Node
 
 MAX_PARALLEL = 8
@@ -384,7 +385,7 @@ def _provision(
 
     If any servers fail, their errors are raised once all jobs have ended.
     """
-    with tempfile.TemporaryDirectory() as scratch:
+    with tempfile.TemporaryDirectory(dir=spool_directory()) as scratch:
         wheels = payload.Wheels(Path(scratch))
         files = [
             wheels.files_for(job.facts) if checks.needs_install(job.facts, __version__) else {}

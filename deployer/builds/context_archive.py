@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import IO
 
 from pyswarm.host.listed_files import add_to_archive
+from pyswarm.host.spooling import spool_directory
 from pyswarm.images.dockerignore import ignore_file_of, included, require_directories
 from pyswarm.remote.node_client import CHUNK
 
@@ -32,7 +33,7 @@ def pack(
     """
     require_directories(context, extra_contexts)
     context = context.resolve()
-    file = tempfile.TemporaryFile()  # noqa: SIM115 - the caller closes it
+    file = tempfile.TemporaryFile(dir=spool_directory())  # noqa: SIM115 - the caller closes it
     try:
         with tarfile.open(fileobj=file, mode="w", format=tarfile.PAX_FORMAT) as tar:
             ignore_file = ignore_file_of(context, str(extra or dockerfile))

@@ -19,6 +19,7 @@ from pyswarm.backups.meter import Meter, io_counters
 from pyswarm.backups.secret_file import assignments, without_exports
 from pyswarm.concurrency import both, first_result, run_concurrently, unbroken, within
 from pyswarm.errors import Invalid
+from pyswarm.host.spooling import spool_directory
 from pyswarm.host.subprocesses import require_program, spawn
 from pyswarm.transport import node_proxy
 
@@ -106,6 +107,7 @@ class Repository:
             "PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
             "HOME": "/root",
             "TZ": "UTC",
+            "TMPDIR": spool_directory(),  # holds the packs that wait for their upload: about 100 MiB
             **node_proxy.current().environment(),
         }
         # The leader checks a volume's secret and removes `export`. One before 0.6.0 passes such lines on unchecked.

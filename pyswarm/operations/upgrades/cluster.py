@@ -13,6 +13,7 @@ from pyswarm.client import Client
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.compatibility import Feature
 from pyswarm.errors import Unavailable
+from pyswarm.host.spooling import spool_directory
 from pyswarm.objects import Node
 from pyswarm.operations.events import NodeUpgraded, OnUpgradeEvent, UpgradePlanned, ignore
 from pyswarm.operations.upgrades import packages
@@ -45,7 +46,7 @@ async def upgrade_cluster(
     `sources` holds package files or one version number. By default, the nodes get this machine's version. Raises
     UpgradeFailed at the first node that is not healthy within `timeout` seconds."""
     upgraded: list[NodeUpgraded] = []
-    with tempfile.TemporaryDirectory() as scratch:
+    with tempfile.TemporaryDirectory(dir=spool_directory()) as scratch:
         chosen = await asyncio.to_thread(packages.resolve, sources, Path(scratch))
         can_encrypt = Feature.PEER_TABLE.is_in(chosen.version)
         if not can_encrypt:

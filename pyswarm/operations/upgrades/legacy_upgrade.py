@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, cast
 from pyswarm.api import LogsRequest
 from pyswarm.api.node_commands import LoadImages, RemoveImages
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.host.spooling import spool_directory
 from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.operations.upgrades.packages import read_chunks
 from pyswarm.remote.node_client import ask
@@ -51,7 +52,7 @@ async def prepare(client: Client, node: Node, files: Iterable[Path], timeout: fl
     """Send the upgrade's package `files` to the node, as a container image. Raises Invalid if they cannot be installed
     there."""
     await clean(client, node)
-    with tempfile.TemporaryDirectory() as scratch:
+    with tempfile.TemporaryDirectory(dir=spool_directory()) as scratch:
         architecture = node.description.platform.architecture
         image = await asyncio.to_thread(_image_archive, Path(scratch), files, architecture)
         await ask(client, LoadImages(), node=node.id, data=read_chunks(image))
