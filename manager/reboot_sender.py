@@ -13,9 +13,9 @@ from manager.orchestrator.nodes.reboots import enter
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.api.node_commands import Reboot
-from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.errors import Busy, Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Node, Reason
-from pyswarm.rules.reboots import find_obstacle
+from pyswarm.rules.reboots import awaits_program, find_obstacle
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
@@ -53,14 +53,21 @@ class RebootSender:
         # Another manager may have been lost since the decision.
         if await self.controller.read(lambda view: find_obstacle(node, list(view.nodes()), view.settings)):
             return
+        # The time limit may have ended the reboot while the routes were confirmed.
+        if not await self.controller.read(lambda view: _is_due(view, view.node(node.id))):
+            return
         answer = await self.ask_node(node.id, Reboot(boot_id=node.status.boot_id), ANSWER_TIMEOUT)
         if not isinstance(answer, PyswarmError):
+            await self._record(partial(_end_wait, node.id))
             await self.controller.until(lambda view: not _is_due(view, view.node(node.id)))
+        elif isinstance(answer, Busy):
+            await self._record(partial(_wait, node.id, reason(Code.REBOOT_AWAITS_PROGRAM, detail=answer)))
         elif not isinstance(answer, Unavailable):  # a shutdown that overtakes the answer is no refusal
-            with suppress(Conflict, Unavailable):
-                await self.controller.submit(
-                    partial(_fail, node.id, reason(Code.REBOOT_REFUSED, detail=answer))
-                )
+            await self._record(partial(_fail, node.id, reason(Code.REBOOT_REFUSED, detail=answer)))
+
+    async def _record(self, change: Callable[[Transaction], None]) -> None:
+        with suppress(Conflict, Unavailable):
+            await self.controller.submit(change)
 
 
 def _is_due(view: View, node: Node | None) -> bool:
@@ -81,3 +88,16 @@ def _fail(node_id: str, failure: Reason, tx: Transaction) -> None:
     node = tx.view.node(node_id)
     if node and node.reboot and _is_due(tx.view, node):
         tx.put(replace(node, reboot=enter(node.reboot, "failed", tx.now, failure)))
+
+
+def _wait(node_id: str, awaited: Reason, tx: Transaction) -> None:
+    node = tx.view.node(node_id)
+    if node and node.reboot and _is_due(tx.view, node) and node.reboot.reason != awaited:
+        tx.put(replace(node, reboot=replace(node.reboot, reason=awaited)))
+
+
+def _end_wait(node_id: str, tx: Transaction) -> None:
+    """Start the phase again, so that the wait for a program does not use up the time for the boot."""
+    node = tx.view.node(node_id)
+    if node and node.reboot and _is_due(tx.view, node) and awaits_program(node.reboot):
+        tx.put(replace(node, reboot=enter(node.reboot, "rebooting", tx.now)))

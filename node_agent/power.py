@@ -13,7 +13,8 @@ from abc import ABC, abstractmethod
 from pathlib import Path
 
 from node_agent import kernels
-from pyswarm.errors import Conflict
+from node_agent.reboot_blockers import find_blocker
+from pyswarm.errors import Busy, Conflict, Fatal
 from pyswarm.host import boot, daemons
 from pyswarm.host.nodeconfig import RUN_DIR, NodeConfig
 
@@ -36,7 +37,9 @@ class Power(ABC):
 
     @abstractmethod
     def reboot(self, *, dry: bool) -> None:
-        """Begin a clean reboot, unless `dry` is set or a shutdown has begun. Raises Conflict if it is not safe."""
+        """Begin a clean reboot, unless `dry` is set or a shutdown has begun.
+
+        Raises Conflict if it is not safe, and Busy if it has to wait for another program."""
 
 
 class SystemdPower(Power):
@@ -50,8 +53,17 @@ class SystemdPower(Power):
                 raise Conflict(
                     f"pyswarm would not start after a reboot: run `systemctl enable {unit}` on the node"
                 )
-        if not dry and not self.is_shutting_down():
+        if dry or self.is_shutting_down():
+            return
+        if blocker := find_blocker():
+            raise Busy(blocker)
+        try:
             daemons.systemctl("reboot")
+        except Fatal as error:
+            # Since version 257, systemd refuses if an inhibitor has appeared after our check.
+            if blocker := find_blocker():
+                raise Busy(blocker) from error
+            raise
 
 
 class LabPower(Power):

@@ -116,6 +116,10 @@ class Unavailable(PyswarmError):
     """A component is unreachable or has no leader right now. The same request may succeed later."""
 
 
+class Busy(Unavailable):
+    """Another program on the node has to finish first. The message names it."""
+
+
 class Redirect(Unavailable):
     """This manager does not lead. The calling node should turn to the one at `leader_address` (host:port)."""
 
@@ -215,6 +219,7 @@ _KINDS = (
     InUse,
     Unconfirmed,
     NoSpace,
+    Busy,
     Outage,
     Redirect,
     UnknownRequest,

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 
 from pyswarm.compatibility import Feature, manager_without, supports
 from pyswarm.docker import human
-from pyswarm.objects import Node, NodeState, Reason
+from pyswarm.objects import Node, NodeReboot, NodeState, Reason
 from pyswarm.specs import ClusterSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
@@ -51,3 +51,8 @@ def is_present(node: Node) -> bool:
     """Return whether the node is ready and, if it is a manager, takes part in the Raft group."""
     is_reachable = node.manager_status is None or node.manager_status.reachability == "reachable"
     return node.status.state == NodeState.READY and is_reachable
+
+
+def awaits_program(reboot: NodeReboot) -> bool:
+    """Return whether the node has answered that a program, such as apt, has to finish before the shutdown."""
+    return reboot.reason is not None and reboot.reason.code == Code.REBOOT_AWAITS_PROGRAM

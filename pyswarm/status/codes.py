@@ -313,6 +313,7 @@ class Code(StrEnum):
     REBOOT_AWAITS_MOVES = auto()
     REBOOT_AWAITS_DNS = auto()
     REBOOT_AWAITS_CACHES = auto()
+    REBOOT_AWAITS_PROGRAM = auto()
     REBOOT_AWAITS_NODE = auto()
     REBOOT_AWAITS_MANAGER = auto()
     REBOOT_AWAITS_SERVICES = auto()

@@ -515,6 +515,7 @@ TEXT: dict[str, Template] = {
     Code.REBOOT_AWAITS_MOVES: "{count} of its services must still move replicas",
     Code.REBOOT_AWAITS_DNS: "the DNS provider still lists the node",
     Code.REBOOT_AWAITS_CACHES: "DNS caches may still list the node",
+    Code.REBOOT_AWAITS_PROGRAM: "{detail}",
     Code.REBOOT_AWAITS_NODE: "the node has not come back yet",
     Code.REBOOT_AWAITS_MANAGER: "its manager has not rejoined the others yet",
     Code.REBOOT_AWAITS_SERVICES: "{count} of its services must still become healthy",

@@ -13,7 +13,7 @@ from manager.scheduler.usage import Usage
 from manager.state import View
 from pyswarm.diagnosis.dns import withdrawal
 from pyswarm.objects import DnsAddress, DnsName, Node, NodeReboot, Reason, Service, Task
-from pyswarm.rules.reboots import is_present
+from pyswarm.rules.reboots import awaits_program, is_present
 from pyswarm.rules.rollouts import update_settings
 from pyswarm.rules.stopping import has_long_stop, shutdown_time
 from pyswarm.rules.tasks import (
@@ -43,6 +43,8 @@ def find_awaited(view: View, node: Node, reboot: NodeReboot, now: float) -> Reas
             or _count_services(Code.REBOOT_AWAITS_MOVES, moving)
             or _find_dns_wait(view, node, now)
         )
+    if awaits_program(reboot) and node.status.boot_id == reboot.boot_id and view.is_ready(node.id):
+        return reboot.reason  # `manager.reboot_sender` keeps it current
     if node.status.boot_id == reboot.boot_id or not view.is_ready(node.id):
         return reason(Code.REBOOT_AWAITS_NODE)
     if reboot.phase == "rebooting":

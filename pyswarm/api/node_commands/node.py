@@ -102,7 +102,8 @@ class ChangeSettings(NodeRequest[Settings]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reboot(NodeRequest[Nothing]):
-    """Begin a clean reboot of the machine. Raises Conflict if pyswarm would not start again by itself.
+    """Begin a clean reboot of the machine. Raises Conflict if pyswarm would not start again by itself, and
+    Busy while a program such as apt must not be interrupted. Leaders before 0.9.0 see Unavailable, and retry too.
 
     The shutdown can overtake the answer. The reboot is over when the node has another `NodeStatus.boot_id`."""
 

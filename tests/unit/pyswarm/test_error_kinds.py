@@ -27,6 +27,7 @@ from pyswarm.validation.address_pools import checked_pools
         (errors.Locked("x"), errors.Locked, errors.Locked),
         (errors.invalid_field(("a",), "x"), errors.Invalid, errors.Invalid),
         (errors.UnknownRequest("x"), errors.PyswarmError, errors.UnknownRequest),
+        (errors.Busy("x"), errors.Unavailable, errors.Busy),
         (errors.Untrusted("x"), errors.Unavailable, errors.Outage),
     ],
 )

@@ -1,8 +1,10 @@
-"""Which agents may reboot their machine. The only `systemctl` on these tests' PATH is a script that records calls."""
+"""Which agents may reboot their machine. `systemctl` and `busctl` on these tests' PATH are scripts."""
 
 from __future__ import annotations
 
+import json
 import os
+import subprocess
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -10,10 +12,11 @@ from pathlib import Path
 import pytest
 
 from cli.machine import lab_reboot
+from node_agent import reboot_blockers
 from node_agent.commands.reboot import RebootCommands
 from node_agent.power import LabPower, power_of
 from pyswarm.api.node_commands import Reboot
-from pyswarm.errors import Conflict, Invalid
+from pyswarm.errors import Busy, Conflict, Fatal, Invalid
 from pyswarm.host import clones, daemons
 from pyswarm.host.nodeconfig import NodeConfig
 
@@ -23,9 +26,12 @@ case "$*" in
     *UnitFileState*"$DISABLED_UNIT") echo disabled ;;
     *UnitFileState*) echo enabled ;;
     is-system-running) echo "$SYSTEM_STATE" ;;
-    *) echo "$*" >> "$PATH/actions" ;;
+    *) echo "$*" >> "$PATH/actions"; exit "${REBOOT_EXIT_CODE:-0}" ;;
 esac
 """
+HOLD_LOCK = (
+    "import fcntl, sys; f = open(sys.argv[1], 'w'); fcntl.lockf(f, fcntl.LOCK_EX); print(flush=True); input()"
+)
 THIS_BOOT = Reboot(boot_id="this")
 CHECK = Reboot(dry=True)
 
@@ -39,6 +45,7 @@ def actions(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setenv("AGENT_PID", str(os.getpid()))
     monkeypatch.setenv("DISABLED_UNIT", "none")
+    monkeypatch.setattr(reboot_blockers, "DPKG_LOCKS", [tmp_path / "lock-frontend"])
     monkeypatch.setattr(daemons, "systemd_runs", lambda: True)
     monkeypatch.setattr(clones, "boot_id", lambda run: "this")
     return tmp_path / "actions"
@@ -69,6 +76,54 @@ async def test_only_the_named_boot_ends_and_only_once(
     monkeypatch.setenv("SYSTEM_STATE", system_state)
     await send(server, command)
     assert actions.read_text() == expected
+
+
+def inhibit(directory: Path, what: str, mode: str, condition: str = "true") -> None:
+    """Let logind list an inhibitor lock of this process. It is unreachable unless the shell's `condition` holds."""
+    answer = {"type": "a(ssssuu)", "data": [[[what, "backup --password=x", "why", mode, 0, os.getpid()]]]}
+    (directory / "busctl").write_text(f"#!/bin/sh\n{condition} && echo '{json.dumps(answer)}'\n")
+    (directory / "busctl").chmod(0o755)
+
+
+async def test_a_reboot_waits_for_the_holder_of_dpkgs_lock(server, actions, tmp_path):
+    (tmp_path / "apt-get").symlink_to(Path(sys.executable).resolve())
+    command = [tmp_path / "apt-get", "-c", HOLD_LOCK, tmp_path / "lock-frontend"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as apt:  # noqa: ASYNC220
+        apt.stdout.readline()
+        await send(server, CHECK)
+        with pytest.raises(Busy, match=rf"apt-get \(process {apt.pid}\)"):
+            await send(server, THIS_BOOT)
+        assert actions.read_text() == ""
+        apt.communicate(b"\n")
+    await send(server, THIS_BOOT)
+    assert actions.read_text() == "reboot\n"
+
+
+async def test_a_reboot_waits_for_an_inhibitor(server, actions, tmp_path):
+    inhibit(tmp_path, "shutdown:sleep", "block")
+    with pytest.raises(Busy, match=f"process {os.getpid()}") as busy:
+        await send(server, THIS_BOOT)
+    assert "password" not in str(busy.value) and actions.read_text() == ""
+
+
+@pytest.mark.parametrize(
+    "lock",
+    [("shutdown", "delay"), ("shutdown", "block-weak"), ("sleep", "block"), ("shutdown", "block", "false")],
+)
+async def test_other_inhibitors_and_a_missing_logind_do_not_delay_a_reboot(server, actions, tmp_path, lock):
+    inhibit(tmp_path, *lock)
+    await send(server, THIS_BOOT)
+    assert actions.read_text() == "reboot\n"
+
+
+async def test_systemds_refusal_is_final_unless_an_inhibitor_has_just_appeared(server, tmp_path, monkeypatch):
+    monkeypatch.setenv("REBOOT_EXIT_CODE", "1")
+    inhibit(tmp_path, "shutdown", "block", condition='[ -s "$PATH/actions" ]')
+    with pytest.raises(Busy):
+        await send(server, THIS_BOOT)
+    (tmp_path / "busctl").unlink()
+    with pytest.raises(Fatal, match="systemctl reboot failed"):
+        await send(server, THIS_BOOT)
 
 
 async def test_a_reboot_has_to_name_a_boot(server):

@@ -15,6 +15,7 @@ from manager.routing.members import healthy
 from pyswarm.errors import Conflict
 from pyswarm.objects import DnsAddress, ManagerStatus, NodeState
 from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.status.wording import advice
 from tests.unit.manager.orchestrator.staged_reboots import phases, power_off, request
 from tests.unit.manager.orchestrator.staged_volumes import DATABASE, home, staged
@@ -214,3 +215,16 @@ def test_a_task_that_waits_for_its_rebooting_node_gets_no_advice_for_a_dead_one(
 def test_a_running_job_is_announced_as_stopped_and_not_as_pausing():
     stage = staged("node n1", "create dump image=a:1 mode=job restart.condition=none", "tick 1m")
     assert request(stage, "n1") == ["dump is working on n1, and is stopped unless it ends before the reboot"]
+
+
+def test_a_program_that_holds_up_the_reboot_is_named_until_the_time_limit():
+    stage = staged(*DATABASE)
+    request(stage, "n3")
+    stage.tick(60)
+    node, awaited = stage.view.node("n3"), reason(Code.REBOOT_AWAITS_PROGRAM, detail="apt still runs")
+    stage._put(replace(node, reboot=replace(node.reboot, reason=awaited)))
+    stage.tick(60)
+    assert (phases(stage), stage.view.node("n3").reboot.reason) == ({"n3": "rebooting"}, awaited)
+    stage.tick(TIME_LIMIT)
+    assert phases(stage) == {"n3": "failed"}
+    assert stage.view.node("n3").reboot.reason.text == "after 15 minutes, apt still runs"
