@@ -126,6 +126,7 @@ apt_get() {
     done
     grep '^W: ' <<< "$output" >&2 || true
 }
-# One retired repository fails the whole update, although the others may have every package.
-apt_get update -qq || echo "warning: apt could not update all package lists; continuing with those that it has" >&2
+# One retired repository fails the whole update, although the others may have every package. The warning goes to
+# standard output, because `pyswarm setup` shows errors only after a failure.
+apt_get update -qq || echo "warning: apt could not update all package lists: run 'apt-get update' to see why"
 apt_get install -y -q --no-remove --no-install-recommends "${missing[@]}"

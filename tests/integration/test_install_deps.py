@@ -50,7 +50,7 @@ def install_restic(root: Path, *repositories: str) -> subprocess.CompletedProces
 def test_a_dead_source_is_only_a_warning(tmp_path: Path) -> None:
     result = install_restic(tmp_path, "retired", "good")
     assert result.returncode == 0, result.stderr
-    assert "retired" in result.stderr
+    assert "retired" in result.stderr and "could not update all package lists" in result.stdout
     assert (tmp_path / "var/cache/apt/archives/restic_1_all.deb").exists()
 
 
