@@ -92,7 +92,7 @@ async def test_an_update_loses_and_repeats_no_post_on_reused_connections(rig, se
 
 @pytest.mark.extended
 @pytest.mark.needs("node")
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(1500)
 @pytest.mark.parametrize("server", SERVERS)
 @pytest.mark.parametrize("reuse", [False, True], ids=["default", "reuse"])
 async def test_bursts_pauses_and_updates_repeat_no_post(rig, packages, server, reuse):
