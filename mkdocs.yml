@@ -48,7 +48,6 @@ nav:
       - getting-started/one-machine.md
       - how-do-i.md
       - getting-started/examples.md
-      - getting-started/mac.md
   - Guides:
       - Applications:
           - guides/deploy.md
@@ -81,7 +80,6 @@ nav:
           - guides/lab.md
   - Concepts:
       - concepts/workloads.md
-      - concepts/stacks.md
       - concepts/orchestration.md
       - concepts/health.md
       - concepts/networking.md
@@ -99,6 +97,7 @@ nav:
       - Rules and limits:
           - reference/bind-mounts.md
           - reference/domains.md
+          - reference/dns-records.md
           - reference/sign-in.md
           - reference/traefik-labels.md
           - reference/coolify-templates.md
@@ -106,8 +105,8 @@ nav:
           - reference/previews.md
           - reference/risks.md
           - reference/volumes.md
+          - reference/replication.md
           - reference/backups.md
-          - reference/alarms.md
           - reference/builds.md
           - reference/nodes.md
           - reference/failures.md

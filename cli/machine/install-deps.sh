@@ -31,7 +31,7 @@ These work here, without root:
   python3 -m venv .venv && . .venv/bin/activate && pip install -e .
   pyswarm stack plan examples/stacks/shop   # what a deploy would do; needs no cluster
   pyswarm init ssh://root@server            # create a cluster on a Debian server
-To run the demo in a virtual machine on a Mac, see docs/getting-started/mac.md.
+To run the demo in a virtual machine on a Mac, see docs/reference/installation.md.
 TEXT
     exit 1
 }

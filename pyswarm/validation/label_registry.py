@@ -36,6 +36,7 @@ class Label:
     """Where the label has an effect. Anywhere else it is plain text."""
     setter: Setter
     effect: str
+    """What pyswarm does with it. The manual sends its readers here for this."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""All failures, in the order in which they are played. docs/reference/routines.md has a row for each.
+"""All failures, in the order in which they are played. README.md has a row for each.
 
 The apps take turns, so that few failures have to wait until an earlier one has cleared."""
 

@@ -194,6 +194,6 @@ def test_the_manual_states_each_longer_time():
     assert servers.NO_LEADER.words in " ".join((ROOT / servers.NO_LEADER.page).read_text().split())
 
 
-def test_the_manual_has_a_row_for_each_failure():
-    page = (ROOT / "docs/reference/routines.md").read_text()
+def test_the_readme_has_a_row_for_each_failure():
+    page = (ROOT / "tests/failures/README.md").read_text()
     assert sorted(re.findall(r"^\| `(.+?)` \|", page, re.MULTILINE)) == sorted(BY_NAME)
