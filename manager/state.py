@@ -144,6 +144,9 @@ class Tables:
         self.leaving_tasks = self._index(
             Task, lambda t: (t.service_id,) if t.leaving_since and live(t) else ()
         )
+        self.nodes_by_drained_service = self._index(
+            Node, lambda node: dict.fromkeys(r.service_id for r in node.drain.replicas) if node.drain else ()
+        )
         self.tasks_by_network = self._index(Task, lambda task: [a.network_id for a in task.networks])
         self.tasks_by_file = self._index(Task, lambda task: _files(task.spec))
         self.services_by_network = self._index(Service, lambda s: [n.target for n in s.spec.task.networks])
@@ -343,6 +346,10 @@ class View:
 
     def has_leaving_tasks(self, service_id: str) -> bool:
         return self._tables.leaving_tasks.has(service_id)
+
+    def nodes_draining(self, service_id: str) -> list[Node]:
+        """Return the nodes whose `Node.drain` lists a replica of the service."""
+        return self._tables.nodes_by_drained_service.get(service_id)
 
     def tasks_of_slot(self, task: Task) -> list[Task]:
         """Return all tasks, live or finished, that belong to the same slot (replica) as this task. See `slot_key`."""

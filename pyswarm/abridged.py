@@ -34,7 +34,7 @@ def abridged(obj: Object) -> Object:
             return replace(obj, spec=VolumeSpec(name=obj.spec.name, labels=obj.spec.labels, driver=driver))
         case Node():
             description = replace(obj.description, root_ca="", store_roots="", volumes=(), devices=())
-            return replace(obj, description=description, certificates=())
+            return replace(obj, description=description, certificates=(), drain=None)
         case Cluster():
             return Cluster(id=obj.id, meta=obj.meta, spec=replace(obj.spec, ui_key=b""))
         case _:

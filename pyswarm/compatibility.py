@@ -222,4 +222,8 @@ class Feature:
         "0.9.0", "an operator's build finds only the bases that its own sandbox has built"
     )
     KEPT_LOGS = _by_version("0.9.0", "a task's log is deleted with the task's record")
+    DRAIN_OUTCOMES = _by_version(
+        "0.9.0",
+        "with such a manager, no outcome is stored, and `--wait` judges a drain from the task history",
+    )
     ROUTE_CHECKS = _by_version("0.9.0", "failed requests count neither against its tasks nor their updates")

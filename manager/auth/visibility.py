@@ -19,7 +19,7 @@ from pyswarm.api import EventMessage, InfoResponse, ListResponse, NodeReply, Obj
 from pyswarm.api.node_commands import DiskUse, ListImages, ListVolumes, Sizes, Struct, VolumeCopies
 from pyswarm.diagnosis import disks
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import Cluster, Finding, Node, NodeDescription, Service, Task, Volume
+from pyswarm.objects import Cluster, Finding, Node, NodeDescription, NodeDrain, Service, Task, Volume
 from pyswarm.objects.anonymous_volumes import mounts_of
 from pyswarm.objects.nodes import RECORDS_CHECK
 from pyswarm.stack_names import member_name
@@ -66,9 +66,9 @@ class _Filter:
     def message(self, message: T) -> T:
         match message:
             case Node():
-                return replace(
-                    message, description=self._description(message.description), removed_volumes=()
-                )
+                description = self._description(message.description)
+                drain = message.drain and self._drain(message.drain)
+                return replace(message, description=description, removed_volumes=(), drain=drain)
             case Cluster():
                 services = tuple(id for id in message.unrestored_services if self._sees(Service, id))
                 return replace(message, unrestored_services=services)
@@ -99,6 +99,10 @@ class _Filter:
             volumes=tuple(filter(self._sees_volume, full.volumes)),
             findings=tuple(filter(None, map(self._finding, full.findings))),
         )
+
+    def _drain(self, full: NodeDrain) -> NodeDrain:
+        replicas = (replica for replica in full.replicas if self._sees(Service, replica.service_id))
+        return replace(full, replicas=tuple(replicas))
 
     def _finding(self, finding: Finding) -> Finding | None:
         if finding.shortage is None:

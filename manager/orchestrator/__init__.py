@@ -2,8 +2,8 @@
 
 `reconcilers` lists them in the order in which they run in each iteration of the leader's control loop: clock
 correction; volumes; eviction from nodes; autoscaling; canaries; services; moving domains; route checks; cron;
-rebalancing; reboots; garbage collection; root CA rotation; and domains' certificates and DNS records. The allocator and
-the scheduler run after them."""
+rebalancing; reboots; drains' outcomes; garbage collection; root CA rotation; and domains' certificates and DNS records.
+The allocator and the scheduler run after them."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from manager.orchestrator.domains.handover import HandoverReconciler
 from manager.orchestrator.domains.task_routes import TaskRoutesReconciler
 from manager.orchestrator.log_nodes import LogRecorder
 from manager.orchestrator.modes.cron import CronOrchestrator
+from manager.orchestrator.nodes.drain_outcome import DrainRecorder
 from manager.orchestrator.nodes.eviction import ConstraintEnforcer
 from manager.orchestrator.nodes.rebalance import Rebalancer
 from manager.orchestrator.nodes.reboots import RebootSequencer
@@ -80,6 +81,7 @@ def reconcilers(
         CronOrchestrator(),
         Rebalancer(),
         RebootSequencer(),
+        DrainRecorder(),
         TaskReaper(),
         LogRecorder(),
         VersionCollector(),

@@ -18,7 +18,7 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Cluster, Node, Object, Service, Task, Volume
+from pyswarm.objects import Cluster, Node, NodeDrain, Object, Service, Task, Volume
 
 STABLE_AFTER = 600.0
 """Seconds after which the clock is assumed to be correct."""
@@ -73,7 +73,8 @@ def shifted(obj: Object, shift: _Shift) -> Object:
     match obj:
         case Node():
             reboot = obj.reboot and replace(obj.reboot, since=shift(obj.reboot.since), settled_at=0.0)
-            return replace(obj, status=replace(obj.status, since=shift(obj.status.since)), reboot=reboot)
+            status = replace(obj.status, since=shift(obj.status.since))
+            return replace(obj, status=status, reboot=reboot, drain=obj.drain and _drain(obj.drain, shift))
         case Service():
             return _service(obj, shift)
         case Task():
@@ -82,6 +83,11 @@ def shifted(obj: Object, shift: _Shift) -> Object:
             return _volume(obj, shift)
         case _:
             return obj
+
+
+def _drain(drain: NodeDrain, shift: _Shift) -> NodeDrain:
+    replicas = (replace(replica, stalled_since=shift(replica.stalled_since)) for replica in drain.replicas)
+    return replace(drain, since=shift(drain.since), replicas=tuple(replicas))
 
 
 def _service(service: Service, shift: _Shift) -> Service:

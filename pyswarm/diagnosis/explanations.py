@@ -23,6 +23,7 @@ from pyswarm.bundles import FILE_LABEL
 from pyswarm.diagnosis import channels, disks, dns, domains, health, serving, volume_groups
 from pyswarm.diagnosis.convergence.causes import obstacles, root_cause
 from pyswarm.diagnosis.convergence.progress import Progress, Verb
+from pyswarm.diagnosis.drains import describe_drain
 from pyswarm.diagnosis.failed_releases import advice_for, failure_text, rollback_command
 from pyswarm.diagnosis.health import Health
 from pyswarm.diagnosis.lapses import Lapse, find_lapse
@@ -651,6 +652,7 @@ def node(found: Node, cluster: Snapshot) -> Answer:
         todo.append(finding.remedy)
     if found.spec.availability != "active":
         sentences.append(f"It takes no new tasks: its availability is {found.spec.availability}.")
+        sentences += describe_drain(found, cluster.known.nodes.values())
         todo.append(f"To use it again, run `pyswarm node update --availability active {ref}`.")
     outages = cluster.paths.outages_of(found.id)
     unreachable = [each for each in dns.unreachable_addresses(cluster.dns) if each.node_id == found.id]

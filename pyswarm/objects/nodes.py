@@ -208,6 +208,56 @@ class NodeReboot(Message):
         return self.phase in ("done", "failed", "cancelled")
 
 
+DrainedState = Literal["leaving", "starting", "blocked", "was_broken", "failed"]
+"""A replica waits for its turn or its old task's stop, and then its replacement starts. The drain gives up on a replica
+that has nowhere to go or awaits a dependency in vain, that did not work before either, or whose replacement fails."""
+DrainPhase = Literal["moving", "done", "failed"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DrainedReplica(Message):
+    """A replica of a drained node that does not serve on another node yet."""
+
+    service_id: str = ""
+    service_name: str = ""
+    slot: int = 0
+    state: DrainedState = "leaving"
+    reason: Reason | None = None
+    """Why its replacement does not serve, if that is known."""
+    worked: bool = False
+    """Whether it served on the drained node. A crash loop pushes that task out of the history."""
+    stalled_since: float = 0.0
+    """The Unix time from which its `progress_deadline` counts; 0 during a wait that does not count."""
+    awaits_dependency: bool = False
+
+    @property
+    def name(self) -> str:
+        return f"{self.service_name}.{self.slot}"
+
+    @property
+    def is_moving(self) -> bool:
+        return self.state in ("leaving", "starting")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeDrain(Message):
+    """What has become of the replicas of a drained node."""
+
+    since: float = 0.0
+    """The Unix time at which the leader began this record."""
+    replicas: tuple[DrainedReplica, ...] = ()
+    """The replicas that have not arrived. A user gets only those of the services that she may see."""
+    has_replacements: bool = False
+    """Whether any replica has had a replacement, to which the other nodes must route."""
+
+    @property
+    def phase(self) -> DrainPhase:
+        """Return the phase. It is not stored, so that it tells a user nothing about hidden replicas."""
+        if any(replica.is_moving for replica in self.replicas):
+            return "moving"
+        return "failed" if any(replica.state == "failed" for replica in self.replicas) else "done"
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemovedVolume(Message):
     """A volume that the cluster has removed."""
@@ -250,6 +300,8 @@ class Node(Message):
     """The node's part in the current or last series of planned reboots."""
     removed_volumes: tuple[RemovedVolume, ...] = ()
     """The removed volumes whose data the node has yet to give up."""
+    drain: NodeDrain | None = None
+    """Set while the availability is `drain`, unless a manager lacks `Feature.DRAIN_OUTCOMES`."""
 
     @property
     def hostname_or_id(self) -> str:

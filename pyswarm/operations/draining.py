@@ -12,6 +12,7 @@ from pyswarm.api import HeldVolumesResponse, Withdrawal
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.diagnosis.convergence.replacements import Replacement, ReplacementState, ReplacementWatch
 from pyswarm.diagnosis.dns import withdrawal
+from pyswarm.diagnosis.drains import current_drain, describe_problems, list_replacements
 from pyswarm.errors import Conflict, PermissionDenied, UnknownRequest
 from pyswarm.objects import Node, NodeState
 from pyswarm.operations.dns_withdrawal import wait_until_withdrawn
@@ -37,11 +38,6 @@ if TYPE_CHECKING:
 POLL_INTERVAL = 0.5
 ROUTES_TIMEOUT = 30.0
 """Seconds after which a node that does not confirm its routes is only named."""
-_PROBLEMS = {
-    ReplacementState.BLOCKED: "cannot start on another node",
-    ReplacementState.WAS_BROKEN: "was not awaited, because it did not work before the drain",
-    ReplacementState.FAILED: "does not work on its new node",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +46,15 @@ class Drain:
     """What the drain means for the node's data."""
     moves_volumes: bool
     """Whether the machine must keep running until its volumes have moved."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Outcome:
+    replacements: Sequence[Replacement]
+    """The replacements, or at least those that do not serve."""
+    has_replacements: bool
+    staying_volumes: Sequence[str]
+    """An explanation if needed volumes stay."""
 
 
 async def drain_node(
@@ -78,8 +83,9 @@ async def wait_until_drained(
     Raises Conflict if such a volume stays on the node, if a replacement fails, or if the drain is cancelled."""
     clock = clock or SystemClock()
     began_at = clock.now()
-    replacements, staying_volumes = await _wait_until_replaced(client, node.id, on_event, clock)
-    warnings = [_describe(replacement) for replacement in replacements if replacement.state in _PROBLEMS]
+    outcome = await _wait_until_replaced(client, node.id, on_event, clock)
+    replacements, staying_volumes = outcome.replacements, outcome.staying_volumes
+    warnings = describe_problems(replacements)
     warnings += await _list_kills(client, node.id, began_at)
     if any(replacement.state is ReplacementState.FAILED for replacement in replacements):
         advice = f"{node.hostname_or_id} stays drained, and `pyswarm why` has the details"
@@ -87,7 +93,7 @@ async def wait_until_drained(
     # An older leader has no such checks (`Feature.DRAIN_CHECKS`), and a viewer may follow a drain without them.
     with contextlib.suppress(UnknownRequest, PermissionDenied):
         warnings += await _wait_for_images(client, node, on_event)
-        if replacements:
+        if outcome.has_replacements:
             warnings += await _wait_for_routes(client, node.id, on_event, clock)
 
     async def dns_progress() -> Withdrawal:
@@ -102,17 +108,21 @@ async def wait_until_drained(
 
 async def _wait_until_replaced(
     client: Client, node_id: str, on_event: OnDrainEvent, clock: Clock
-) -> tuple[list[Replacement], list[str]]:
-    """Wait until nothing more leaves the node, and no replacement is starting. Returns the replacements, and an
-    explanation if needed volumes stay."""
+) -> _Outcome:
+    """Wait until nothing more leaves the node, and no replacement is starting."""
     watch = ReplacementWatch(node_id)
     while True:
         # Tasks are read before volumes: a task's end can start the move of its volume, which must not be missed.
         tasks, node, services = await client.tasks(), await client.get(Node, node_id), await client.services()
-        held = held_volumes(node, await client.nodes(), await client.volumes(), services, tasks)
+        nodes = await client.nodes()
+        held = held_volumes(node, nodes, await client.volumes(), services, tasks)
         if not held.drained:
             raise Conflict(f"the drain was cancelled: {held.hostname} was set to {node.spec.availability}")
-        replacements = watch.assess(services, tasks, clock.now())
+        if drain := current_drain(node, nodes):
+            replacements, has_replacements = list_replacements(drain), drain.has_replacements
+        else:  # `Feature.DRAIN_OUTCOMES`
+            replacements = watch.assess(services, tasks, clock.now())
+            has_replacements = bool(replacements)
         starting = [
             replacement for replacement in replacements if replacement.state is ReplacementState.STARTING
         ]
@@ -125,7 +135,8 @@ async def _wait_until_replaced(
         elif remaining:
             on_event(StoppingTasks(remaining))
         else:
-            return replacements, [str(_explain_held_volumes(node, held))] if held.volumes else []
+            explanation = [str(_explain_held_volumes(node, held))] if held.volumes else []
+            return _Outcome(replacements, has_replacements, explanation)
         await asyncio.sleep(POLL_INTERVAL)
 
 
@@ -164,8 +175,3 @@ def _explain_held_volumes(node: Node, held: HeldVolumesResponse) -> Conflict:
     if node.status.state == NodeState.DOWN:
         return refusal(held, held.volumes, f"{held.hostname} is down: the drain continues when it returns")
     return refusal(held, held.volumes, move_remedy(held))
-
-
-def _describe(replacement: Replacement) -> str:
-    problem = f"{replacement.replica} {_PROBLEMS[replacement.state]}"
-    return f"{problem}: {replacement.cause}" if replacement.cause else problem

@@ -1399,6 +1399,36 @@ class NodeReboot(_message.Message):
     awaited: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, phase: _Optional[str] = ..., since: _Optional[float] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., settled_at: _Optional[float] = ..., boot_id: _Optional[str] = ..., excused: _Optional[_Iterable[str]] = ..., awaited: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class DrainedReplica(_message.Message):
+    __slots__ = ("service_id", "service_name", "slot", "state", "reason", "worked", "stalled_since", "awaits_dependency")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_NAME_FIELD_NUMBER: _ClassVar[int]
+    SLOT_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    WORKED_FIELD_NUMBER: _ClassVar[int]
+    STALLED_SINCE_FIELD_NUMBER: _ClassVar[int]
+    AWAITS_DEPENDENCY_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    service_name: str
+    slot: int
+    state: str
+    reason: Reason
+    worked: bool
+    stalled_since: float
+    awaits_dependency: bool
+    def __init__(self, service_id: _Optional[str] = ..., service_name: _Optional[str] = ..., slot: _Optional[int] = ..., state: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., worked: _Optional[bool] = ..., stalled_since: _Optional[float] = ..., awaits_dependency: _Optional[bool] = ...) -> None: ...
+
+class NodeDrain(_message.Message):
+    __slots__ = ("since", "replicas", "has_replacements")
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    REPLICAS_FIELD_NUMBER: _ClassVar[int]
+    HAS_REPLACEMENTS_FIELD_NUMBER: _ClassVar[int]
+    since: float
+    replicas: _containers.RepeatedCompositeFieldContainer[DrainedReplica]
+    has_replacements: bool
+    def __init__(self, since: _Optional[float] = ..., replicas: _Optional[_Iterable[_Union[DrainedReplica, _Mapping]]] = ..., has_replacements: _Optional[bool] = ...) -> None: ...
+
 class RemovedVolume(_message.Message):
     __slots__ = ("name", "volume_id", "at")
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -1410,7 +1440,7 @@ class RemovedVolume(_message.Message):
     def __init__(self, name: _Optional[str] = ..., volume_id: _Optional[str] = ..., at: _Optional[float] = ...) -> None: ...
 
 class Node(_message.Message):
-    __slots__ = ("id", "meta", "spec", "description", "status", "manager_status", "role", "data_path_addr", "certificate_serial", "certificates", "certificate_wanted", "number", "addresses", "external_addrs", "learned_addrs", "reboot", "removed_volumes")
+    __slots__ = ("id", "meta", "spec", "description", "status", "manager_status", "role", "data_path_addr", "certificate_serial", "certificates", "certificate_wanted", "number", "addresses", "external_addrs", "learned_addrs", "reboot", "removed_volumes", "drain")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -1428,6 +1458,7 @@ class Node(_message.Message):
     LEARNED_ADDRS_FIELD_NUMBER: _ClassVar[int]
     REBOOT_FIELD_NUMBER: _ClassVar[int]
     REMOVED_VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    DRAIN_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: NodeSpec
@@ -1445,7 +1476,8 @@ class Node(_message.Message):
     learned_addrs: _containers.RepeatedScalarFieldContainer[str]
     reboot: NodeReboot
     removed_volumes: _containers.RepeatedCompositeFieldContainer[RemovedVolume]
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., manager_status: _Optional[_Union[ManagerStatus, _Mapping]] = ..., role: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., certificate_serial: _Optional[str] = ..., certificates: _Optional[_Iterable[_Union[IssuedCertificate, _Mapping]]] = ..., certificate_wanted: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Union[NodeAddresses, _Mapping]] = ..., external_addrs: _Optional[_Iterable[str]] = ..., learned_addrs: _Optional[_Iterable[str]] = ..., reboot: _Optional[_Union[NodeReboot, _Mapping]] = ..., removed_volumes: _Optional[_Iterable[_Union[RemovedVolume, _Mapping]]] = ...) -> None: ...
+    drain: NodeDrain
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[NodeSpec, _Mapping]] = ..., description: _Optional[_Union[NodeDescription, _Mapping]] = ..., status: _Optional[_Union[NodeStatus, _Mapping]] = ..., manager_status: _Optional[_Union[ManagerStatus, _Mapping]] = ..., role: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., certificate_serial: _Optional[str] = ..., certificates: _Optional[_Iterable[_Union[IssuedCertificate, _Mapping]]] = ..., certificate_wanted: _Optional[str] = ..., number: _Optional[int] = ..., addresses: _Optional[_Union[NodeAddresses, _Mapping]] = ..., external_addrs: _Optional[_Iterable[str]] = ..., learned_addrs: _Optional[_Iterable[str]] = ..., reboot: _Optional[_Union[NodeReboot, _Mapping]] = ..., removed_volumes: _Optional[_Iterable[_Union[RemovedVolume, _Mapping]]] = ..., drain: _Optional[_Union[NodeDrain, _Mapping]] = ...) -> None: ...
 
 class VirtualIP(_message.Message):
     __slots__ = ("network_id", "addr")

@@ -224,6 +224,7 @@ def check_step(
             )
     _check_no_tasks_on_unusable_nodes(after, now)
     _check_drains(before, after, changed, now)
+    _check_drain_records(after)
     _check_unique_allocations(after)
     _check_updates(before, after, changed)
     _check_no_stop_without_successor(before, after, changed)
@@ -589,6 +590,27 @@ def _is_stopped_by_drain(old: Task, new: Task, before: World, after: World) -> b
     is_replaced = is_wanted and spec.mode.kind == "replicated" and spec.task.restart.condition != "none"
     has_volumes = _volume_names(new) or _has_exclusive_volume(service, after)
     return is_stopped and is_drained and is_replaced and not (has_volumes or new.held)
+
+
+def _check_drain_records(world: World) -> None:
+    """Only a drained node has a record. It lists each replica that awaits its turn, until another task runs."""
+    for node in world.nodes.values():
+        require(
+            node.drain is None or node.spec.availability == "drain", f"{node.id} keeps the record of a drain"
+        )
+    for task in world.tasks.values():
+        node = world.nodes.get(task.node_id) if task.leaving_since and live(task) else None
+        if node is None or node.spec.availability != "drain":
+            continue
+        replicas = node.drain.replicas if node.drain else ()
+        is_listed = any(
+            (replica.service_id, replica.slot) == (task.service_id, task.slot) for replica in replicas
+        )
+        others = (other for other in world.tasks.values() if other.node_id != node.id)
+        has_arrived = any(
+            slot_of(other) == slot_of(task) and other.status.state >= TaskState.RUNNING for other in others
+        )
+        require(is_listed or has_arrived, "missing in the record of its node's drain: {}", task)
 
 
 def _check_unique_allocations(world: World) -> None:

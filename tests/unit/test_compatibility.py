@@ -53,6 +53,7 @@ ADDED_SINCE_0_5 = {
     "REFILLS",
     "KEPT_LOGS",
     "ROUTE_CHECKS",
+    "DRAIN_OUTCOMES",
     "PREVIEWS",
     "SHARED_VOLUMES",
     "STACK_KEYS",

@@ -23,6 +23,7 @@ from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.diagnosis import explanations, health, stacks
 from pyswarm.diagnosis.addresses import Entrance
 from pyswarm.diagnosis.domains import has_domains
+from pyswarm.diagnosis.drains import describe_drain
 from pyswarm.diagnosis.peer_paths import PathMap
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import (
@@ -80,7 +81,7 @@ class Status:
     fixes: Sequence[Fix] = ()
     summary: stacks.ServiceSummary | None = None
     notice: Sequence[str] = ()
-    """Sentences about a healthy service that needs attention, such as that its last update was rolled back."""
+    """Sentences about a healthy service or node that needs attention, as after a rollback or a failed drain."""
     minor: bool = False
     """Whether the problem is minor: a service that is still converging, or a node that has only a warning."""
     fingerprint: dismissal.Fingerprint | None = None
@@ -445,7 +446,8 @@ class Watch:
         # A node that is cut off is one problem, and not also one of each other node.
         paths = self._paths if node.id in self._outages else _NO_PATHS
         paths_down = len(paths.outages_of(node.id))
-        answer = explanations.node(node, replace(self._cluster(tasks), paths=paths))
+        cluster = replace(self._cluster(tasks), paths=paths)
+        answer = explanations.node(node, cluster)
         return Status(
             None,
             None if answer.well else answer,
@@ -453,6 +455,7 @@ class Watch:
             minor=answer.health.level == "warning" and not paths_down,
             fingerprint=dismissal.for_node(node, answer.health, paths_down),
             paths_down=paths_down,
+            notice=describe_drain(node, cluster.known.nodes.values()),
         )
 
     def _cluster(self, tasks: Sequence[Task]) -> explanations.Snapshot:

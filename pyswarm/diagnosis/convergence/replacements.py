@@ -54,7 +54,8 @@ class Replacement:
 
 
 class ReplacementWatch:
-    """Follows the replicas that leave one node. It finds them in the task history, so it can begin at any time."""
+    """Follows the replicas that leave one node, for a leader that does not (`Feature.DRAIN_OUTCOMES`). It finds them in
+    the task history."""
 
     def __init__(self, node_id: str) -> None:
         self._node_id = node_id
@@ -66,7 +67,7 @@ class ReplacementWatch:
 
     def assess(self, services: Iterable[Service], tasks: Iterable[Task], now: float) -> list[Replacement]:
         """Return the state of each replica that has a replacement. `tasks` are those of all nodes."""
-        movable = {service.id: service for service in services if _moves_with_drain(service)}
+        movable = {service.id: service for service in services if moves_with_drain(service)}
         kept = (
             task for task in tasks if task.service_id in movable and task.desired_state < TaskState.REMOVE
         )
@@ -82,25 +83,26 @@ class ReplacementWatch:
         self, service: Service, old: Task, successors: Sequence[Task], now: float
     ) -> Replacement:
         replica, newest = f"{service.spec.name}.{old.slot}", successors[-1]
-        if any(_has_taken_over(task, service, now) for task in successors):
+        if any(has_taken_over(task, service, now) for task in successors):
             return Replacement(replica, ReplacementState.SERVING)
         # A copy has no time limit, and a configured wait has its own. The other replicas may depend on this one.
         if awaits_data(newest) or waits_end((old, *successors)) > now:
             self._excused_at = now
         created_at = self._deadline_starts.setdefault(slot_key(old), successors[0].meta.created_at)
         overdue = 0 < progress_deadline(service) < now - max(created_at, self._excused_at)
-        if not _worked(old, service):
+        if not worked(old, service):
             state = ReplacementState.WAS_BROKEN
         elif fits_nowhere(newest) and not in_preflight(newest):
             state = ReplacementState.BLOCKED
-        elif not live(newest) or (overdue and not _serves(newest)):
+        elif not live(newest) or (overdue and not serves(newest)):
             state = ReplacementState.FAILED
         else:
             state = ReplacementState.STARTING
         return Replacement(replica, state, _find_cause(old, successors, now), bool(newest.waiting_for))
 
 
-def _moves_with_drain(service: Service) -> bool:
+def moves_with_drain(service: Service) -> bool:
+    """Return whether a drain replaces the service's tasks on other nodes."""
     is_ending = service.pending_delete or service.spec.stopped
     return FOLLOWS_AVAILABILITY.holds(service.spec) and not (
         is_ending or is_global(service) or is_job(service)
@@ -111,19 +113,21 @@ def _list_successors(old: Task, slot: Sequence[Task]) -> list[Task]:
     return [task for task in slot if age_order(task) > age_order(old) and not task.held]
 
 
-def _serves(task: Task) -> bool:
+def serves(task: Task) -> bool:
     return live(task) and running(task) and task.status.health != "unhealthy"
 
 
-def _has_taken_over(task: Task, service: Service, now: float) -> bool:
-    if _serves(task):
+def has_taken_over(task: Task, service: Service, now: float) -> bool:
+    """Return whether a replacement has proved that the replica works in its new place."""
+    if serves(task):
         return now - running_since(task) >= monitor(service)
     # What happens to a replica after it has worked in its new place has nothing to do with the old node.
     has_ended = task.status.state > TaskState.RUNNING
     return task.status.state == TaskState.COMPLETE or (has_ended and (ran_for(task) or 0.0) >= STABLE)
 
 
-def _worked(old: Task, service: Service) -> bool:
+def worked(old: Task, service: Service) -> bool:
+    """Return whether the task served until the drain stopped it."""
     if not running_since(old) or old.status.health == "unhealthy":
         return False
     between_crashes = old.backoff > 0 and not running(old) and (ran_for(old) or 0.0) < monitor(service)
@@ -131,7 +135,7 @@ def _worked(old: Task, service: Service) -> bool:
 
 
 def _find_cause(old: Task, successors: Sequence[Task], now: float) -> str:
-    if _serves(successors[-1]):
+    if serves(successors[-1]):
         return ""
     if successors[-1].desired_state == TaskState.READY and (finishing := describe_finishing(old, now)):
         return reason(Code.PREVIOUS_TASK_FINISHING, finishing).text

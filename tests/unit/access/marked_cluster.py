@@ -23,7 +23,9 @@ SHARED_HOST = (specs.Route(host="shop.test", path="/zebra-route", port=80),)
 OUTSIDERS_PORT = specs.EndpointSpec(ports=(specs.PortConfig(target_port=80, published_port=8081),))
 CONSTRAINT = "rack!=far"
 """Keeps the sharing stack's service off `FAR_NODE`."""
-FAR_NODE, NEAR_NODE = "f" * 25, "n" * 25
+FAR_NODE, NEAR_NODE, DRAINED_NODE = "f" * 25, "n" * 25, "d" * 25
+UNPROVEN = specs.UpdateConfig(monitor=3600.0)
+"""Keeps the marked service's replica in the record of the drain of `DRAINED_NODE`."""
 STORED = "service zebrafoal_db and zebraspy keep zebra_removed at /zebra-mount/1"
 """A stored message of `shop`, as any manager may have written it."""
 VOLUMES = ("shop_spare", "shop_lent", "zebra_data", "zebra_unrecorded")
@@ -46,7 +48,9 @@ def _marked_stack():
     return api.DeployRequest(
         stack=MARKER,
         services=(
-            specs.ServiceSpec(name="zebra_web", labels=LABELS, task=task, domains=ROUTES, endpoint=ENDPOINT),
+            specs.ServiceSpec(
+                name="zebra_web", labels=LABELS, task=task, domains=ROUTES, endpoint=ENDPOINT, update=UNPROVEN
+            ),
         ),
         networks=(specs.NetworkSpec(name="zebra_net", labels=LABELS, ipam=POOLS),),
         volumes=(specs.VolumeSpec(name="zebra_data", labels=LABELS),),
@@ -174,6 +178,12 @@ class MarkedCluster(Cluster):
             other = replace(view.node(NODE), id=id, role="worker", manager_status=None, meta=objects.Meta())
             spec, bare = specs.NodeSpec(labels={"rack": rack}), replace(description, volumes=(), findings=())
             tx.put(replace(other, spec=spec, description=replace(bare, hostname=rack)))
+        replica = objects.DrainedReplica(
+            service_id=view.service_named("zebra_web").id, service_name="zebra_web", slot=1, worked=True
+        )
+        drained = replace(view.node(FAR_NODE), id=DRAINED_NODE, spec=specs.NodeSpec(availability="drain"))
+        description = replace(drained.description, hostname="drained")
+        tx.put(replace(drained, description=description, drain=objects.NodeDrain(replicas=(replica,))))
         self._store_messages(tx)
 
     def _store_messages(self, tx):

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from pyswarm.diagnosis.convergence.replacements import ReplacementWatch
+from pyswarm.objects import NodeDrain
 from pyswarm.operations import draining
 from tests.unit.cli_manager import CliManager
 from tests.unit.manager.orchestrator.staged_volumes import staged
@@ -73,11 +76,29 @@ def test_wait_names_stranded_replicas_and_nodes_without_the_routes(tmp_path, mon
     assert "n2 may not route to the moved services" in warnings
 
 
-def test_wait_fails_with_the_cause_of_a_failed_replacement(tmp_path):
+def test_a_late_client_gets_the_leaders_verdict_without_a_deadline_or_a_history(tmp_path):
+    stage = drained(f"{WEB} update.progress_deadline=0")
+    for line in ("cluster history=0", "freeze", "fail web.1", "tick 11m"):
+        stage.do(line)
+    assert not stage.view.tasks_of_node("n1")
+    with CliManager(tmp_path, objects=list(stage.view.objects())) as manager:
+        assert (
+            "web.1 does not work on its new node" in manager("node", "update", "--wait", "n1", code=1).stderr
+        )
+        assert "Its drain has failed." in manager("why", "n1").stdout
+
+
+@pytest.mark.parametrize("leftover", [None, NodeDrain()])
+def test_with_an_older_manager_the_client_finds_a_failed_replacement_itself(tmp_path, leftover):
     stage = drained(WEB)
     stage.do("fail web.1")
     (cause,) = {task.status.err for task in stage.view.tasks()} - {""}
-    with CliManager(tmp_path, objects=list(stage.view.objects())) as manager:
+    node = stage.view.node("n1")
+    description = replace(node.description, engine_version="0.8.0")
+    older = replace(node, role="manager", description=description, drain=leftover)
+    with CliManager(
+        tmp_path, objects=[older if obj is node else obj for obj in stage.view.objects()]
+    ) as manager:
         error = manager("node", "update", "--wait", "n1", code=1).stderr
     assert f"web.1 does not work on its new node: {cause}" in error
 

@@ -124,6 +124,7 @@ def test_a_drain_keeps_its_turns_and_does_not_give_up():
     for _ in range(2 * JOB // 60 + 2):
         replacements = watch.assess([stage.web], stage.view.tasks(), stage.now)
         assert ReplacementState.FAILED not in [replacement.state for replacement in replacements]
+        assert all(replica.is_moving for replica in stage.view.node("n1").drain.replicas)
         assert any(live(task) and running(task) for task in stage.view.tasks())
         stage.tick(60)
     assert [task.node_id for task in stage.view.tasks() if running(task)] == ["n2", "n2"]
