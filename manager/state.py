@@ -147,6 +147,9 @@ class Tables:
         self.nodes_by_drained_service = self._index(
             Node, lambda node: dict.fromkeys(r.service_id for r in node.drain.replicas) if node.drain else ()
         )
+        self.nodes_with_inherited_volumes = self._index(
+            Node, lambda node: ("",) if node.description.inherited_volumes else ()
+        )
         self.tasks_by_network = self._index(Task, lambda task: [a.network_id for a in task.networks])
         self.tasks_by_file = self._index(Task, lambda task: _files(task.spec))
         self.services_by_network = self._index(Service, lambda s: [n.target for n in s.spec.task.networks])
@@ -350,6 +353,10 @@ class View:
     def nodes_draining(self, service_id: str) -> list[Node]:
         """Return the nodes whose `Node.drain` lists a replica of the service."""
         return self._tables.nodes_by_drained_service.get(service_id)
+
+    def nodes_with_inherited_volumes(self) -> list[Node]:
+        """Return the nodes that have volumes from an earlier membership in a cluster."""
+        return self._tables.nodes_with_inherited_volumes.get("")
 
     def tasks_of_slot(self, task: Task) -> list[Task]:
         """Return all tasks, live or finished, that belong to the same slot (replica) as this task. See `slot_key`."""

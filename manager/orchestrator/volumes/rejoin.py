@@ -36,7 +36,7 @@ class RejoinedNodes:
         return self.everything(view) if move_ended else ()
 
     def everything(self, view: View) -> Iterable[Key]:
-        return [("rejoined", node.id) for node in view.nodes() if node.description.inherited_volumes]
+        return [("rejoined", node.id) for node in view.nodes_with_inherited_volumes()]
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan, changed = Plan(), dict[str, Volume]()
