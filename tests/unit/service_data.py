@@ -25,7 +25,9 @@ def postgres(version: int, *volumes: str, **more) -> dict:
 
 def report_content(manager, name: str, target: str, database=None, *, has_content=True, **status) -> None:
     def write(tx) -> None:
-        for task in filter(running, list(tx.view.tasks_of_service(tx.view.service_named(name).id))):
+        tasks = list(filter(running, tx.view.tasks_of_service(tx.view.service_named(name).id)))
+        assert tasks, f"{name} has no running task yet"
+        for task in tasks:
             place = declared_place(task.spec.container.mounts, target)
             content = replace(place, has_content=has_content, database=database)
             update = TaskStatusUpdate(

@@ -276,7 +276,7 @@ def test_mongodb_may_go_back_one_release(swarm, project):
 
 
 def test_a_service_outside_a_stack_is_upgraded_by_its_image(swarm):
-    run(swarm, f"service create -d --name db --mount source=data,target={DATA} {image('postgres:16')}")
+    run(swarm, f"service create --name db --mount source=data,target={DATA} {image('postgres:16')}")
     report_content(swarm, "db", DATA, POSTGRES_16)
     question = run(swarm, f"service update -d --image {image('postgres:17')} db", DECLINED)
     assert "`pyswarm database upgrade db --image postgres:17`" in question
