@@ -51,9 +51,8 @@ class Copies:
             for start in range(0, len(data), CHUNK):
                 yield name, data[start : start + CHUNK]
         offsets = partial_layers(have)
-        for digest, size in {
-            layer.digest: layer.size for layer in layers if layer.digest not in have
-        }.items():
+        sizes = {layer.digest: layer.size for layer in layers if layer.digest not in have}
+        for digest, size in sizes.items():
             offset = min(offsets.get(digest, 0), size)
             name, chunks = digest.removeprefix("sha256:"), _chunks(archives[digest], offset, chunk)
             yield f"{name}@{offset}" if offset else name, b""
