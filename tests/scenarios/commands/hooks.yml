@@ -1,4 +1,5 @@
 # `pre_start` runs once for all replicas, in a container of its own. A failed hook fails the command.
+# The hooks name their user: pyswarm would give them the service's, and Docker Compose 5.5.1 the image's.
 files:
   compose.yml: |
     services:
@@ -11,8 +12,8 @@ files:
         environment: {STEP: migrate}
         volumes: [data:/data]
         pre_start:
-          - command: [sh, -c, "touch /scratch; echo $$STEP >> /data/steps"]
-          - {image: scenario, environment: {STEP: seed}, command: [sh, -c, "test ! -e /scratch && echo $$STEP >> /data/steps"]}
+          - {user: "0", command: [sh, -c, "touch /scratch; echo $$STEP >> /data/steps"]}
+          - {user: "0", image: scenario, environment: {STEP: seed}, command: [sh, -c, "test ! -e /scratch && echo $$STEP >> /data/steps"]}
       broken:
         image: scenario
         command: sleep 600
