@@ -94,8 +94,8 @@ test-extended: deps-extended .venv/installed-dev
 
 # Run the container runtime's tests with crun; `test-long` uses runc (as root)
 test-crun: deps-test .venv/installed-test
-	PYSWARM_TEST_RUNTIME=crun scripts/with-crun.sh $(PYTEST) -q tests/integration/test_runtime*.py \
-		tests/integration/test_build_steps.py $(ARGS)
+	PYSWARM_TEST_RUNTIME=crun scripts/with-crun.sh $(PYTEST) -q -n $(LANES) $(BY_MODULE) \
+		tests/integration/test_runtime*.py tests/integration/test_build_steps.py $(ARGS)
 
 # `make test-SUBJECT`, such as `make test-dns`
 include tests/subjects.mk

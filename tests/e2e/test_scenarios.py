@@ -10,6 +10,7 @@ import pytest
 from tests.e2e.cluster import Cluster
 from tests.scenarios import engines
 from tests.scenarios.play import SCENARIOS, build_images, play
+from tests.suites import parameters
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -36,7 +37,7 @@ def compare(name: str, stack: engines.Stack, directory: Path) -> None:
     assert not differences, "\n".join(differences)
 
 
-@pytest.mark.parametrize("name", ["settings", "files"])
+@pytest.mark.parametrize("name", parameters(["settings", "files"], extended=["files"]))
 def test_on_one_node(name: str, one_node: engines.Stack, tmp_path: Path) -> None:
     compare(name, one_node, tmp_path)
 

@@ -21,6 +21,7 @@ from pyswarm.backups.restic import (
     run_once,
 )
 from pyswarm.errors import Invalid
+from tests.suites import parameters
 
 pytestmark = [pytest.mark.root, pytest.mark.needs("restic")]
 
@@ -116,7 +117,7 @@ async def test_the_backup_after_a_loss_is_readable_or_fails(server, job, tmp_pat
     await VolumeBackups(tmp_path / "other node" / "volumes").verify(job.repository, snapshot)
 
 
-@pytest.mark.parametrize("pick", [min, max], ids=["directories", "content"])
+@pytest.mark.parametrize("pick", parameters([min, max], extended=[min]), ids=["directories", "content"])
 async def test_a_file_that_comes_back_survives_pruning_and_is_read_again(server, job, tmp_path, pick):
     backups = VolumeBackups(tmp_path / "volumes")
     (job.data / "rows").write_bytes(os.urandom(50_000))

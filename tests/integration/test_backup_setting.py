@@ -142,6 +142,7 @@ def test_one_setting_backs_up_the_volumes_without_the_states_password(tmp_path: 
         assert "has no backups" in swarm("volume", "backup", "shop_eu_rows", code=1).stderr
 
 
+@pytest.mark.extended
 def test_a_redeployed_volume_points_to_the_backups_of_the_removed_one(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     rows = volume("shop_eu_rows")

@@ -406,6 +406,7 @@ async def test_etcd_is_not_restarted_as_an_empty_cluster(member: Member) -> None
         await within(member.supervision)
 
 
+@pytest.mark.extended
 async def test_stop_at_any_moment_of_a_restart_leaves_nothing(member: Member) -> None:
     for turns in range(0, 40, 4):
         await member.start(ready=False)

@@ -160,6 +160,7 @@ async def test_images_are_uploaded_once_and_restored_under_their_names(lab, imag
         assert f"app:1@{await empty.transfer.lookups.resolve('app:1')}" == new
 
 
+@pytest.mark.extended
 async def test_an_image_is_stored_once_and_outlasts_its_first_name(lab, images, tmp_path):
     first = await build(lab, images, "app:1", "1")
     for name in ("staging:1", "plain:1"):

@@ -87,6 +87,7 @@ async def test_growing_to_three_and_shrinking_to_one(group: Group) -> None:
         await when_ready(lambda: group.membership(last).remove(last.config.name))
 
 
+@pytest.mark.extended
 async def test_writes_continue_after_the_leader_is_killed(group: Group) -> None:
     members = await three_members(group)
     leader = await group.leader()
@@ -232,6 +233,7 @@ async def test_endpoints_are_the_voters_with_ours_first(group: Group) -> None:
     ]
 
 
+@pytest.mark.extended
 async def test_client_follows_added_and_removed_managers(group: Group) -> None:
     first = await group.first()
     store = group.store(first)

@@ -193,6 +193,7 @@ async def test_a_server_that_never_answers_ends_the_backup_before_any_freeze(
     assert not list((tmp_path / "volumes").iterdir())
 
 
+@pytest.mark.extended
 async def test_a_group_keeps_the_same_moments_and_a_requested_backup_displaces_none(tmp_path: Path) -> None:
     backups, repository, data = _volume(tmp_path)
     rows = BackupJob(repository=repository, data=data, keep={"last": "1"}, expects_repository=False)

@@ -16,6 +16,7 @@ from tests.suites import parameters
 
 BATCHES = range(0, 200, 4)
 STORM_BATCHES = range(0, 100, 4)
+SHORT_MUTANTS = [name for name, mutant in MUTANTS.items() if mutant.shortest]
 MOVING_SLOT = ("named volume", "per-slot volumes", "volumes_move_after")
 REGRESSIONS = {
     "a restore does not name the replaced data": History(
@@ -250,9 +251,14 @@ def test_many_storms(first: int) -> None:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if mutant.shortest])
-def test_a_restored_fault_is_found_in_a_few_steps(name: str) -> None:
+@pytest.mark.parametrize("name", SHORT_MUTANTS)
+def test_the_history_of_a_mutant_passes_without_it(name: str) -> None:
     passed(MUTANTS[name].shortest)
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("name", parameters(SHORT_MUTANTS, extended=SHORT_MUTANTS[3:]))
+def test_a_restored_fault_is_found_in_a_few_steps(name: str) -> None:
     assert MUTANTS[name].is_found_by(MUTANTS[name].shortest)
 
 
