@@ -36,6 +36,7 @@ from pyswarm.rules.tasks import (
     awaited_disk,
     awaits_data,
     by_slot,
+    ended_at,
     fits_nowhere,
     holds_resources,
     in_preflight,
@@ -471,7 +472,7 @@ def _refused_image(snapshot: _Snapshot, base: Progress) -> Reason | None:
 def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
     task = next((task for task in slot if wanted(task)), slot[0])
     needs = _needs(snapshot, task)
-    previous = next((other for other in slot if other is not task), None)
+    previous = _find_previous_task(slot, task)
     if not needs and fails_each_time(task, previous, snapshot.now):
         needs = "repair"
     cause = pending_reason(task, snapshot.now) or _inferred_reason(snapshot, slot, task, needs)
@@ -502,6 +503,16 @@ def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
         receives_image=bool(amount),
         port_wait=startup.port_wait(task, snapshot.now),
     )
+
+
+def _find_previous_task(slot: Sequence[Task], task: Task) -> Task | None:
+    """Return the task that `task` follows: the last attempt with the same spec, or else the task that held the slot
+    last. That need not be the newest, because a version that serves outlives the tasks of a failed update."""
+    others = [other for other in slot if other is not task]
+    if others and others[0].spec == task.spec:
+        return others[0]
+    still_alive = (other for other in others if alive(other.status.state))
+    return next(still_alive, None) or max(others, key=ended_at, default=None)
 
 
 def _find_finishing_predecessor(slot: Sequence[Task], task: Task, now: float) -> Reason | None:

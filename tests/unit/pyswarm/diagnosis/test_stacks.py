@@ -75,6 +75,30 @@ def test_a_failed_update_is_no_outage_while_old_tasks_serve():
     assert (stack.level, stack.state, stack.running, stack.desired) == ("warning", "update failed", 1, 1)
 
 
+def web_with_image(image):
+    template = member().spec.task
+    template = replace(template, container=replace(template.container, image=image))
+    return replace(member(task=template), spec_version=3, update_status=UpdateStatus(state="updating"))
+
+
+@pytest.mark.parametrize(
+    ("first", "crashed_image", "state"),
+    [
+        (task(1, RUNNING, age=20, node="n1", running_since=80.0), "broken", "updating"),
+        (task(1, TaskState.SHUTDOWN, TaskState.SHUTDOWN, age=20, timestamp=105.0), "broken", "updating"),
+        (task(1, TaskState.SHUTDOWN, TaskState.SHUTDOWN, age=20, timestamp=90.0), "broken", "down"),
+        (task(1, RUNNING, age=20, node="n1", running_since=80.0), "next", "update failed"),
+    ],
+    ids=["serves on", "served until this release", "stopped for the broken one", "this release crashed"],
+)
+def test_a_release_is_not_blamed_for_a_crash_that_the_first_version_outlived(first, crashed_image, state):
+    web = web_with_image("next")
+    crashed = replace(CRASHED, spec=web_with_image(crashed_image).spec.task, spec_version=2)
+    crashed = replace(crashed, status=replace(crashed.status, timestamp=95.0))
+    starting = replace(task(1, TaskState.STARTING, node="n1"), spec=web.spec.task, spec_version=3)
+    assert summary([starting, crashed, first], web).state == state
+
+
 def test_a_failing_backup_needs_attention_but_is_no_outage():
     spec = VolumeSpec(name="shop_data", labels=LABELS, backup=BackupSpec(to="s3:b", secret="k"))
     volume = Volume(id="v", spec=spec, node_id="n1", backups=VolumeBackups(trouble="access denied"))
