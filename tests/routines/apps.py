@@ -285,11 +285,16 @@ class Chat(App):
         super().__init__(laptop, browser, directory)
         self._socket: aiohttp.ClientWebSocketResponse | None = None
         self._socket_url = self.url
+        self._socket_lock = asyncio.Lock()
 
     async def stored_records(self) -> set[str]:
         return set(json.loads(await self._fetch("/messages")))
 
     async def _store(self, record: str) -> None:
+        async with self._socket_lock:  # a routine may add a record while the visitor does
+            await self._connect_and_send(record)
+
+    async def _connect_and_send(self, record: str) -> None:
         """Like any chat client, this one connects again if its socket was closed since the last message."""
         try:
             if self._socket and self._socket_url == self.url and await self._send(self._socket, record):
