@@ -65,6 +65,18 @@ def dependency_ids(view: View, service: Service) -> tuple[str, ...]:
     return tuple(sorted(ids - {service.id}))
 
 
+def dependent_ids(view: View, service: Service) -> list[str]:
+    """Return the ids of the services that depend on this one, directly or through others."""
+    ids: set[str] = set()
+    pending = [service]
+    while pending:
+        for dependent in view.services_depending_on(pending.pop().spec.name):
+            if dependent.id not in ids:
+                ids.add(dependent.id)
+                pending.append(dependent)
+    return sorted(ids)
+
+
 def find_pause(view: View, service: Service) -> Reason | None:
     """Return a reason if a refill of another service's volumes keeps this one from running."""
     for volume in view.refilled_volumes():

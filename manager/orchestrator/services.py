@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable
 
 from manager import replica_volumes
 from manager.orchestrator import pre_start
+from manager.orchestrator.depends import dependent_ids
 from manager.orchestrator.modes import global_, jobs, replicated
 from manager.orchestrator.slots import ServiceContext, Slot, group, settle
 from manager.orchestrator.tasks import node_lost
@@ -129,7 +130,10 @@ def _keys_of_service(change: Changed, view: View, service: Service) -> list[Key]
     if before is not None and after is not None and _same_for_planning(before, after):
         return []
     keys: list[Key] = [] if after is None else [("service", service.id)]
-    return keys + _dependents(view, service)
+    keys += _dependents(view, service)
+    if before is None or after is None or before.spec.depends_on != after.spec.depends_on:
+        keys += [("service", id) for id in dependent_ids(view, service)]  # for `Task.dependencies`
+    return keys
 
 
 def _paused_by(volume: Volume | None) -> set[str]:

@@ -54,3 +54,26 @@ def test_a_running_task_learns_of_a_new_dependency():
     [after] = stage.view.tasks_of_service(app.id)
     assert after.dependencies == (database.id,)
     assert not same_for_agent(before, after)
+
+
+@pytest.mark.parametrize(
+    ("command", "needed"),
+    [
+        ("remove db", {"api"}),
+        ("create cache image=a:1", {"api", "db", "cache"}),
+        ("update db depends=disk:started", {"api", "db", "disk"}),
+    ],
+)
+def test_a_running_task_learns_of_a_changed_indirect_dependency(command, needed):
+    stage = staged(
+        "node n1",
+        "create disk image=a:1",
+        "create cache image=a:1",
+        "create db image=a:1 depends=cache:started",
+        "create api image=a:1 depends=db:started",
+        "create web image=a:1 depends=api:started",
+        "remove cache",
+        command,
+    )
+    [task] = stage.view.tasks_of_service(stage.view.service_named("web").id)
+    assert set(task.dependencies) == {stage.view.service_named(name).id for name in needed}
