@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from itertools import takewhile
 from typing import Literal
 
 from manager import replica_volumes, shared_volumes
@@ -265,6 +266,7 @@ def settle(context: ServiceContext, slot: Slot) -> None:
         context.shut_down(slot)
         return
     _stop_for_pause(context, slot)
+    _call_off_move(context, slot)
     _update_live_tasks(context, slot)
     _stop_surplus(context, slot)
     if len(slot.tasks) > 1:
@@ -296,6 +298,22 @@ def _stop_for_pause(context: ServiceContext, slot: Slot) -> None:
         for task in slot.live:
             if task.desired_state > TaskState.READY:
                 context.set_desired_state(slot, replace(task, stopped_by_refill=True), TaskState.SHUTDOWN)
+
+
+def _call_off_move(context: ServiceContext, slot: Slot) -> None:
+    """Remove the replacements that a drain has prepared for a task that has since ended, and is not to be restarted."""
+    prepared = list(takewhile(_is_prepared_move, reversed(slot.tasks)))
+    if not prepared or len(prepared) == len(slot.tasks):
+        return
+    old = slot.tasks[-len(prepared) - 1]
+    if old.status.state in SELF_ENDED and not restarts.should_restart(old, context.service):
+        for task in prepared:
+            context.set_desired_state(slot, task, TaskState.REMOVE)
+
+
+def _is_prepared_move(task: Task) -> bool:
+    has_started = task.desired_state == TaskState.RUNNING or task.status.started_at or running_since(task)
+    return task.rollout == "moving" and not has_started
 
 
 def _update_live_tasks(context: ServiceContext, slot: Slot) -> None:

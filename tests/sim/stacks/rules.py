@@ -314,7 +314,9 @@ class FailedSteps:
                 self._failed.add((task.service_id, task.spec_version))
             self._exercised.add("step: it fails" if task.status.exit_code == 1 else "step: it is interrupted")
         for old, task in changed:
-            repeated = old is None and (task.service_id, task.spec_version) in self._failed
+            was_waiting = old is not None and old.desired_state == TaskState.READY
+            is_started = old is None or (was_waiting and task.desired_state == TaskState.RUNNING)
+            repeated = is_started and (task.service_id, task.spec_version) in self._failed
             require(not repeated, "a failed step runs again: {}", task)
 
 

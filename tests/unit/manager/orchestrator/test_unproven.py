@@ -11,7 +11,7 @@ from deployer.loading import load
 from manager.changes.desired import create_service
 from pyswarm.objects import TaskState
 from pyswarm.rules.restarts import IMPLICIT_LABEL
-from pyswarm.rules.tasks import live
+from pyswarm.rules.tasks import live, running
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from tests.golden.stage import Stage
@@ -24,11 +24,9 @@ class Project(Stage):
         self._change(lambda tx: create_service(tx, replace(spec, task=replace(spec.task, networks=()))))
 
     def do_exit(self, codes, options):
-        task = self._task("app_seed.1")
-        assert task.status.state == TaskState.RUNNING
-        status = replace(
-            task.status, state=TaskState.FAILED, exit_code=int(codes[0]), finished_at=self.now, **options
-        )
+        [task] = (task for task in self.view.tasks() if live(task) and running(task))
+        state = TaskState.COMPLETE if codes == ["0"] else TaskState.FAILED
+        status = replace(task.status, state=state, exit_code=int(codes[0]), finished_at=self.now, **options)
         self._put(replace(task, status=status))
 
 
@@ -132,6 +130,23 @@ DRAIN = "availability n2 drain; availability n1 drain; tick 20s; availability n1
 def test_a_service_that_never_restarts_returns_only_if_the_cluster_stopped_it(spec_of, commands, runs):
     assert runs_after(spec_of("restart: 'no'"), commands) is runs
     assert not runs_after(spec_of("restart: 'no'", stack_name="app"), commands)
+
+
+@pytest.mark.parametrize("accident", ["tick 1s", "node n3; down n2"])
+@pytest.mark.parametrize(
+    ("keys", "end", "runs"),
+    [
+        ("", "exit 1", False),
+        ("", "exit 0", False),
+        ("", "exit 137", True),
+        ("restart: 'no'", "exit 1", False),
+        ("restart: on-failure", "exit 1", True),
+    ],
+)
+def test_a_drain_does_not_repeat_a_task_that_ends_while_its_replacement_is_prepared(
+    spec_of, keys, end, runs, accident
+):
+    assert runs_after(spec_of(keys), f"freeze; availability n1 drain; {accident}; {end}; thaw") is runs
 
 
 def test_a_task_that_its_check_stopped_is_replaced_whatever_its_exit_code(spec_of):
