@@ -46,6 +46,8 @@ class Watcher:
     _changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _seen: dict[str, float] = field(init=False, default_factory=dict[str, float])
     """By incident id: when the problem was first seen."""
+    _failing: dict[str, float] = field(init=False, default_factory=dict[str, float])
+    """By incident id: since when the problem is more than a warning. A failure has its own grace period."""
     _gone: dict[str, float] = field(init=False, default_factory=dict[str, float])
     """By incident id: when the problem disappeared."""
 
@@ -59,7 +61,7 @@ class Watcher:
                     await asyncio.sleep(PERIOD / 10)  # a burst of deploys then causes only one scan
                     await within(PERIOD, self._changed.wait())
                 else:
-                    self._seen, self._gone = {}, {}
+                    self._seen, self._failing, self._gone = {}, {}, {}
                     await self._changed.wait()
         finally:
             self.controller.unobserve(self._observe)
@@ -90,6 +92,11 @@ class Watcher:
         self._seen = {
             id: self._seen.get(id, now) for id, alarm in alarms.items() if alarm.notice or id in self._seen
         }
+        self._failing = {
+            id: self._failing.get(id, now)
+            for id, alarm in alarms.items()
+            if (alarm.notice.level == "failure" if alarm.notice else id in self._failing)
+        }
         self._gone = {
             incident.id: self._gone.get(incident.id, now) for incident in stored if incident.id not in alarms
         }
@@ -97,12 +104,12 @@ class Watcher:
             if (alarm := alarms.get(incident.id)) and alarm.subject_id and not incident.subject_id:
                 await self.controller.submit(partial(incidents.record_subject, incident.id, alarm))
         for id, since in self._seen.items():
-            await self._report(id, alarms[id], now - since)
+            await self._report(id, alarms[id], now - since, now - self._failing.get(id, since))
         for id, since in self._gone.items():
             if now - since >= RESOLVE_AFTER:
                 await self.controller.submit(partial(incidents.close, id, now - since))
 
-    async def _report(self, id: str, alarm: Alarm, duration: float) -> None:
+    async def _report(self, id: str, alarm: Alarm, duration: float, at_this_level: float) -> None:
         if alarm.notice is None:
             return
         now = self.clock.now()
@@ -110,7 +117,7 @@ class Watcher:
             partial(incidents.told_by_deploy, id, alarm, now)
         ):
             await self.controller.submit(partial(incidents.take_over_from_deploy, id, alarm))
-        if duration < OPEN_AFTER + alarm.extra_grace:
+        if at_this_level < OPEN_AFTER + alarm.extra_grace:
             return
         for notice in (alarm.notice, *alarm.other_stacks):
             if await self.controller.read(partial(incidents.not_notified, id, notice, now)):

@@ -68,6 +68,14 @@ def test_a_warning_does_not_hide_a_later_outage():
     assert stage.after("fail web.2") == [DOWN]
 
 
+def test_the_outage_of_a_degraded_service_has_its_own_grace_period():
+    stage = Watched("create web image=a replicas=2")
+    stage.hangs = True
+    assert stage.after("fail web.1", seconds=120) == []
+    assert stage.after("fail web.2", seconds=20) == []
+    assert stage.after(seconds=20) == [DOWN]
+
+
 def test_a_server_that_exits_with_0_is_reported_and_shown():
     stage = Watched("create web image=a restart.condition=on-failure host_port=8080")
     assert stage.after("complete web.1") == ["Service web has exited"]
