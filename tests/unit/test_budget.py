@@ -11,7 +11,7 @@ ROOT = Path(__file__).parents[2]
 WORKERS = 3
 """On two cores."""
 MINUTES = {"test": 3.5, "test-long": 43}
-"""What the recorded modules may take. To meet CI's 45 minutes, `test-long` has to come down to about 31."""
+"""What the recorded modules may take. The record is from two 2.0 GHz Xeon cores, which are slow."""
 
 
 @pytest.mark.parametrize("suite", MINUTES)
