@@ -18,11 +18,6 @@ CHECKOUT = "checkout"
 Rounds = Mapping[str, Sequence[Mapping[str, float]]]
 """Each side's measurements by name, for each round. The first side is the one under test."""
 
-_RELEASES = {
-    code.name.removeprefix("code-").removesuffix(".tar.xz"): code
-    for code in sorted(versions.PREVIOUS_CODE.parent.glob("code-*.tar.xz"))
-}
-
 
 def add_previous_option(parser: argparse._ActionsContainer) -> None:
     """Add `--previous`, whose value is a list of versions for `install`."""
@@ -30,9 +25,9 @@ def add_previous_option(parser: argparse._ActionsContainer) -> None:
         "--previous",
         action="append",
         nargs="?",
-        const=max(_RELEASES),
+        const=versions.PREVIOUS_RELEASE,
         default=[],
-        choices=_RELEASES,
+        choices=versions.RELEASED_CODE,
         help="compare with a release (default: the last one); can be repeated",
     )
 
@@ -50,7 +45,7 @@ def _environment(version: str) -> Path:
     if version == CHECKOUT:
         wheel = versions.current_wheel(directory)
     else:
-        wheel = versions.previous_wheel(directory, _RELEASES[version])
+        wheel = versions.previous_wheel(directory, versions.RELEASED_CODE[version])
     versions.create_environment(directory / "env", wheel)
     return directory / "env"
 

@@ -4,6 +4,6 @@
 
 from pyswarm import moved
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 
 moved.install()

@@ -13,10 +13,16 @@ from pathlib import Path
 
 from cli.machine.lab import Machine
 from pyswarm import __version__
+from pyswarm.compatibility import release_numbers
 
 ROOT = Path(__file__).parents[2]
-PREVIOUS_CODE = max((ROOT / "tests/fixtures").glob("code-*.tar.xz"))
-"""The code of the previous release (see tests/fixtures/record_code.sh)."""
+RELEASED_CODE = {
+    code.name.removeprefix("code-").removesuffix(".tar.xz"): code
+    for code in sorted((ROOT / "tests/fixtures").glob("code-*.tar.xz"))
+}
+"""The code of each release by its version (see tests/fixtures/record_code.sh)."""
+PREVIOUS_RELEASE = max(RELEASED_CODE, key=release_numbers)
+PREVIOUS_CODE = RELEASED_CODE[PREVIOUS_RELEASE]
 CODE_0_2 = ROOT / "tests/fixtures/code-0.2.0.tar.xz"
 CODE_0_3 = ROOT / "tests/fixtures/code-0.3.0.tar.xz"
 CODE_0_5 = ROOT / "tests/fixtures/code-0.5.0.tar.xz"
