@@ -28,10 +28,12 @@ import docker
 import yaml
 from docker.errors import APIError
 
+from pyswarm.compatibility import release_numbers
 from tests.e2e.cluster import busybox_context, until
 
 HERE = Path(__file__).parent
 SEPARATOR = "--- exit code "
+EXEC_FILE_LIMITS = "start / tuned / ulimit -Sn; ulimit -Hn"
 
 Answers = Mapping[str, str]
 """The output of each observation, by `STEP / SERVICE / COMMAND`."""
@@ -76,6 +78,9 @@ class Scenario:
     def differences(self, answers: Answers) -> list[str]:
         """Describe each of a stack's answers that is neither Docker Compose's nor a kept difference."""
         expected = {**self.recorded, **self.kept}
+        if EXEC_FILE_LIMITS in answers and _runc_loses_file_limit():
+            del expected[EXEC_FILE_LIMITS]
+            answers = {key: answer for key, answer in answers.items() if key != EXEC_FILE_LIMITS}
         return [
             f"{self.name}: {key}\n  expected: {expected.get(key)!r}\n  stack:    {answers.get(key)!r}"
             for key in {**expected, **answers}
@@ -84,6 +89,14 @@ class Scenario:
 
 
 SCENARIOS = {path.parent.name: Scenario(path.parent.name) for path in sorted(HERE.glob("*/script.yml"))}
+
+
+def _runc_loses_file_limit() -> bool:
+    """Return whether `runc exec` races with the Go runtime, which raises the soft limit of open files to the hard one.
+
+    See https://github.com/opencontainers/runc/issues/4195."""
+    version = subprocess.check_output(["runc", "--version"], text=True).split()[2]
+    return release_numbers(version) < (1, 1, 13)
 
 
 def build_images(engine: Engine, directory: Path) -> None:
