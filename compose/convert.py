@@ -152,6 +152,7 @@ class _Converter:
         volumes, external_volumes = self._volumes(list(services.values()))
         if (previews := read_settings(self._project.tree, self._report)) and previews.basic_auth:
             previews = replace(previews, basic_auth=self._secret_name(previews.basic_auth))
+        spec_validation.check_unset_guards(self._project, self._selected, self._report)
         needed = self._setting_secrets(volumes, previews)
         build_only = self._build_only_secrets(needed)
         stored = {key: entry for key, entry in self._project.secrets.items() if key not in build_only}
@@ -441,8 +442,8 @@ class _Converter:
         if mode.startswith(JOINING):
             return self._namespace(name, "network_mode", mode)
         if mode not in ("", "bridge", "default"):
-            self._report.warn(
-                f'unknown network mode "{mode}": the stack\'s default network is used',
+            self._report.error(
+                f'unknown network mode "{mode}": use host, none or service:NAME, or list a network under "networks"',
                 *self._at(name, "network_mode"),
             )
         return ""
@@ -600,7 +601,12 @@ class _Converter:
         mounts: list[Mount] = []
         for entry in service.volumes_from:
             source, _, access = entry.partition(":")
-            if source == "container" or source not in self._services:
+            if source == "container":
+                self._report.error(
+                    f'"{entry}" is not a service of this file: name a service, or mount the volumes by name',
+                    *self._at(name, "volumes_from"),
+                )
+            elif source not in self._services:
                 self._report.warn(
                     f'"{entry}" has no effect: volumes of containers outside the stack are not mounted',
                     *self._at(name, "volumes_from"),
@@ -773,6 +779,7 @@ class _Converter:
             volume = self._project.volumes[key]
             name = self._scoped(key, volume.name)
             if volume.external:
+                spec_validation.check_external_volume(key, volume.pyswarm, self._project, self._report)
                 outside.add(name)
                 continue
             driver = Driver(name=volume.driver or "local", options=volume.driver_opts)

@@ -515,7 +515,9 @@ class Obj(Shape[A]):
         return node.replaced(entries)
 
     def _check_extension(self, node: Node, key: str, path: str, report: Report) -> None:
-        """Warn about a misplaced or misspelt `x-pyswarm`. At the top level, it may only be holding a YAML anchor."""
+        """Report a misplaced or misspelt `x-pyswarm`, whose guards, backups or schedule would be ignored.
+
+        At the top level, it is only a warning, because it may be holding a YAML anchor."""
         position = node.key_position(key)
         if not path and (extension := node.get(key)) is not None:
             for meant, advice in _TOP_LEVEL_KEYS.items():
@@ -529,15 +531,17 @@ class Obj(Shape[A]):
                 and mapping(extension).keys() <= {*_TOP_LEVEL_KEYS, "previews"}
             ):
                 return
-        if not _resembles_extension(key) or (not path and "&" in position.source.line(position.line)):
+        holds_anchor = not path and "&" in position.source.line(position.line)
+        if holds_anchor or not _resembles_extension(key.partition(".")[0]):
             return
         if _EXTENSION in self.fields:
             advice = f'did you mean "{_EXTENSION}"?'
         else:
             advice = f'"{_EXTENSION}" belongs directly under a service, a volume or a bind mount'
-        exception = (
-            ', except for "cluster", "generate" and "previews"' if not path and key == _EXTENSION else ""
-        )
+        if path:
+            report.pass_over(f'unknown key "{shown(key)}": {advice}', path, position)
+            return
+        exception = ', except for "cluster", "generate" and "previews"' if key == _EXTENSION else ""
         report.warn(f'"{shown(key)}" is ignored{exception}: {advice}', path, position)
 
     def _unknown(self, node: Node, key: str, path: str, report: Report) -> None:

@@ -5,13 +5,14 @@ The rules are in `pyswarm.validation`. This module only maps the fields of a spe
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from compose.convert_domains import secrets_of
 from compose.errors import Report
 from compose.model import PyswarmVolume
 from compose.project import Project
+from compose.tree import Node, below, sequence
 from pyswarm.errors import FieldPath, Invalid, InvalidFields
 from pyswarm.rules.node_paths import bound_device
 from pyswarm.specs import NetworkSpec, ServiceSpec, VolumeSpec
@@ -19,6 +20,7 @@ from pyswarm.validation import validate, volume_groups
 from pyswarm.validation.address_pools import checked_pools
 from pyswarm.validation.domains import basic_auth_users
 
+_PREVIEWS = ("x-pyswarm", "previews")
 _SAME_NAME = (
     *(
         "image",
@@ -82,6 +84,24 @@ def check_service(name: str, spec: ServiceSpec, project: Project, report: Report
     _check_domain_secrets(name, project, report)
 
 
+def check_unset_guards(project: Project, services: Iterable[str], report: Report) -> None:
+    """Report each `basic_auth` that is empty, and so admits everyone, only because its variable is not set."""
+    guarded: dict[FieldPath, Node | None] = {_PREVIEWS: below(project.tree, *_PREVIEWS)}
+    for service in services:
+        steps = ("services", service, "x-pyswarm", "domains")
+        guarded |= {(*steps, index): node for index, node in enumerate(sequence(below(project.tree, *steps)))}
+    unset = [variable.name for warning in project.warnings for variable in warning.variables]
+    for steps, settings in guarded.items():
+        secret = below(settings, "basic_auth")
+        if secret is None or secret.value:
+            continue
+        for name in (name for name in unset if f"${{{name}}}" in secret.via):
+            report.error(
+                f"is empty because {name} is not set, so no password would be asked: set it, or write ${{{name}:-}}",
+                *project.place(*steps, "basic_auth"),
+            )
+
+
 def _check_domain_secrets(name: str, project: Project, report: Report) -> None:
     for index, attribute, key in secrets_of(project.services[name]):
         location = project.place("services", name, "x-pyswarm", "domains", index, attribute)
@@ -121,6 +141,15 @@ def check_templated_volume(key: str, extra: PyswarmVolume | None, project: Proje
         report.error(
             "copies and backups cannot take effect on a volume with a template in its name or options: use "
             "`x-pyswarm: {volumes_per_slot: true}` on the service instead",
+            *project.place("volumes", key, "x-pyswarm"),
+        )
+
+
+def check_external_volume(key: str, extra: PyswarmVolume | None, project: Project, report: Report) -> None:
+    """Report an error if `copies` or `backup` is set on an external volume, which a deploy does not change."""
+    if extra is not None and (extra.copies > 1 or extra.backup is not None):
+        report.error(
+            "copies and backups cannot take effect on an external volume: set them in the stack that owns it",
             *project.place("volumes", key, "x-pyswarm"),
         )
 

@@ -128,6 +128,18 @@ def network(spec: NetworkSpec) -> None:
         text = f"{spec.driver.name!r} is not supported: use overlay, bridge, macvlan or ipvlan"
         _refuse(subject, [FieldProblem(("driver",), text)])
     _refuse(subject, lan_networks.invalid_fields(spec))
+    _refuse(subject, _unenforced_restrictions(spec.driver.options))
+
+
+def _unenforced_restrictions(options: Mapping[str, str]) -> Problems:
+    """Yield the options with which Docker's bridge restricts access. Ignoring them would open what they close."""
+    address, traffic = "com.docker.network.bridge.host_binding_ipv4", "com.docker.network.bridge.enable_icc"
+    if options.get(address, "") not in ("", "0.0.0.0", "::"):
+        text = "is not supported: write the address in each published port, as in 127.0.0.1:8080:80"
+        yield FieldProblem(("driver", "options", address), text)
+    if options.get(traffic, "").lower() in ("false", "f", "0"):
+        text = "is not supported: to keep containers apart, give them separate networks"
+        yield FieldProblem(("driver", "options", traffic), text)
 
 
 def volume(spec: VolumeSpec) -> None:

@@ -45,6 +45,7 @@ REFUSED = {
     "merge/logging": "docker's nodes refuse options that a log driver does not have",
     "attributes/isolation": "docker sends it to nodes that have no use for it",
     "attributes/network_mode": "docker gives each container a network of its own, whatever the file says",
+    "attributes/volumes_from": "docker starts the service without the volumes of the other container",
 }
 """For each case that Docker accepts and pyswarm refuses, the reason."""
 

@@ -811,9 +811,6 @@ networks: {default: {enable_ipv6: false, ipam: {config: [{subnet: 10.9.0.0/24}, 
 @pytest.mark.parametrize(
     ("top", "setting", "advice"),
     [
-        ("", "deploy: {x-pyswarm: {}}", "directly under a service"),
-        ("", "x-pyswam: {}", 'did you mean "x-pyswarm"'),
-        ("", "x-PySwram: {}", 'did you mean "x-pyswarm"'),
         ("x-pyswarm: {}", "", "directly under a service"),
         ("x-pyswarm: &shared {}", "x-pyswarm: *shared, x-swarm: 1", ""),
     ],
